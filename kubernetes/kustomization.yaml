@@ -7,6 +7,7 @@ resources:
   - chart/crds/goosefsruntimes.yaml
   - chart/crds/dataloads.yaml
   - chart/operator/preferences.yaml
+  - chart/operator/priority.yaml
   - chart/operator/rights.yaml
   - chart/operator/deployment.yaml
   - chart/operator/driver.yaml

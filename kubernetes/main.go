@@ -10,10 +10,13 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"strings"
 	"time"
 
 	"goosefs/kubernetes/cacheruntime"
+	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/internal/downlevel"
+	"goosefs/kubernetes/internal/podtask"
 	"goosefs/kubernetes/internal/prestop"
 	"goosefs/kubernetes/operator"
 	"goosefs/kubernetes/plan"
@@ -22,6 +25,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/rest"
 	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/healthz"
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
@@ -44,6 +48,13 @@ func main() {
 	if flag.Arg(0) == prestop.Command { // in the pod of a master
 		if err := prestop.Run(context.Background(), flag.Args()[1:], os.Getenv(prestop.PodUID)); err != nil {
 			fmt.Fprintln(os.Stderr, "goosefs-operator pre-stop:", err)
+			os.Exit(1)
+		}
+		return
+	}
+	if flag.Arg(0) == podtask.Command { // in an init container, or a cleaner
+		if err := podtask.Run(context.Background(), flag.Args()[1:]); err != nil {
+			fmt.Fprintln(os.Stderr, "goosefs-operator task:", err)
 			os.Exit(1)
 		}
 		return
@@ -75,7 +86,7 @@ func run(o plan.Options, probes, preferences string) error {
 	config.WarningHandler = rest.NoWarnings{} // of the API server, about every claim of 100Pi
 	config.Wrap(downlevel.Transport)
 	if o.Image == "" {
-		if o.Image, err = ownImage(config); err != nil {
+		if o.Image, o.PullSecrets, err = ownImage(config); err != nil {
 			return fmt.Errorf("find the image of this pod: %w; or name one by --image", err)
 		}
 	}
@@ -85,6 +96,7 @@ func run(o plan.Options, probes, preferences string) error {
 		LeaderElectionNamespace: o.Namespace,
 		// The operator exits when it cannot renew its lease. The default of 10 s is less than a busy API server may take.
 		LeaseDuration: new(time.Minute), RenewDeadline: new(50 * time.Second),
+		Cache:  cache.Options{ByObject: map[client.Object]cache.ByObject{&corev1.Pod{}: {Transform: demand.Slim}}},
 		Client: client.Options{Cache: &client.CacheOptions{DisableFor: []client.Object{&corev1.Secret{}, &corev1.Pod{}}}},
 	})
 	if err != nil {
@@ -102,15 +114,19 @@ func run(o plan.Options, probes, preferences string) error {
 	return m.Start(ctrl.SetupSignalHandler())
 }
 
-// ownImage is that of the pod in which this runs.
-func ownImage(config *rest.Config) (string, error) {
+// ownImage returns the image of the pod in which this runs, and the names of its pull secrets.
+func ownImage(config *rest.Config) (image, secrets string, err error) {
 	c, err := client.New(config, client.Options{})
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	var pod corev1.Pod
 	if err := c.Get(context.Background(), client.ObjectKey{Namespace: os.Getenv("POD_NAMESPACE"), Name: os.Getenv("POD_NAME")}, &pod); err != nil {
-		return "", err
+		return "", "", err
 	}
-	return pod.Spec.Containers[0].Image, nil
+	var names []string
+	for _, secret := range pod.Spec.ImagePullSecrets {
+		names = append(names, secret.Name)
+	}
+	return pod.Spec.Containers[0].Image, strings.Join(names, ","), nil
 }

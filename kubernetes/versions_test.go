@@ -207,11 +207,12 @@ func chart(t *testing.T, s *apiservertest.Server, version string) {
 		t.Skip("helm comes from conda-forge: install micromamba")
 	}
 	s.Must(t, "delete", "clusterrole/goosefs-operator", "clusterrolebinding/goosefs-operator", "mutatingwebhookconfiguration/goosefs-operator", "csidriver/csi.goosefs.io",
-		"storageclass/goosefs-journal")
+		"storageclass/goosefs-journal", "priorityclass/goosefs")
 	home := t.TempDir()
 	for _, tag := range []string{"1", "2"} {
 		c := exec.Command(helm, "upgrade", "--install", "goosefs", "chart", "--kubeconfig", s.Kubeconfig(), "--namespace", "elsewhere", "--create-namespace",
-			"--skip-crds", "--set", "image=localhost/goosefs:"+tag)
+			"--skip-crds", "--set", "image=localhost/goosefs:"+tag,
+			"--set", "imagePullSecrets[0].name=one,imagePullSecrets[1]=two,nodeSelector.system=true,tolerations[0].key=a: b,tolerations[0].operator=Exists")
 		c.Env = []string{"HOME=" + home}
 		if out, err := c.CombinedOutput(); err != nil {
 			t.Fatalf("helm: %v\n%s", err, out)
@@ -223,4 +224,6 @@ func chart(t *testing.T, s *apiservertest.Server, version string) {
 	}
 	awaitSaying(t, s, want, "get", "deployment", "goosefs-operator", "-n", "elsewhere", "-o",
 		"jsonpath={.spec.template.spec.containers[0].image} {.spec.template.spec.securityContext.seccompProfile.type}")
+	awaitSaying(t, s, "one two one two/true/a: b", "get", "deployment/goosefs-operator", "daemonset/goosefs-csi", "-n", "elsewhere", "-o",
+		"jsonpath={.items[*].spec.template.spec.imagePullSecrets[*].name}/{.items[*].spec.template.spec.nodeSelector.system}/{.items[0].spec.template.spec.tolerations[0].key}")
 }

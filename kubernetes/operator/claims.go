@@ -18,7 +18,7 @@ import (
 // claims makes folders in datasets for the claims of StorageClasses that want that.
 type claims struct{ *Operator }
 
-// Reconcile makes the folder of a claim, and the volume that shows it.
+// Reconcile makes the folder of a claim, and the volume that shows it, or expands them.
 func (c claims) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	var claim corev1.PersistentVolumeClaim
 	if err := c.Get(ctx, r.NamespacedName, &claim); err != nil {
@@ -26,6 +26,9 @@ func (c claims) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, err
 	}
 	if node := plan.NodeForJournal(&claim); node != "" {
 		return ctrl.Result{}, c.provideJournal(ctx, &claim, node)
+	}
+	if asksForMore(&claim) {
+		return c.expand(ctx, &claim)
 	}
 	if !plan.Wants(&claim) || claim.Spec.StorageClassName == nil {
 		return ctrl.Result{}, nil

@@ -6,7 +6,6 @@ import (
 	"goosefs/kubernetes/plan"
 
 	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -32,9 +31,11 @@ func (o *Operator) clean(ctx context.Context, runtime *unstructured.Unstructured
 			return "", err
 		}
 	}
+	if cluster.Environment, err = o.environment(ctx, o.namespace()); err != nil {
+		return "", err
+	}
 	cleaner := cluster.Cleaner()
-	cleaner.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(stored, corev1.SchemeGroupVersion.WithKind("ConfigMap"))}
-	cleaner.OwnerReferences[0].BlockOwnerDeletion = nil // that would take a right to the record's finalizers
+	cleaner.OwnerReferences = ownedBy(stored)
 	running, err := o.findOwn(ctx, stored, cleaner)
 	if err != nil {
 		return "", err

@@ -2,10 +2,11 @@ package operator
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
-	"fmt"
 
 	goosefs "goosefs/client"
+	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/kubernetes/plan"
 
 	corev1 "k8s.io/api/core/v1"
@@ -31,27 +32,59 @@ func (o *Operator) labelNodes(ctx context.Context, namespace, name string, worke
 			wanted[p.Spec.NodeName] = true
 		}
 	}
-	label := plan.CacheLabel(namespace, name)
-	var labelled corev1.NodeList
-	if err := o.Fresh.List(ctx, &labelled, client.HasLabels{label}); err != nil {
-		return err
-	}
-	var failed error
-	for _, n := range labelled.Items {
-		if !wanted[n.Name] {
-			failed = errors.Join(failed, o.labelNode(ctx, n.Name, label, "null"))
-		}
-		delete(wanted, n.Name)
-	}
-	for node := range wanted {
-		failed = errors.Join(failed, o.labelNode(ctx, node, label, `"true"`))
-	}
-	return failed
+	return o.setLabel(ctx, plan.CacheLabel(namespace, name), wanted)
 }
 
-func (o *Operator) labelNode(ctx context.Context, name, label, value string) error {
-	node := &corev1.Node{}
-	node.Name = name
-	patch := fmt.Sprintf(`{"metadata":{"labels":{%q:%s}}}`, label, value)
-	return client.IgnoreNotFound(o.Patch(ctx, node, client.RawPatch(types.MergePatchType, []byte(patch))))
+// unlabelNodes removes all labels of a dataset.
+func (o *Operator) unlabelNodes(ctx context.Context, dataset client.ObjectKey) error {
+	homes, err := o.homesOf(ctx, dataset)
+	homes.ForgetAll()
+	return errors.Join(err, o.changeLabels(ctx, homes.Changes()), o.setLabel(ctx, nodelabel.Cache(dataset), nil), o.setLabel(ctx, nodelabel.Mount(dataset), nil))
+}
+
+// nodesWith returns the names of the nodes that have a label.
+func (o *Operator) nodesWith(ctx context.Context, label string) (map[string]bool, error) {
+	var nodes corev1.NodeList
+	err := o.Fresh.List(ctx, &nodes, client.HasLabels{label})
+	names := map[string]bool{}
+	for _, n := range nodes.Items {
+		names[n.Name] = true
+	}
+	return names, err
+}
+
+// setLabel gives a label to the wanted nodes, and takes it from all others.
+func (o *Operator) setLabel(ctx context.Context, label string, wanted map[string]bool) error {
+	labeled, err := o.nodesWith(ctx, label)
+	if err != nil {
+		return err
+	}
+	changes := nodelabel.Changes{}
+	for node := range labeled {
+		if !wanted[node] {
+			changes.Set(node, label, "")
+		}
+	}
+	for node := range wanted {
+		if !labeled[node] {
+			changes.Set(node, label, "true")
+		}
+	}
+	return o.changeLabels(ctx, changes)
+}
+
+func (o *Operator) changeLabels(ctx context.Context, changes nodelabel.Changes) (err error) {
+	for name, labels := range changes {
+		values := map[string]any{}
+		for label, value := range labels {
+			if values[label] = value; value == "" {
+				values[label] = nil
+			}
+		}
+		patch, _ := json.Marshal(map[string]any{"metadata": map[string]any{"labels": values}}) // strings cannot fail
+		node := &corev1.Node{}
+		node.Name = name
+		err = errors.Join(err, client.IgnoreNotFound(o.Patch(ctx, node, client.RawPatch(types.MergePatchType, patch))))
+	}
+	return err
 }

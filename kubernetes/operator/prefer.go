@@ -17,6 +17,7 @@ import (
 	"slices"
 	"time"
 
+	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/kubernetes/plan"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
@@ -30,7 +31,7 @@ import (
 )
 
 // prefers has new pods prefer the nodes that cache the datasets which they use, and marks their volumes of references as
-// read-only, as the driver requires. Pods are made without it when it does not answer.
+// read-only, as the driver requires. A worker prefers its own last node. Pods are made without it when it does not answer.
 type prefers struct{ *Operator }
 
 // Handle implements [admission.Handler].
@@ -54,16 +55,40 @@ func (p prefers) Handle(ctx context.Context, r admission.Request) admission.Resp
 			claim.Spec.VolumeName == "" || p.Get(ctx, client.ObjectKey{Name: claim.Spec.VolumeName}, &volume) != nil {
 			continue
 		}
-		if namespace, dataset, ok := plan.DatasetOf(&volume); ok {
-			labels = append(labels, plan.CacheLabel(namespace, dataset))
-			warnings = append(warnings, p.warnWriter(ctx, r, &pod, v, &claim, client.ObjectKey{Namespace: namespace, Name: dataset})...)
+		if dataset := p.datasetOf(&volume); dataset.Name != "" {
+			labels = append(labels, nodelabel.Cache(dataset))
+			warnings = append(warnings, p.warnWriter(ctx, r, &pod, v, &claim, dataset)...)
 		}
 	}
+	patch = append(patch, p.homePatch(ctx, &pod)...)
 	patch = append(patch, preferencePatch(&pod, labels)...)
 	if len(patch) == 0 {
 		return admission.Allowed("").WithWarnings(warnings...)
 	}
 	return admission.Patched("", patch...).WithWarnings(warnings...)
+}
+
+// homePatch has a worker prefer its own home. Its preference for a node without other workers would outweigh that while they restart too, so
+// it is dropped where every node is a home already.
+func (p prefers) homePatch(ctx context.Context, pod *corev1.Pod) (patch []webhook.JSONPatchOp) {
+	const preferred = "/preferredDuringSchedulingIgnoredDuringExecution/"
+	n, numbered := numberOf(pod.Name)
+	i, label, found := nodelabel.OwnHome(&pod.Spec, n)
+	if !numbered || !found {
+		return nil
+	}
+	patch = append(patch, webhook.JSONPatchOp{
+		Operation: "replace", Path: fmt.Sprint("/spec/affinity/nodeAffinity", preferred, i, "/preference/matchExpressions/0/key"), Value: label,
+	})
+	if !nodelabel.Spreads(pod) {
+		return patch
+	}
+	var nodes corev1.NodeList
+	err := p.Fresh.List(ctx, &nodes, client.MatchingLabelsSelector{Selector: nodelabel.NoHomes(&pod.Spec, i)}, client.Limit(20))
+	if err == nil && nodes.Continue == "" && !slices.ContainsFunc(nodes.Items, func(node corev1.Node) bool { return nodelabel.Admits(&node, &pod.Spec) }) {
+		patch = append(patch, webhook.JSONPatchOp{Operation: "remove", Path: "/spec/affinity/podAntiAffinity" + preferred + "0"})
+	}
+	return patch
 }
 
 // warnWriter tells why a pod may be unable to write to a dataset: all that it would hear itself is "Permission denied". kubectl prints
@@ -151,7 +176,8 @@ func (o *Operator) ServePreferencesAt(m ctrl.Manager, namespace, host string, po
 			hook.Webhooks[i].ClientConfig.CABundle = public
 			// Servers before 1.27 ignore this here, and would refuse it in a manifest.
 			hook.Webhooks[i].MatchConditions = []admissionregistrationv1.MatchCondition{
-				{Name: "has-claims", Expression: "has(object.spec.volumes) && object.spec.volumes.exists(v, has(v.persistentVolumeClaim))"},
+				{Name: "has-claims", Expression: "has(object.spec.volumes) && object.spec.volumes.exists(v, has(v.persistentVolumeClaim)) || " +
+					"object.spec.containers.exists(c, c.name == 'goosefs-worker')"},
 			}
 		}
 		return o.Patch(ctx, &hook, client.MergeFrom(before))

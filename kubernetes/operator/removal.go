@@ -41,6 +41,7 @@ func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructure
 	}
 	o.sessions.forget(runtime.GetNamespace() + "/" + runtime.GetName())
 	o.networks.Delete(runtime.GetUID())
+	o.waits.Delete(runtime.GetUID())
 	took := min(time.Since(removalBegan(runtime)), time.Since(o.started)) // nothing was tried while no operator ran
 	limit := patienceFor(left)
 	late := took > limit
@@ -50,7 +51,7 @@ func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructure
 	if err != nil && o.awaitStored(ctx, runtime) != nil { // the error may have come before that, and the pods go with the runtime
 		return ctrl.Result{RequeueAfter: soon}, nil
 	}
-	err = errors.Join(err, o.labelNodes(ctx, runtime.GetNamespace(), runtime.GetName(), nil))
+	err = errors.Join(err, o.unlabelNodes(ctx, client.ObjectKeyFromObject(runtime)))
 	if left != "" || err != nil {
 		if err != nil {
 			left = strings.TrimSpace(left + " " + err.Error())

@@ -9,7 +9,7 @@
 //     that no other could take over, and no master while another is still joining.
 //   - scale down: workers hand over first. A worker that is not running is kept while changes are pending, and so is the last one when you
 //     scale to 0.
-//   - upgrade the operator, or edit the runtime: pods are replaced one at a time. Workers of an earlier operator, and a single master with
+//   - upgrade the operator, or edit the runtime: pods restart one at a time; see package rollout. Workers of an earlier operator, and a single master with
 //     its journal in the pod, are replaced when nothing is pending: pause programs that write all the time.
 //   - take a writable pvc:// or local:// mount away, or change its volume: the edit is refused until nothing is pending: pause programs
 //     that write.
@@ -33,6 +33,8 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/kubernetes/internal/defaults"
+	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/internal/prestop"
 	"goosefs/kubernetes/plan"
 	"goosefs/manifest"
@@ -45,10 +47,12 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/record"
 	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
+	"sigs.k8s.io/controller-runtime/pkg/predicate"
 )
 
 const (
@@ -82,13 +86,17 @@ type Operator struct {
 	sessions sessions
 	said     sync.Map // events
 	networks sync.Map // the wire.Network to a runtime's masters, by its UID
+	waits    sync.Map // the *rollout.Wait of a runtime's workers, by its UID
+	idle     sync.Map // the demand.Idle of a runtime's mounts, by its key
+	cache    client.Reader
 	written  written
 	started  time.Time
 }
 
 // Start has the manager call the operator.
 func (o *Operator) Start(m ctrl.Manager) error {
-	o.started = time.Now()
+	o.started, o.cache = time.Now(), m.GetCache()
+	ofBucket := handler.EnqueueRequestsFromMapFunc(o.volumeOfBucket)
 	referrers := handler.EnqueueRequestsFromMapFunc(referrersOf(m.GetCache()))
 	err := ctrl.NewControllerManagedBy(m).Named("goosefsruntime").For(object("GooseFSRuntime")).
 		Owns(&appsv1.StatefulSet{}).Owns(&appsv1.DaemonSet{}).
@@ -100,6 +108,11 @@ func (o *Operator) Start(m ctrl.Manager) error {
 	return errors.Join(err,
 		ctrl.NewControllerManagedBy(m).Named("guard").For(object("GooseFSRuntime")).Owns(&appsv1.StatefulSet{}).
 			WithOptions(controller.Options{MaxConcurrentReconciles: 32}).Complete(guard{o, prestop.Release}),
+		ctrl.NewControllerManagedBy(m).Named("demand").For(object("GooseFSRuntime"), builder.WithPredicates(predicate.GenerationChangedPredicate{})).
+			Owns(&appsv1.DaemonSet{}).Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(o.demandedBy)).
+			WithOptions(controller.Options{MaxConcurrentReconciles: 4}).Complete(mountsOnDemand{o}),
+		ctrl.NewControllerManagedBy(m).Named("bucket").For(&corev1.PersistentVolume{}).
+			Watches(object("Dataset"), ofBucket).Watches(object("GooseFSRuntime"), ofBucket).Complete(buckets{o}),
 		ctrl.NewControllerManagedBy(m).Named("dataload").For(object("DataLoad")).Complete(loads{o}),
 		ctrl.NewControllerManagedBy(m).Named("claim").For(&corev1.PersistentVolumeClaim{}).Complete(claims{o}),
 		ctrl.NewControllerManagedBy(m).Named("volume").For(&corev1.PersistentVolume{}).Complete(volumes{o}))
@@ -185,9 +198,31 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	if err := o.protect(ctx, runtime, &cluster); err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, err)
 	}
+	mounts, err := o.chooseDefaults(ctx, runtime, &cluster)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	pods, err := o.podsOf(ctx, runtime)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	inPlace, err := o.keepPods(ctx, runtime, &cluster, pods)
+	if err != nil {
+		return o.stopAt(ctx, runtime, dataset, cluster, err)
+	}
 	objects, scaling, err := o.admitAndScale(ctx, runtime, &cluster)
 	if err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, err)
+	}
+	// The nodes get their labels before any pod is replaced.
+	cleaning, err := o.followWorkers(ctx, runtime, cluster, templateOf(objects, runtime, "worker"), pods)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	if mounts != nil && defaults.PolicyOf(mounts.GetAnnotations()) == demand.Everywhere && cluster.Pods.Fuse.CleanPolicy != demand.Everywhere {
+		if added, err := o.labelUsers(ctx, runtime); added || err != nil {
+			return ctrl.Result{RequeueAfter: soon}, err
+		}
 	}
 	replaced := false
 	for _, object := range objects {
@@ -200,7 +235,7 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	if replaced { // until a set is back, what is seen of it means nothing
 		return ctrl.Result{RequeueAfter: soon}, nil
 	}
-	if err := o.dropServices(ctx, cluster, runtime); err != nil {
+	if err := errors.Join(o.updatePods(ctx, runtime, objects, pods, inPlace), o.dropServices(ctx, cluster, runtime)); err != nil {
 		return ctrl.Result{}, err
 	}
 	seen, err := o.look(ctx, runtime)
@@ -224,16 +259,12 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 		return ctrl.Result{}, err
 	}
 	if !seen.Bound() {
-		pods, err := o.podsOf(ctx, runtime)
-		if err != nil {
-			return ctrl.Result{}, err
-		}
 		seen.Problem, seen.PendingPod = cmp.Or(seen.Problem, noPods), cluster.WhyPending(slices.Concat(pods["master"], pods["worker"]))
 	} else if replaced, err = o.show(ctx, runtime, cluster); err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, err)
 	}
 	next := later
-	if replaced || !seen.Bound() || !seen.Facts.Counted || seen.Mounts.Ready < seen.Mounts.Desired || seen.Workers.Ready < seen.Workers.Desired ||
+	if replaced || cleaning || cluster.Kept.Workers || !seen.Bound() || !seen.Facts.Counted || seen.Mounts.Ready < seen.Mounts.Desired || seen.Workers.Ready < seen.Workers.Desired ||
 		seen.Masters.Ready < seen.Masters.Desired || int(seen.Masters.Desired) != cluster.Runtime.Master.Replicas || int(seen.Workers.Desired) != cluster.Runtime.Replicas {
 		next = soon
 	}

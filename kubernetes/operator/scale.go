@@ -13,6 +13,7 @@ import (
 	"time"
 
 	goosefs "goosefs/client"
+	"goosefs/kubernetes/internal/rollout"
 	"goosefs/kubernetes/plan"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -137,7 +138,7 @@ func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running
 		if !ok {
 			continue
 		}
-		if !p.DeletionTimestamp.IsZero() && n < wanted { // it hands over because it stops, and cannot stay
+		if (!p.DeletionTimestamp.IsZero() || rollout.Restarting(&p)) && n < wanted { // it hands over because it stops, and cannot stay
 			continue
 		}
 		i := slices.IndexFunc(workers, func(w goosefs.Worker) bool { return w.Live && w.Host == p.Status.PodIP })

@@ -18,6 +18,9 @@ func (o *Operator) show(ctx context.Context, runtime client.Object, c plan.Clust
 			return false, err
 		}
 	}
+	if o.bucketOf(runtime) != "" { // the user has made both
+		return false, nil
+	}
 	volume, claim := c.Volume()
 	there, err := o.findOwn(ctx, runtime, volume)
 	if err != nil {

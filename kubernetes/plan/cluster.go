@@ -8,7 +8,7 @@
 //   - StatefulSet hbase-master, services hbase-master-0 …: the masters. The journal of a writable Dataset is on a claim. Otherwise it is in
 //     the pod, and a new pod gets it from the other masters.
 //   - StatefulSet hbase-worker: the workers, as root, with their cache in the nodes' folders of tieredstore.
-//   - DaemonSet hbase-fuse: serves the FUSE mount on each node, without privileges.
+//   - DaemonSet hbase-fuse: serves the FUSE mount on each node, or on those that need it, without privileges.
 //   - DaemonSet goosefs-csi, in the operator's namespace: the driver csi.goosefs.io, which mounts below /run/goosefs and shows the mounts
 //     to pods; privileged.
 //   - ConfigMap hbase-config: the properties. Masters and workers restart, one after the other, when one of their properties changes.
@@ -21,6 +21,7 @@
 //   - Secret runtime-UID, in the operator's namespace: the operator's copy of the masters' certificate and authority.
 //   - DaemonSet cleaner-UID, in the operator's namespace: removes the workers' folders from the nodes when the runtime or its namespace is
 //     deleted.
+//   - Pods cleaner-UID-…, in the operator's namespace: remove the folders that a worker has left on a node for good.
 package plan
 
 import (
@@ -29,9 +30,11 @@ import (
 	"path"
 	"strconv"
 
+	"goosefs/kubernetes/internal/defaults"
 	"goosefs/manifest"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 )
 
 // Options are the same for all clusters.
@@ -43,6 +46,8 @@ type Options struct {
 	// HostPaths are the folders of nodes below which runtimes may choose theirs; {namespace} stands for the runtime's. nil allows all.
 	// It is a pointer so that options can be compared.
 	HostPaths *[]string
+	// PullSecrets are the names of Secrets for the image, with commas between them. Pods look for them in their own namespace.
+	PullSecrets string
 }
 
 // A Cluster is a dataset, and the processes that serve it.
@@ -66,6 +71,10 @@ type Cluster struct {
 	UnlabelledOperator bool
 	// TLS is the value of goosefs.security.tls.mode; empty for a runtime that has never had TLS. See [Cluster.TLSMode].
 	TLS string
+	// Environment is what the defaults of the pods have to fit into.
+	Environment defaults.Environment
+	// Kept says whose pods the StatefulSets must not replace now, because an upgrade would disturb jobs.
+	Kept struct{ Masters, Workers bool }
 }
 
 // Ports of the processes. A property in the runtime may change them.
@@ -89,6 +98,10 @@ const (
 
 func (c Cluster) name() string      { return c.Runtime.Name }
 func (c Cluster) namespace() string { return c.Runtime.Namespace }
+
+func (c Cluster) key() types.NamespacedName {
+	return types.NamespacedName{Namespace: c.namespace(), Name: c.name()}
+}
 
 // MasterName is the name of a master's pod, and of the service that leads to it.
 func MasterName(runtime string, i int) string { return fmt.Sprintf("%s-master-%d", runtime, i) }

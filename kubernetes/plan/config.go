@@ -64,7 +64,7 @@ func (c Cluster) site(p ports) (map[string]string, error) {
 	if c.NeedsKey() {
 		site[keyProperty] = keyFolder + "/" + keyFile
 	}
-	maps.Copy(site, properties.OfTiers(c.Runtime.Levels))
+	maps.Copy(site, properties.OfTiers(c.fittedLevels()))
 	if c.Pods.Hadoop != "" {
 		site["goosefs.underfs.hdfs.configuration"] = hadoopFolder
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/kubernetes/internal/podtask"
+
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -73,7 +75,7 @@ func (c Cluster) confine(pod *corev1.PodSpec) {
 	if len(wanted) > 0 {
 		pod.InitContainers = append(pod.InitContainers, corev1.Container{
 			Name: "find-folders", Image: process.Image, ImagePullPolicy: process.ImagePullPolicy, Resources: process.Resources,
-			Command: []string{"/bin/true"}, VolumeMounts: wanted,
+			Command: podtask.Task{}.CommandLine(), VolumeMounts: wanted,
 		})
 	}
 }

@@ -1,9 +1,10 @@
 package plan
 
 import (
-	"fmt"
 	"path"
 	"slices"
+
+	"goosefs/kubernetes/internal/podtask"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -72,7 +73,7 @@ func (c Cluster) ownJournal(pod *corev1.PodSpec) {
 	master := pod.Containers[0]
 	pod.InitContainers = append(pod.InitContainers, corev1.Container{
 		Name: "own-folder", Image: master.Image, ImagePullPolicy: master.ImagePullPolicy, Resources: master.Resources,
-		Command:         []string{"sh", "-c", fmt.Sprintf("chown %d:%[1]d %s && chmod 700 %[2]s", user, workFolder)},
+		Command:         podtask.Task{Own: &podtask.Own{Folder: workFolder, User: user, Private: true}}.CommandLine(),
 		VolumeMounts:    []corev1.VolumeMount{{Name: journalName, MountPath: workFolder}},
 		SecurityContext: &corev1.SecurityContext{RunAsUser: new(int64(0)), RunAsNonRoot: new(false)},
 	})

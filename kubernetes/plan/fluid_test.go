@@ -27,7 +27,7 @@ func TestFluidManifests(t *testing.T) {
 		"every-field.yaml": slices.Concat([]string{
 			"spec.cleanCachePolicy", "spec.data.pin", "spec.dataRestoreLocation", "spec.goosefsVersion", "spec.initUsers",
 			"spec.jobMaster", "spec.jobWorker", "spec.runAs",
-		}, component("fuse", "cleanPolicy", "image", "imagePullPolicy", "imageTag"),
+		}, component("fuse", "image", "imagePullPolicy", "imageTag"),
 			component("apiGateway", "annotations", "jvmOptions[0][goosefs.user.unheard.of]", "nodeSelector", "ports", "replicas"),
 			component("master", "enabled", "jvmOptions[0][goosefs.user.unheard.of]", "ports"),
 			component("worker", "enabled", "jvmOptions[0][goosefs.user.unheard.of]", "ports", "replicas")),

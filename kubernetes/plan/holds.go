@@ -147,10 +147,15 @@ func (c Cluster) holdWorkers(set *appsv1.StatefulSet) {
 
 func hold(set *appsv1.StatefulSet, update bool) {
 	set.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int64(stopWithin.Seconds()))
-	kept := int32(0) // pods with a lower number are not replaced
+	kept := int32(0)
 	if update {
 		kept = *set.Spec.Replicas
 	}
+	partition(set, kept)
+}
+
+// partition keeps the pods with a lower number from being replaced.
+func partition(set *appsv1.StatefulSet, kept int32) {
 	set.Spec.UpdateStrategy = appsv1.StatefulSetUpdateStrategy{
 		Type: appsv1.RollingUpdateStatefulSetStrategyType, RollingUpdate: &appsv1.RollingUpdateStatefulSetStrategy{Partition: &kept},
 	}

@@ -150,7 +150,7 @@ spec:
 			change: func(c *Cluster) { c.Durable = &Durable{} },
 			has:    []string{"volumeClaimTemplates", "durable=2", "durable.min=1"}, not: []string{"storageClassName", "initContainers", "emptyDir"},
 		},
-		"no default class": {change: func(c *Cluster) { c.Durable = &Durable{OnNodes: true} }, has: []string{"storageClassName: goosefs-journal", "chown 1000:1000"}},
+		"no default class": {change: func(c *Cluster) { c.Durable = &Durable{OnNodes: true} }, has: []string{"storageClassName: goosefs-journal", `"user":1000,"private":true`}},
 		"its own choices": {
 			more:   "  properties: {goosefs.user.file.replication.durable: '3', goosefs.worker.stop.timeout: 1min}\n  master: {volumeClaimTemplates: [{metadata: {name: mine}}]}\n",
 			change: func(c *Cluster) { c.Durable = &Durable{OnNodes: true} },
@@ -188,7 +188,7 @@ spec:
 				}
 			}
 		}
-		if script := c.Cleaner().Spec.Template.Spec.Containers[0].Command[2]; !strings.Contains(script, "default/d/journals default/d/drafts") {
+		if script := c.Cleaner().Spec.Template.Spec.Containers[0].Command[2]; !strings.Contains(script, `"journals","drafts"`) {
 			t.Errorf("%s: journals and drafts stay on the nodes: %s", name, script)
 		}
 	}

@@ -73,6 +73,9 @@ func (c Cluster) allowed() (folders []string) {
 	for _, folder := range *c.HostPaths {
 		folders = append(folders, strings.ReplaceAll(folder, "{namespace}", c.namespace()))
 	}
+	if c.namespace() == c.installedIn() { // the runtimes of volumes that name a bucket cache there
+		folders = append(folders, spoolOnNodes)
+	}
 	return folders
 }
 

@@ -13,7 +13,8 @@ func honoured() []string {
 	names := []string{
 		"status", "spec.podMetadata", "spec.imagePullSecrets", "spec.volumes", "spec.hadoopConfig", "spec.disablePrometheus", "spec.serviceAccountName",
 		"spec.tolerations", "spec.nodeAffinity", "spec.placement", "spec.runtimes", "spec.apiGateway.resources",
-		"spec.master.volumeClaimTemplates", "spec.worker.volumeClaimTemplates", "spec.fuse.global", // mounts are everywhere
+		"spec.master.volumeClaimTemplates", "spec.worker.volumeClaimTemplates", "spec.fuse.cleanPolicy",
+		"spec.fuse.global", // mounts are on any node
 	}
 	for _, role := range []string{"master", "worker", "fuse"} {
 		for _, field := range []string{"podMetadata", "labels", "annotations", "nodeSelector", "tolerations", "affinity", "resources", "priorityClassName", "schedulerName", "volumeMounts", "imagePullSecrets", "serviceAccountName"} {

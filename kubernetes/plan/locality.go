@@ -1,29 +1,21 @@
 package plan
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"slices"
 
+	"goosefs/kubernetes/internal/nodelabel"
+
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 )
 
 // A node has a label for each dataset that is cached there. Pods that use the dataset prefer such nodes.
 
-const (
-	cachePrefix  = "cache.goosefs.io/"
-	mostInLabel  = 63 // characters behind the prefix
-	preferWeight = 50 // of 100
-)
+const preferWeight = 50 // of 100
 
 // CacheLabel is the label of nodes that cache a dataset.
 func CacheLabel(namespace, dataset string) string {
-	name := namespace + "." + dataset
-	if len(name) > mostInLabel {
-		sum := sha256.Sum256([]byte(name))
-		name = name[:mostInLabel-17] + "." + hex.EncodeToString(sum[:8])
-	}
-	return cachePrefix + name
+	return nodelabel.Cache(types.NamespacedName{Namespace: namespace, Name: dataset})
 }
 
 // Prefer has a pod prefer the nodes that cache datasets, given by their labels. It says whether that is new to the pod.

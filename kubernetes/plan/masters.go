@@ -42,6 +42,9 @@ func (c Cluster) masterSet(p ports, config string) *appsv1.StatefulSet {
 		set.Spec.PersistentVolumeClaimRetentionPolicy = deleteClaims()
 	}
 	c.holdMasters(set, p)
+	if c.Kept.Masters {
+		partition(set, *set.Spec.Replicas)
+	}
 	return set
 }
 

@@ -4,6 +4,8 @@ import (
 	"path"
 	"strings"
 
+	"goosefs/kubernetes/internal/demand"
+	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/manifest/properties"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -17,7 +19,7 @@ const (
 	driverFolder = ".driver" // of its socket, in the node's folder
 )
 
-// mountSet serves the mount of the dataset on every node. The driver keeps the mount while a pod is replaced.
+// mountSet serves the mount of the dataset on every node, or on those with its label. The driver keeps the mount while a pod is replaced.
 func (c Cluster) mountSet(p ports, config string) *appsv1.DaemonSet {
 	driver := path.Join(c.NodeFolder, driverFolder)
 	container := corev1.Container{
@@ -42,9 +44,14 @@ func (c Cluster) mountSet(p ports, config string) *appsv1.DaemonSet {
 	if len(template.Spec.Tolerations) == 0 {
 		template.Spec.Tolerations = []corev1.Toleration{{Operator: corev1.TolerationOpExists}} // programs may run on any node
 	}
+	if c.Pods.Fuse.CleanPolicy != demand.Everywhere {
+		template.Spec.NodeSelector = merged(template.Spec.NodeSelector, map[string]string{nodelabel.Mount(c.key()): "true"})
+	}
+	meta := c.meta(c.name()+"-fuse", roleFuse)
+	meta.Annotations = c.Environment.History.Annotations(c.Pods.Fuse.CleanPolicy)
 	return &appsv1.DaemonSet{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "apps/v1", Kind: "DaemonSet"},
-		ObjectMeta: c.meta(c.name()+"-fuse", roleFuse),
+		ObjectMeta: meta,
 		Spec: appsv1.DaemonSetSpec{
 			Selector: selecting(c.selector(roleFuse)), Template: template,
 			// Before Linux 6.9 a new pod takes the mount away from running programs, so when is for people to say.

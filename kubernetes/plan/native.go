@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/kubernetes/internal/podtask"
 	"goosefs/manifest"
 	"goosefs/roles/apply"
 
@@ -115,7 +116,7 @@ func sparingSources(set *appsv1.StatefulSet) *appsv1.StatefulSet {
 	if len(set.Spec.VolumeClaimTemplates) > 0 {
 		pod.InitContainers = append(pod.InitContainers, corev1.Container{
 			Name: "own-journal", Image: master.Image, ImagePullPolicy: master.ImagePullPolicy, Resources: master.Resources,
-			Command:         []string{"chown", fmt.Sprintf("%d:%d", user, user), workFolder},
+			Command:         podtask.Task{Own: &podtask.Own{Folder: workFolder, User: user}}.CommandLine(),
 			VolumeMounts:    []corev1.VolumeMount{{Name: set.Spec.VolumeClaimTemplates[0].Name, MountPath: workFolder}},
 			SecurityContext: &corev1.SecurityContext{RunAsUser: new(int64(0)), RunAsNonRoot: new(false)},
 		})

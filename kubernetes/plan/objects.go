@@ -24,6 +24,9 @@ func (c Cluster) Processes() ([]Object, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.Pods.Fuse.CleanPolicy.Check(); err != nil {
+		return nil, err
+	}
 	site, err := c.site(p)
 	if err != nil {
 		return nil, err
@@ -80,7 +83,7 @@ func (c Cluster) Volume() (*corev1.PersistentVolume, *corev1.PersistentVolumeCla
 		modes = append(modes, corev1.PersistentVolumeAccessMode(mode))
 	}
 	name := cmp.Or(c.Record.Volume, UniqueVolumeName(c.namespace(), c.name()))
-	volume, claim := boundPair(name, types.NamespacedName{Namespace: c.namespace(), Name: c.name()}, modes, map[string]string{"namespace": c.namespace(), "dataset": c.name()})
+	volume, claim := boundPair(name, c.key(), modes, map[string]string{"namespace": c.namespace(), "dataset": c.name()})
 	volume.Labels, claim.ObjectMeta = c.labels(""), c.meta(c.name(), "")
 	return volume, claim
 }

@@ -257,13 +257,13 @@ func TestCleaner(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := strings.Split(c.Cleaner().Spec.Template.Spec.Containers[0].Command[2], "\n")
-	want := []string{
-		"cd /folder-0", "rm -rf default/hbase/hbase-worker-[0-9]* default/hbase/goosefsworker; rmdir default/hbase default", "cd /folder-1",
-		"goosefs csi end --mounts . default/hbase; rm -f default/hbase/sockets/* default/hbase/groups/*; rmdir default/hbase/sockets default/hbase/groups default/hbase/goosefs-fuse default/hbase default",
-		"touch /done", "exec sleep 3600",
+	want := `{"clean":{"folders":[{"root":"/folder-0","path":"/folder-0/default/hbase","remove":["hbase-worker-[0-9]*","goosefsworker"]},` +
+		`{"root":"/folder-1","path":"/folder-1/default/hbase","remove":["sockets","groups"],"empty":["goosefs-fuse"]}],"mount":"default/hbase","mounts":"/folder-1"},"stay":true}`
+	if got := c.Cleaner().Spec.Template.Spec.Containers[0].Command[2]; got != want {
+		t.Errorf("got %s", got)
 	}
-	if !slices.Equal(got, want) {
-		t.Errorf("got\n%s", strings.Join(got, "\n"))
+	want = `{"clean":{"folders":[{"root":"/folder-0","path":"/folder-0/default/hbase","remove":["hbase-worker-1"]}]}}`
+	if got := c.WorkerCleaner("n", 1).Spec.Containers[0].Command[2]; got != want {
+		t.Errorf("for one worker: %s", got)
 	}
 }

@@ -2,11 +2,17 @@ package plan
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"goosefs/kubernetes/internal/defaults"
+	"goosefs/kubernetes/internal/demand"
+	"goosefs/kubernetes/internal/rollout"
 	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
@@ -53,6 +59,8 @@ type Pod struct {
 	Pull          []corev1.LocalObjectReference `json:"imagePullSecrets"`
 
 	Claims []corev1.PersistentVolumeClaim `json:"volumeClaimTemplates"` // of masters: the first is for the journal; of workers: one for each folder
+
+	CleanPolicy demand.Policy `json:"cleanPolicy,omitempty"` // of mounts
 }
 
 // Meta are labels and annotations for pods.
@@ -92,7 +100,8 @@ func decode(spec, into any) error {
 // template makes the pods of a role.
 func (c Cluster) template(role string, of Pod, process manifest.Process, config string, container corev1.Container, volumes ...corev1.Volume) corev1.PodTemplateSpec {
 	container.Name, container.Image, container.ImagePullPolicy = role, c.Image, corev1.PullPolicy(c.PullPolicy)
-	container.Resources = of.Resources
+	kind, tiers := c.defaultsOf(role)
+	container.Resources, _ = c.Environment.Resources(kind, of.Resources, tiers)
 	for _, name := range slices.Sorted(maps.Keys(process.Env)) {
 		container.Env = append(container.Env, corev1.EnvVar{Name: name, Value: process.Env[name]})
 	}
@@ -103,16 +112,60 @@ func (c Cluster) template(role string, of Pod, process manifest.Process, config 
 	volumes = c.addCertificate(role, &container, volumes)
 	template := corev1.PodTemplateSpec{Spec: corev1.PodSpec{
 		Containers: []corev1.Container{container}, Volumes: append(volumes, c.Pods.Volumes...),
-		NodeSelector: of.NodeSelector, Affinity: of.Affinity, Tolerations: of.Tolerations,
-		PriorityClassName: of.PriorityClass, SchedulerName: of.Scheduler, ImagePullSecrets: append(of.Pull, c.Pods.Pull...),
+		NodeSelector: of.NodeSelector, Affinity: of.Affinity.DeepCopy(), Tolerations: of.Tolerations,
+		PriorityClassName: c.Environment.Priority(of.PriorityClass), SchedulerName: of.Scheduler, ImagePullSecrets: c.pullSecrets(of.Pull),
 		ServiceAccountName:           cmp.Or(of.Account, c.Pods.Account),
 		AutomountServiceAccountToken: new(false), // the processes ask Kubernetes nothing; workload identity brings a token of its own
 		EnableServiceLinks:           new(false),
 	}}
 	c.confine(&template.Spec)
 	template.Labels = merged(c.Pods.Meta.Labels, of.Meta.Labels, of.Labels, c.labels(role))
-	template.Annotations = merged(c.Pods.Meta.Annotations, of.Meta.Annotations, of.Annotations, map[string]string{"goosefs.io/config": config})
+	template.Annotations = merged(kind.Annotations(), c.Pods.Meta.Annotations, of.Meta.Annotations, of.Annotations,
+		map[string]string{rollout.ConfigAnnotation: config, rollout.SpecAnnotation: c.specSum(role, of, process)})
 	return template
+}
+
+// defaultsOf returns the row of a role in the table of defaults, and the bytes that its pods cache in memory.
+func (c Cluster) defaultsOf(role string) (kind defaults.Role, tiers int64) {
+	switch {
+	case role == roleMaster:
+		return defaults.Master, 0
+	case role == roleWorker:
+		return defaults.Worker, c.memoryTiers()
+	case c.Pods.Fuse.CleanPolicy == demand.Everywhere:
+		return defaults.Mount, 0
+	}
+	return defaults.MountOnDemand, 0
+}
+
+// specSum is the value of [rollout.SpecAnnotation]. It leaves out what the pods follow without a restart.
+func (c Cluster) specSum(role string, of Pod, process manifest.Process) string {
+	of.Claims = nil
+	said := []any{of, process, c.Pods.Meta, c.Pods.Pull, c.Pods.Volumes, c.Pods.Account, c.Pods.Hadoop, c.Environment.Inherited}
+	if role != roleFuse {
+		said = append(said, c.Native)
+	}
+	if role == roleWorker {
+		volumes, _, mounts := c.tierVolumes()
+		said = append(said, volumes, mounts, c.Pods.Dataset, c.Runtime.Proxy, c.Pods.Proxy.Resources)
+	}
+	text, _ := json.Marshal(said) // it was read from JSON
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:8])
+}
+
+// pullSecrets are those of a role, of the runtime, and of the installation.
+func (c Cluster) pullSecrets(ofRole []corev1.LocalObjectReference) (all []corev1.LocalObjectReference) {
+	named := slices.Concat(ofRole, c.Pods.Pull)
+	for name := range strings.SplitSeq(c.PullSecrets, ",") {
+		named = append(named, corev1.LocalObjectReference{Name: name})
+	}
+	for _, secret := range named {
+		if secret.Name != "" && !slices.Contains(all, secret) {
+			all = append(all, secret)
+		}
+	}
+	return all
 }
 
 func merged(all ...map[string]string) map[string]string {

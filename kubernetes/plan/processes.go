@@ -41,10 +41,6 @@ func (c Cluster) statefulSet(name, role string, replicas int, template corev1.Po
 	}
 }
 
-func running(script string) corev1.ProbeHandler {
-	return corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: []string{"sh", "-c", script}}}
-}
-
 func port(name string, number int) corev1.ContainerPort {
 	return corev1.ContainerPort{Name: name, ContainerPort: int32(number), Protocol: corev1.ProtocolTCP}
 }

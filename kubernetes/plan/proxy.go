@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"goosefs/kubernetes/internal/defaults"
 	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
@@ -27,9 +28,9 @@ func (c Cluster) addProxy(pod *corev1.PodSpec, p ports) {
 		Env:            slices.Concat(worker.Env, javaOptions("GOOSEFS_PROXY_JAVA_OPTS", manifest.Process{Properties: own})),
 		Ports:          []corev1.ContainerPort{port("s3", p.proxy), port("proxy-web", p.proxyWeb)},
 		ReadinessProbe: readiness(p.proxyWeb),
-		Resources:      c.Pods.Proxy.Resources,
 		VolumeMounts:   slices.Clone(worker.VolumeMounts),
 	}
+	proxy.Resources, _ = c.Environment.Resources(defaults.Proxy, c.Pods.Proxy.Resources, 0)
 	for _, name := range slices.Sorted(maps.Keys(c.Runtime.Proxy.Env)) {
 		proxy.Env = append(proxy.Env, corev1.EnvVar{Name: name, Value: c.Runtime.Proxy.Env[name]})
 	}

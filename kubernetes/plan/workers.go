@@ -6,6 +6,7 @@ import (
 	"path"
 	"strings"
 
+	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/manifest"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -41,6 +42,9 @@ func (c Cluster) workerSet(p ports, config string) *appsv1.StatefulSet {
 	if at := c.Pods.Dataset.NodeAffinity; at != nil && at.Required != nil && template.Spec.Affinity.NodeAffinity == nil {
 		template.Spec.Affinity.NodeAffinity = &corev1.NodeAffinity{RequiredDuringSchedulingIgnoredDuringExecution: at.Required}
 	}
+	if tiers, _, _ := c.tierVolumes(); len(hostPathsAmong(tiers)) > 0 || c.needsSpool() {
+		nodelabel.PreferHomes(template.Spec.Affinity, c.key())
+	}
 	template.Spec.TerminationGracePeriodSeconds = new(int64(45)) // it lets writes end for 30 s
 	c.addProxy(&template.Spec, p)
 	set := c.statefulSet("worker", roleWorker, cmp.Or(c.Now.Workers, c.Runtime.Replicas), template)
@@ -49,6 +53,9 @@ func (c Cluster) workerSet(p ports, config string) *appsv1.StatefulSet {
 		set.Spec.PersistentVolumeClaimRetentionPolicy = deleteClaims()
 	}
 	c.holdWorkers(set)
+	if c.Kept.Workers {
+		partition(set, *set.Spec.Replicas)
+	}
 	return set
 }
 

@@ -15,11 +15,11 @@ import (
 func TestCheckpoints(t *testing.T) {
 	n := installed(t).in("train")
 	w := checkpoints{n, filepath.Join(n.folder, "shared/train")}
-	w.serveBucket()
+	n.serveBucket("train", "out", 9000)
 	n.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: Dataset, metadata: {name: d}, spec: {accessModes: [ReadWriteMany],
   mounts: [{name: out, mountPoint: "s3://out/", options: {aws.accessKeyId: id, aws.secretKey: made-up, fs.s3a.endpoint: "http://10.0.0.11:9000",
     goosefs.underfs.bandwidth.max: 256KB}}]}}`)
-	n.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: d}, spec: {replicas: 2, master: {replicas: 3},
+	n.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: d, annotations: {goosefs.io/upgrade: now}}, spec: {replicas: 2, master: {replicas: 3},
   tieredstore: {levels: [{mediumtype: HDD, path: /mnt/disk1, quota: 1G}]}}}`)
 	w.awaitCluster()
 	if on := n.kubectl("get", "pods", "-l", "role=goosefs-worker", "-o", "jsonpath={.items[*].spec.nodeName}"); on != "n1 n2" && on != "n2 n1" {
@@ -47,6 +47,7 @@ func TestCheckpoints(t *testing.T) {
 			said := n.says("get", "pods", "-l", "role in (goosefs-master,goosefs-worker)", "-o", "jsonpath={.items[*].spec.containers[0].image}")
 			return said, strings.Count(said, ":second") == 5
 		})
+		n.awaitSaid("1 1", "get", "pods", "-l", "role=goosefs-worker", "-o", "jsonpath={.items[*].status.containerStatuses[0].restartCount}")
 		n.kubectl("delete", "pod", "-l", "role=goosefs-fuse", "--timeout=180s")
 		w.awaitCluster()
 	})
@@ -78,17 +79,6 @@ func TestCheckpoints(t *testing.T) {
 type checkpoints struct {
 	node
 	shared string
-}
-
-// serveBucket runs an S3 server on n1, outside of Kubernetes. It ends with the node.
-func (w checkpoints) serveBucket() {
-	w.t.Helper()
-	if err := os.MkdirAll(w.stored(""), 0o755); err != nil {
-		w.t.Fatal(err)
-	}
-	w.run("cp", "../../bin/versitygw", w.shared)
-	w.run("node/on", w.folder, "n1", "sh", "-c",
-		"cd /mnt/shared/train; ./versitygw --quiet --access id --secret made-up --port 10.0.0.11:9000 posix $PWD/buckets >log 2>&1 </dev/null &")
 }
 
 func (w checkpoints) stored(name string) string { return filepath.Join(w.shared, "buckets/out", name) }

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// A claim gets a folder of a dataset with a quota, which goes when the claim does. A pod that uses it prefers the nodes of the cache.
+// A claim gets a folder of a dataset with a quota that can grow, and the folder goes when the claim does. A pod that uses it prefers the nodes of the cache.
 func claim(t *testing.T, n node) {
 	n.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: Dataset, metadata: {name: lab}, spec: {accessModes: [ReadWriteMany],
   mounts: [{mountPoint: "http://source.default.svc.cluster.local/apache/", name: data}]}}`)
 	n.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: lab}, spec: {replicas: 1}}`)
-	n.apply(`{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: homes}, provisioner: csi.goosefs.io,
+	n.apply(`{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: homes}, provisioner: csi.goosefs.io, allowVolumeExpansion: true,
   parameters: {dataset: lab, namespace: default, path: /homes}}`)
 	n.apply(`{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: home}, spec: {storageClassName: homes, accessModes: [ReadWriteMany],
   resources: {requests: {storage: 2Mi}}}}`)
@@ -27,6 +27,9 @@ func claim(t *testing.T, n node) {
 	if said := n.says("exec", "writer", "--", "sh", "-c", "dd if=/dev/zero of=/home/b bs=1000000 count=3 conv=fsync"); !strings.Contains(said, "uota") {
 		t.Errorf("more than the quota fits: %s", said)
 	}
+	n.kubectl("patch", "pvc", "home", "-p", `{"spec": {"resources": {"requests": {"storage": "8Mi"}}}}`)
+	n.awaitSaid("8Mi", "get", "pvc", "home", "-o", "jsonpath={.status.capacity.storage}")
+	n.kubectl("exec", "writer", "--", "sh", "-c", "dd if=/dev/zero of=/home/c bs=1000000 count=3 conv=fsync")
 	folders := func() string { return n.says("exec", "lab-master-0", "--", "goosefs", "fs", "ls", "/homes") }
 	if said := folders(); !strings.Contains(said, "/homes/default-home-") {
 		t.Errorf("there is no folder: %s", said)

@@ -64,7 +64,7 @@ type reading struct {
 func (n node) startReading(sums string) reading {
 	n.t.Helper()
 	r := reading{n, n.command("kubectl", "exec", "hbase-reader", "--", "sh", "-c",
-		`rm -f /tmp/end; until [ -e /tmp/end ]; do (cd /data/hbase && ls -R >/dev/null && find . -type f | sort | xargs sha256sum) || exit 1; done`), &strings.Builder{}, sums}
+		`while :; do (cd /data/hbase && ls -R >/dev/null && find . -type f | sort | xargs sha256sum) || exit 1; rm /tmp/end 2>/dev/null && break; done`), &strings.Builder{}, sums}
 	r.cmd.Stdout, r.cmd.Stderr = r.out, r.out
 	if err := r.cmd.Start(); err != nil {
 		n.t.Fatal(err)

@@ -4,7 +4,7 @@ import (
 	"flag"
 	"log"
 	"os"
-	"strings"
+	"regexp"
 	"testing"
 )
 
@@ -63,6 +63,7 @@ func TestOperator(t *testing.T) {
 			{"Fluid", func(t *testing.T, n node) { adopt(t, n, sums) }},
 			{"Heal", heal},
 			{"Claim", claim},
+			{"Bucket", bucket},
 			{"DeleteRuntime", func(_ *testing.T, n node) { deleteRuntime(n) }},
 			{"DeleteNamespace", func(_ *testing.T, n node) { deleteNamespace(n) }},
 			{"DeleteInForeground", func(_ *testing.T, n node) { deleteInForeground(n) }},
@@ -89,9 +90,15 @@ func TestOperator(t *testing.T) {
 // install gives the nodes the image under a tag, and installs or upgrades the operator as kubectl apply -k does.
 func (n node) install(tag string) {
 	n.t.Helper()
+	n.installFrom("..", *image, tag)
+}
+
+// installFrom is install with the manifests and the image of any release.
+func (n node) installFrom(manifests, archive, tag string) {
+	n.t.Helper()
 	n.namespace = ""
-	n.run("node/load", n.folder, *image, "localhost/goosefs:"+tag)
-	n.apply(strings.ReplaceAll(n.kubectl("kustomize", ".."), "goosefs:0.6.0-dev", "localhost/goosefs:"+tag))
+	n.run("node/load", n.folder, archive, "localhost/goosefs:"+tag)
+	n.apply(regexp.MustCompile(`image: goosefs:\S+`).ReplaceAllString(n.kubectl("kustomize", manifests), "image: localhost/goosefs:"+tag))
 	for _, what := range []string{"deployment/goosefs-operator", "daemonset/goosefs-csi"} {
 		n.kubectl("rollout", "status", "-n", "goosefs-system", what, "--timeout=300s")
 	}

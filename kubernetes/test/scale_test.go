@@ -53,6 +53,10 @@ func scale(t *testing.T, n node, sums string) {
 
 	n.kubectl("scale", "goosefsruntime", "work", "--replicas=1")
 	n.awaitWorkers(1)
+	n.await(time.Minute, "only the remaining worker has a cache", func() (string, bool) {
+		said := n.onEach("ls /mnt/disk1/default/work 2>/dev/null; true")
+		return said, said == "work-worker-0\n"
+	})
 	same("on one worker")
 
 	voters := func(want int) {
@@ -81,8 +85,8 @@ func scale(t *testing.T, n node, sums string) {
 	n.read("work", strings.ReplaceAll(sums, "./", "./stable/"))
 	n.kubectl("delete", "pod", "work-reader", "--grace-period=1")
 	n.kubectl("delete", "goosefsruntime/work", "dataset/work", "--timeout=180s")
-	if said := n.says("get", "nodes", "-l", "cache.goosefs.io/default.work", "-o", "name"); strings.Contains(said, "node/") {
-		t.Errorf("the label stays: %s", said)
+	if said := n.says("get", "nodes", "--show-labels"); strings.Contains(said, "goosefs.io/default.work") {
+		t.Errorf("a label stays: %s", said)
 	}
 }
 

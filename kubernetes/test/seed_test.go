@@ -33,9 +33,13 @@ $`).MatchString(tables)
 	})
 	t.Logf("ready after %s", time.Since(began).Round(time.Second))
 
+	if said := n.kubectl("get", "pod", "-l", "release=hbase", "-o", "jsonpath={range .items[*]}{.status.qosClass} {.spec.priority},{end}"); said != strings.Repeat("Burstable 1000000000,", 8) {
+		t.Errorf("the pods have %s", said)
+	}
+
 	leader := ""
 	for i := range 3 {
-		info := n.kubectl("exec", fmt.Sprintf("hbase-master-%d", i), "--", "goosefs", "fs", "masterInfo")
+		info := n.kubectl("exec", fmt.Sprintf("hbase-master-%d", i), "--", "bash", "-c", "goosefs fs masterInfo")
 		m := regexp.MustCompile(`^current leader master: (hbase-master-[0-2]):26000
 All masters: \[hbase-master-0:26000, hbase-master-1:26000, hbase-master-2:26000\]
 $`).FindStringSubmatch(info)

@@ -8,6 +8,10 @@ spec:
     metadata: {labels: {app: goosefs-operator}}
     spec:
       serviceAccountName: goosefs-operator
+      priorityClassName: goosefs
+      # value imagePullSecrets: imagePullSecrets
+      # value nodeSelector: nodeSelector
+      # value tolerations: tolerations
       securityContext:
         runAsNonRoot: true
         # from 1.19: seccompProfile: {type: RuntimeDefault}

@@ -15,17 +15,23 @@ metadata: {name: goosefs-csi, namespace: goosefs-system}
 spec:
   selector: {matchLabels: {app: goosefs-csi}}
   template:
-    metadata: {labels: {app: goosefs-csi}}
+    metadata:
+      labels: {app: goosefs-csi}
+      # It has to outlast the jobs of a node that is scaled away.
+      annotations: {cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"}
     spec:
       priorityClassName: system-node-critical
       tolerations: [{operator: Exists}]
+      # value imagePullSecrets: imagePullSecrets
+      # value nodeSelector: driverNodeSelector
       automountServiceAccountToken: false
       containers:
         - name: driver
           image: goosefs:0.6.0-dev
-          command: [goosefs, csi, --kubelet=/var/lib/kubelet, --mounts=/run/goosefs]
+          command: [goosefs, csi, --kubelet=/var/lib/kubelet, --mounts=/run/goosefs, "--namespace=$(POD_NAMESPACE)"]
           env:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
           securityContext: {privileged: true, runAsUser: 0, runAsGroup: 0}
           resources: {requests: {cpu: 10m, memory: 32Mi}}
           volumeMounts:

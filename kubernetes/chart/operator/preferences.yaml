@@ -1,6 +1,7 @@
 # New pods prefer the nodes that cache the datasets which they use, and get the claims of dataset:// mounts read-only.
+# A worker prefers its own last node.
 # Without an answer within a second they are made as they are.
-# The operator adds its certificate, and a condition that limits the calls to pods with claims.
+# The operator adds its certificate, and a condition that limits the calls to workers and pods with claims.
 apiVersion: v1
 kind: Service
 metadata: {name: goosefs-operator, namespace: goosefs-system}

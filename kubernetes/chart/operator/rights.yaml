@@ -29,6 +29,9 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims, persistentvolumes]
     verbs: [get, list, watch]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims/status] # of a claim that has grown
+    verbs: [patch]
   - apiGroups: [storage.k8s.io]
     resources: [storageclasses]
     verbs: [get, list, watch]
@@ -46,11 +49,19 @@ rules:
     resources: [poddisruptionbudgets]
     verbs: [get, create, patch, delete]
   - apiGroups: [""]
-    resources: [pods]
-    verbs: [get, list]
+    resources: [pods] # which nodes need a mount
+    verbs: [get, list, watch]
   - apiGroups: [""]
-    resources: [pods] # only as a dry run: whether Kubernetes would accept the pods of a runtime
-    verbs: [create]
+    resources: [pods] # cleaners; dry runs of the pods of a runtime; upgrades of pods that keep running
+    verbs: [create, patch]
+  # What the defaults of pods have to fit into.
+  - apiGroups: [""]
+    resources: [limitranges, resourcequotas]
+    verbs: [list]
+  - apiGroups: [scheduling.k8s.io]
+    resources: [priorityclasses]
+    resourceNames: [goosefs]
+    verbs: [get]
   # For pending changes: why a pod goes, and a master that has to leave a drained node.
   - apiGroups: [""]
     resources: [namespaces, nodes]
@@ -77,11 +88,15 @@ metadata: {name: goosefs-operator}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: goosefs-operator}
 subjects: [{kind: ServiceAccount, name: goosefs-operator, namespace: goosefs-system}]
 ---
-# One of several operators leads.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: goosefs-operator, namespace: goosefs-system}
 rules:
+  # Volumes that name a bucket get their objects in this namespace.
+  - apiGroups: [data.fluid.io]
+    resources: [datasets, goosefsruntimes]
+    verbs: [create, delete]
+  # One of several operators leads.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]

@@ -1,4 +1,4 @@
-// Source is a web server for tests: the folder /data, at port 80.
+// Source is a web server for tests: the folder /data, at port 80. It logs each request.
 package main
 
 import (
@@ -7,5 +7,9 @@ import (
 )
 
 func main() {
-	log.Fatal(http.ListenAndServe(":80", http.FileServer(http.Dir("/data"))))
+	files := http.FileServer(http.Dir("/data"))
+	log.Fatal(http.ListenAndServe(":80", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		log.Println(r.Method, r.URL.Path)
+		files.ServeHTTP(w, r)
+	})))
 }

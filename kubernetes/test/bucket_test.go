@@ -1,0 +1,82 @@
+package test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// The manual's volume shows a bucket to pods on two nodes, each of which gets a mount only when it needs one. When the volume is deleted, all
+// that was made for it goes, and the bucket has every write.
+func bucket(t *testing.T, n node) {
+	stored := n.serveBucket("lake", "my-bucket", 9001)
+	if err := os.WriteFile(filepath.Join(stored, "old"), []byte("theirs\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	n.apply(strings.NewReplacer("https://s3.us-east-1.amazonaws.com", "http://10.0.0.11:9001", "YOUR-ID", "id", "YOUR-SECRET", "made-up").Replace(volumeOfManual(t)))
+	start := func(name, on string) {
+		n.apply(fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %s}, spec: {nodeSelector: {kubernetes.io/hostname: %s}, terminationGracePeriodSeconds: 0,
+  containers: [{name: c, image: "localhost/busybox:1", command: [sleep, "100000"], volumeMounts: [{name: v, mountPath: /data}]}],
+  volumes: [{name: v, persistentVolumeClaim: {claimName: lake}}]}}`, name, on))
+		n.awaitSaid("theirs", "exec", name, "--", "cat", "/data/old")
+	}
+	mountsAre := func(want string) {
+		n.await(time.Minute, "mounts on "+want, func() (string, bool) {
+			said := n.says("get", "pods", "-n", "goosefs-system", "-l", "role=goosefs-fuse", "-o", "jsonpath={.items[*].spec.nodeName}")
+			return said, said == want
+		})
+	}
+	n.awaitSaid("programs can use the dataset", "get", "events", "--field-selector", "involvedObject.name=lake,involvedObject.kind=PersistentVolumeClaim")
+	mountsAre("")
+	start("lake-writer", "n1")
+	mountsAre("n1")
+	n.kubectl("exec", "lake-writer", "--", "sh", "-c", "mkdir /data/out && seq 300000 >/data/out/numbers")
+	start("lake-reader", "n2")
+	n.kubectl("delete", "pod", "lake-writer")
+	n.kubectl("exec", "lake-reader", "--", "sh", "-c", "seq 300000 | cmp - /data/out/numbers")
+	mountsAre("n2")
+
+	n.kubectl("delete", "pv/lake", "pvc/lake", "--wait=false")
+	n.kubectl("exec", "lake-reader", "--", "sh", "-c", "echo last >/data/last")
+	n.kubectl("delete", "pod", "lake-reader")
+	n.awaitSaid("NotFound", "get", "pv", "lake")
+	if said := n.kubectl("get", "pods,datasets,goosefsruntimes", "-A", "-o", "name"); strings.Contains(said, "bucket-lake") {
+		t.Errorf("the volume is gone, and there are\n%s", said)
+	}
+	n.await(time.Minute, "its keys, labels and folders go", func() (string, bool) {
+		said := n.says("get", "secrets,pvc,nodes", "-n", "goosefs-system", "--show-labels") + n.onEach("ls /var/lib/goosefs/goosefs-system 2>/dev/null; true")
+		return said, !strings.Contains(said, "bucket-lake")
+	})
+	n.kubectl("delete", "secret", "lake")
+	n.run("sh", "-c", `cd "$0" && seq 300000 | cmp - out/numbers`, stored)
+	if got := n.run("sh", "-c", `cd "$0" && find . -name .sgwtmp -prune -o -type f -print | sort && cat old last`, stored); got != "./last\n./old\n./out/numbers\ntheirs\nlast\n" {
+		t.Errorf("the bucket has\n%s", got)
+	}
+}
+
+// volumeOfManual returns the first block of code in the manual's section on buckets.
+func volumeOfManual(t *testing.T) string {
+	page, err := os.ReadFile("../../docs/operate/kubernetes.md")
+	block := regexp.MustCompile(`\n## A bucket as a volume\n\n((?:    .*\n)+)`).FindSubmatch(page)
+	if block == nil {
+		t.Fatalf("the manual has no volume: %v", err)
+	}
+	return regexp.MustCompile(`(?m)^    `).ReplaceAllString(string(block[1]), "")
+}
+
+// serveBucket runs an S3 server on n1, outside of Kubernetes, in a folder below /mnt/shared. It ends with the node. The result is where the
+// host has the objects of its bucket.
+func (n node) serveBucket(folder, name string, port int) string {
+	n.t.Helper()
+	shared := filepath.Join(n.folder, "shared", folder)
+	stored := filepath.Join(shared, "buckets", name)
+	n.run("mkdir", "-p", stored)
+	n.run("cp", "../../bin/versitygw", shared)
+	n.run("node/on", n.folder, "n1", "sh", "-c", fmt.Sprintf(
+		"cd /mnt/shared/%s; ./versitygw --quiet --access id --secret made-up --port 10.0.0.11:%d posix $PWD/buckets >log 2>&1 </dev/null &", folder, port))
+	return stored
+}

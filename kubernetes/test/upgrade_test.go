@@ -1,0 +1,81 @@
+package test
+
+import (
+	"flag"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+var earlier = flag.String("earlier", "", "the tree of a release, in which tools/image earlier has run")
+
+// The operator of a release runs the seed, and a runtime with a single master and a tier in memory. It is upgraded while pods read both. They
+// meet no error, keep their mounts, and the source sends no file again.
+func TestUpgrade(t *testing.T) {
+	if *earlier == "" {
+		t.Skip("make kubernetes-upgrade runs this")
+	}
+	n := node{t: t, folder: *running}
+	n.installFrom(*earlier+"/kubernetes", *earlier+"/dist/goosefs-image-earlier.tar", "earlier")
+	n = installed(t)
+	sums := n.serveSource()
+	n.kubectl("create", "-f", "testdata/dataset.yaml", "-f", "testdata/runtime.yaml")
+	single := n.in("single")
+	single.kubectl("create", "-f", "testdata/dataset.yaml")
+	single.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: hbase}, spec: {replicas: 1, fuse: {cleanPolicy: OnDemand}}}`)
+	both := []node{n, single}
+	var readers []reading
+	for _, n := range both {
+		n.awaitSaid("Ready Ready Ready", "get", "goosefsruntime", "hbase", "-o", "jsonpath={.status.masterPhase} {.status.workerPhase} {.status.fusePhase}")
+		n.read("hbase", sums)
+		n.kubectl("exec", "hbase-master-0", "--", "goosefs", "fs", "distributedLoad", "/hbase")
+		readers = append(readers, n.startReading(sums))
+	}
+	fetches := func() int {
+		return len(regexp.MustCompile(`(?m)GET /\S*[^/\s]$`).FindAllString(n.kubectl("logs", "source"), -1))
+	}
+	places := func() string {
+		return n.kubectl("get", "pods", "-A", "-l", "role=goosefs-worker", "-o", "jsonpath={.items[*].spec.nodeName} ") +
+			n.kubectl("get", "pods", "-A", "-l", "role=goosefs-fuse", "-o", "jsonpath={.items[*].metadata.uid}")
+	}
+	upgraded := func(role string) {
+		n.await(time.Minute, "the new image of the "+role, func() (string, bool) {
+			said := n.says("get", "pods", "-A", "-l", "role=goosefs-"+role, "-o", "jsonpath={range .items[*]}{.spec.containers[0].image} {.status.containerStatuses[0].ready},{end}")
+			return said, said == strings.Repeat("localhost/goosefs:first true,", 4)
+		})
+	}
+	fetched, before := fetches(), places()
+	if fetched == 0 {
+		t.Fatal("the source's log has no fetch")
+	}
+
+	n.install("first")
+	upgraded("master")
+	restarted := func(n node, pods ...string) {
+		for _, pod := range pods {
+			n.awaitSaid("1 true", "get", "pod", pod, "-o", "jsonpath={.status.containerStatuses[0].restartCount} {.status.containerStatuses[0].ready}")
+		}
+	}
+	restarted(single, "hbase-master-0")
+	for i, n := range both {
+		n.awaitSaid("nothing has been read", "get", "events", "--field-selector", "reason=UpgradeWaits")
+		readers[i].end()
+	}
+	restarted(n, "hbase-worker-0", "hbase-worker-1", "hbase-worker-2")
+	restarted(single, "hbase-worker-0")
+	upgraded("worker")
+	for _, n := range both {
+		n.startReading(sums).end()
+	}
+	if now := fetches(); now != fetched {
+		t.Errorf("the source had %d requests for files before the upgrade, and has %d", fetched, now)
+	}
+	if now := places(); now != before {
+		t.Errorf("the workers' nodes and the mounts were %s, and are %s", before, now)
+	}
+	const spared = `jsonpath={.items[*].metadata.annotations.cluster-autoscaler\.kubernetes\.io/enable-ds-eviction}`
+	if said := n.kubectl("get", "pods", "-A", "-l", "role=goosefs-fuse", "-o", spared); said != "false false false false" {
+		t.Errorf("the autoscaler may evict the running mounts: %q", said)
+	}
+}

@@ -23,7 +23,7 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image release test test-all test-rest announce suite program short short-rest stress short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image release test test-all test-rest announce suite program short short-rest stress short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes kubernetes-upgrade upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.6.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -35,7 +35,7 @@ export STAMP = -X main.release=$(VERSION) -X main.commit=$(COMMIT) -X main.date=
 build:
 	$(GO) build -ldflags "$(STAMP)" -o goosefs .
 
-# jar writes the Hadoop file system to bin/goosefs-hadoop.jar; needs Maven and a JDK, as packages and image do.
+# jar writes the Hadoop file system to bin/goosefs-hadoop.jar; needs Maven and a JDK, as packages does.
 jar:
 	tools/jar
 
@@ -43,13 +43,14 @@ jar:
 packages:
 	tools/packages $(VERSION)
 
-# image writes an OCI archive for amd64 and arm64 to dist, and reads it back; needs apt-get, and no container engine.
+# image writes an OCI archive for amd64 and arm64 to dist, and reads it back; needs only Go. It adds a shell and the jar where it
+# can: EXTRAS="shell jar" requires them, and EXTRAS=none leaves them out.
 image:
 	tools/image $(VERSION)
 
 # release writes the packages, the image and their checksums to dist.
 release: packages
-	$(MAKE) image
+	$(MAKE) image EXTRAS="shell jar"
 	cd dist && sha256sum goosefs* >SHA256SUMS
 
 # The steps of make test and of the rest. In "a,b+c", b runs after a, and c beside both. STEPS="unit race" runs other stages instead.
@@ -231,6 +232,10 @@ old-kernels:
 # leaves out what other stages run.
 test-kubernetes:
 	TESTFLAGS='$(TESTFLAGS)' kubernetes/test/run $(VERSION) $(if $(filter -json,$(TESTFLAGS)),--after-unit)
+
+# kubernetes-upgrade builds the image of the newest release from git, and upgrades its operator while pods read: some minutes; needs root.
+kubernetes-upgrade:
+	kubernetes/test/upgrade $(VERSION) $(lastword $(RELEASES))
 
 # upgrade builds the released versions from git, or RELEASED=4efe300, and upgrades a cluster of each, host by host, while programs read and
 # write: some minutes. make test-all upgrades from the newest only.

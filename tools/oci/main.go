@@ -33,8 +33,13 @@ const owner = 1000
 
 var owned = []string{"opt/goosefs/conf", "opt/goosefs/logs", "etc/goosefs", "var/lib/goosefs"}
 
-// licences are those of goosefs, busybox and bash. Each has its text below /usr/share/doc.
-const licences = "Apache-2.0 AND GPL-2.0-only AND GPL-3.0-or-later"
+// licences are those of goosefs, and of busybox and bash if the image has them. Each has its text below /usr/share/doc.
+func licences(folder string) string {
+	if _, err := os.Stat(filepath.Join(folder, "1-system/bin/busybox")); err != nil {
+		return "Apache-2.0"
+	}
+	return "Apache-2.0 AND GPL-2.0-only AND GPL-3.0-or-later"
+}
 
 func main() {
 	log.SetFlags(0)
@@ -137,7 +142,7 @@ func imageOf(folder, arch string, created time.Time) (v1.Image, error) {
 		Entrypoint: []string{"/entrypoint.sh"},
 		Env:        []string{"PATH=/usr/bin:/bin:/opt/goosefs/bin", "GOOSEFS_HOME=/opt/goosefs"},
 		WorkingDir: "/var/lib/goosefs",
-		Labels:     map[string]string{"org.opencontainers.image.title": "goosefs", "org.opencontainers.image.licenses": licences},
+		Labels:     map[string]string{"org.opencontainers.image.title": "goosefs", "org.opencontainers.image.licenses": licences(folder)},
 	}
 	return mutate.ConfigFile(image, config)
 }

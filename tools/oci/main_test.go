@@ -22,7 +22,10 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 )
 
-var built = flag.String("image", "", "the archive that make image has written")
+var (
+	built  = flag.String("image", "", "the archive that make image has written")
+	extras = flag.String("extras", "shell jar", "the extras that it has")
+)
 
 // An archive has every file, with its owner and mode, and is the same whenever it is made of the same folders.
 func TestArchive(t *testing.T) {
@@ -66,10 +69,15 @@ func TestArchive(t *testing.T) {
 	}
 }
 
-// The image that make image has written runs goosefs and a shell, as a user that is not root.
+// The image that make image has written runs goosefs as a user that is not root, and has its extras.
 func TestImage(t *testing.T) {
 	if *built == "" {
 		t.Skip("make image runs this")
+	}
+	programs, licensed := []string{"usr/bin/goosefs", "usr/bin/goosefs-operator", "entrypoint.sh", "opt/goosefs/bin/goosefs"}, []string{"goosefs"}
+	shell := strings.Contains(*extras, "shell")
+	if shell {
+		programs, licensed = append(programs, "bin/sh", "bin/bash", "bin/timeout"), append(licensed, "busybox", "bash")
 	}
 	machines := map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64}
 	for arch, image := range read(t, *built) {
@@ -80,13 +88,16 @@ func TestImage(t *testing.T) {
 		if c := config.Config; c.User != "1000:1000" || !slices.Equal(c.Entrypoint, []string{"/entrypoint.sh"}) {
 			t.Errorf("%s: user %s, entry point %s", arch, c.User, c.Entrypoint)
 		}
+		if named := config.Config.Labels["org.opencontainers.image.licenses"]; strings.Contains(named, "GPL") != shell {
+			t.Errorf("%s: the licences are %s", arch, named)
+		}
 		files := contents(t, image)
 		for name, f := range files {
 			if f.link != "" && resolve(files, name).data == nil {
 				t.Errorf("%s: %s leads to %s, which is not there", arch, name, f.link)
 			}
 		}
-		for _, name := range []string{"bin/sh", "bin/bash", "bin/timeout", "usr/bin/goosefs", "usr/bin/goosefs-operator", "entrypoint.sh", "opt/goosefs/bin/goosefs"} {
+		for _, name := range programs {
 			program := resolve(files, name)
 			parsed, err := elf.NewFile(bytes.NewReader(program.data))
 			if err != nil {
@@ -98,12 +109,12 @@ func TestImage(t *testing.T) {
 				t.Errorf("%s: %s is for %s, needs %q, and has mode %o", arch, name, parsed.Machine, libraries, program.mode)
 			}
 		}
-		for _, name := range []string{"goosefs", "busybox", "bash"} {
+		for _, name := range licensed {
 			if !bytes.Contains(files["usr/share/doc/"+name+"/copyright"].data, []byte("icense")) {
 				t.Errorf("%s: no licence of %s", arch, name)
 			}
 		}
-		if !bytes.Contains(files["usr/share/java/goosefs-hadoop.jar"].data, []byte("com/qcloud/cos/goosefs/hadoop/FileSystem.class")) {
+		if strings.Contains(*extras, "jar") && !bytes.Contains(files["usr/share/java/goosefs-hadoop.jar"].data, []byte("com/qcloud/cos/goosefs/hadoop/FileSystem.class")) {
 			t.Errorf("%s: no Hadoop file system", arch)
 		}
 		if !bytes.Contains(files["etc/ssl/certs/ca-certificates.crt"].data, []byte("BEGIN CERTIFICATE")) {

@@ -14,7 +14,7 @@ import (
 
 // The cache of a volume that names none.
 const (
-	bucketCacheFolder = "/var/lib/goosefs"
+	bucketCacheFolder = "/var/lib/goosefs-cache" // which plan allows in the operator's namespace
 	bucketCacheSize   = 10 << 30
 )
 

@@ -178,6 +178,8 @@ func bucketVolume(t *testing.T, i *installation) {
 		if n.must(errors.Join(err, c.CheckHostPaths())); c.Writable() || c.Dataset.Mounts[0].Options["aws.secretKey"] != key || c.Pods.Fuse.CleanPolicy != "OnDemand" {
 			t.Fatalf("%+v", c)
 		}
+		objects, err := c.Processes()
+		n.must(errors.Join(err, n.tryAll(t.Context(), &first[1], objects...)))
 	}
 	write("copy", "")
 	round("copy", "give the volume another volumeHandle")

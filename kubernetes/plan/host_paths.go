@@ -74,7 +74,7 @@ func (c Cluster) allowed() (folders []string) {
 		folders = append(folders, strings.ReplaceAll(folder, "{namespace}", c.namespace()))
 	}
 	if c.namespace() == c.installedIn() { // the runtimes of volumes that name a bucket cache there
-		folders = append(folders, spoolOnNodes)
+		folders = append(folders, "/var/lib/goosefs-cache")
 	}
 	return folders
 }

@@ -48,7 +48,7 @@ func bucket(t *testing.T, n node) {
 		t.Errorf("the volume is gone, and there are\n%s", said)
 	}
 	n.await(time.Minute, "its keys, labels and folders go", func() (string, bool) {
-		said := n.says("get", "secrets,pvc,nodes", "-n", "goosefs-system", "--show-labels") + n.onEach("ls /var/lib/goosefs/goosefs-system 2>/dev/null; true")
+		said := n.says("get", "secrets,pvc,nodes", "-n", "goosefs-system", "--show-labels") + n.onEach("ls /var/lib/goosefs*/goosefs-system 2>/dev/null; true")
 		return said, !strings.Contains(said, "bucket-lake")
 	})
 	n.kubectl("delete", "secret", "lake")

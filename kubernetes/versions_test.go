@@ -212,7 +212,7 @@ func chart(t *testing.T, s *apiservertest.Server, version string) {
 	for _, tag := range []string{"1", "2"} {
 		c := exec.Command(helm, "upgrade", "--install", "goosefs", "chart", "--kubeconfig", s.Kubeconfig(), "--namespace", "elsewhere", "--create-namespace",
 			"--skip-crds", "--set", "image=localhost/goosefs:"+tag,
-			"--set", "imagePullSecrets[0].name=one,imagePullSecrets[1]=two,nodeSelector.system=true,tolerations[0].key=a: b,tolerations[0].operator=Exists")
+			"--set", "imagePullSecrets[0].name=one,imagePullSecrets[1]=two,nodeSelector.system=true,tolerations[0].key=example.org/system,tolerations[0].operator=Exists")
 		c.Env = []string{"HOME=" + home}
 		if out, err := c.CombinedOutput(); err != nil {
 			t.Fatalf("helm: %v\n%s", err, out)
@@ -224,6 +224,6 @@ func chart(t *testing.T, s *apiservertest.Server, version string) {
 	}
 	awaitSaying(t, s, want, "get", "deployment", "goosefs-operator", "-n", "elsewhere", "-o",
 		"jsonpath={.spec.template.spec.containers[0].image} {.spec.template.spec.securityContext.seccompProfile.type}")
-	awaitSaying(t, s, "one two one two/true/a: b", "get", "deployment/goosefs-operator", "daemonset/goosefs-csi", "-n", "elsewhere", "-o",
+	awaitSaying(t, s, "one two one two/true/example.org/system", "get", "deployment/goosefs-operator", "daemonset/goosefs-csi", "-n", "elsewhere", "-o",
 		"jsonpath={.items[*].spec.template.spec.imagePullSecrets[*].name}/{.items[*].spec.template.spec.nodeSelector.system}/{.items[0].spec.template.spec.tolerations[0].key}")
 }

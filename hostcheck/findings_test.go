@@ -52,7 +52,7 @@ func TestFindings(t *testing.T) {
 		"no FUSE":         {Facts{Fuse: "open /dev/fuse: no such file or directory"}, "fuse: nothing can be mounted: open /dev/fuse: no such file or directory"},
 		"old kernel":      {Facts{Kernel: "5.10.0-28-amd64"}, "kernel: Linux 5.10.0-28-amd64 ends a mount with its process, and copies what mounts read; with 6.9 and later, mounts outlive their process, and read the worker's disk directly"},
 		"backports":       {Facts{Kernel: "5.14.0", Abilities: map[string]bool{"FUSE resend": true}}, ""},
-		"a filter":        {Facts{Kernel: "6.12.0", Abilities: map[string]bool{"cachestat": false}}, "kernel: without cachestat, reads from the cache take a little more processor time"},
+		"a filter":        {Facts{Kernel: "6.12.0", Abilities: map[string]bool{"cachestat": false}}, "kernel: without cachestat, reads from the cache take a little more CPU time"},
 		"just new enough": {Facts{Kernel: "6.9"}, ""},
 		"two digits":      {Facts{Kernel: "6.10-rc1"}, ""},
 	} {

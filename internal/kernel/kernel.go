@@ -31,7 +31,7 @@ func Abilities() []Ability {
 	return []Ability{
 		{LargeRequests, "4.20", "mounts read and write 128 KiB at a time instead of 1 MiB", 1 << 22},
 		{ExpireOnly, "6.5", "a mount asks the masters about each name that may have changed", 1 << 35},
-		{Cachestat, "6.5", "reads from the cache take a little more processor time", 0},
+		{Cachestat, "6.5", "reads from the cache take a little more CPU time", 0},
 		{DirectMmap, "6.6", "mounts ignore the option direct_io, so that files can be mapped", 1 << 36},
 		{Passthrough, "6.9", "cached files are read through the mount, not directly from the worker's disk", 1 << 37},
 		{Resend, "6.9", "open files are lost when the process of a mount crashes or is upgraded", 1 << 39},

@@ -38,7 +38,9 @@ func Kinds() []Kind {
 			return epoch.Add(time.Duration(i*200+r.IntN(200)) * time.Second).Format("2006-01-02T15:04:05.log")
 		}},
 		{"skewed", func(r *rand.Rand, _ int) string { return fmt.Sprintf("u%09d", int(math.Pow(r.Float64(), 6)*1e9)) }},
-		{"clustered", func(r *rand.Rand, i int) string { return fmt.Sprintf("n%08d_%d.JPEG", 1440764+i/260*7919, r.IntN(50000)) }},
+		{"clustered", func(r *rand.Rand, i int) string {
+			return fmt.Sprintf("n%08d_%d.JPEG", 1440764+i/260*7919, r.IntN(50000))
+		}},
 		{"not ASCII", func(r *rand.Rand, _ int) string {
 			return string([]rune{'図', 0x4e00 + r.Int32N(3000), 0x4e00 + r.Int32N(3000), 'а' + r.Int32N(32)})
 		}},

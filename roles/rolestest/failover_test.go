@@ -351,17 +351,14 @@ func waitOutOutage(t *testing.T, hosts []int, fault *hostFault, length time.Dura
 	c := startViews(t, len(hosts)-1, 1<<30)
 	c.setFault(fault, hosts...)
 	time.AfterFunc(length, func() { c.setFault(nil, hosts...) })
-	c.readAtOnce(24, 12)
-	asked := int64(1) // the master, and the workers to which the ring has given one of those files
-	for _, worker := range c.views[:len(hosts)-1] {
-		asked += min(1, worker.opens.Load())
-	}
-	c.mustRead(12, 24)
+	const during = viewFiles - 8 // the ring is random, and each worker needs one of these files to meet the outage
+	c.readAtOnce(2*during, during)
+	c.mustRead(during, viewFiles)
 	time.Sleep(15 * time.Second)
 	if n := c.log.detours.Load(); n > 0 || c.faults(false) != "[]" {
 		t.Errorf("%d detours; faults: %s", n, c.faults(false))
 	}
-	if begun, ended := c.log.begun.Load(), c.log.ended.Load(); length == 50*time.Second && (begun != asked || ended != begun) {
+	if begun, ended := c.log.begun.Load(), c.log.ended.Load(); length == 50*time.Second && (begun != int64(len(hosts)) || ended != begun) {
 		t.Errorf("%d hosts logged the beginning, %d the end", begun, ended)
 	}
 }

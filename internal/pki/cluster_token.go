@@ -72,6 +72,9 @@ func (c *Credentials) Contradicts(t Token) bool {
 	return true
 }
 
+// KnowsClusterToken reports whether these are the credentials of a master whose cluster has had a cluster token, revoked or not.
+func (c *Credentials) KnowsClusterToken() bool { return c.tokenKey != nil }
+
 // HasClusterToken reports whether these are a master's credentials that admit a cluster token.
 func (c *Credentials) HasClusterToken() bool {
 	_, revoked := c.Revoked[ClusterTokenName()]

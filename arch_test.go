@@ -45,7 +45,7 @@ var mayImport = map[string][]string{
 	"roles/internal/job":              {"wire"},
 	"roles/internal/background":       {},
 	"roles/systemd":                   {"roles/internal/units", "conf", "manifest", "internal/pki", "secrets"},
-	"roles/trial":                     {"conf", "ufs", "secrets", "internal/proof"},
+	"roles/trial":                     {"conf", "ufs", "secrets", "internal/proof", "internal/shorthand"},
 	"internal/proof":                  {},
 	"roles/rolestest":                 {"roles", "client", "wire", "blockcache", "raftlog", "internal/pki", "internal/limits"},
 	"roles/internal/offline":          {"metastore", "raftlog", "ufs/frozen"},

@@ -20,6 +20,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/proof"
+	"goosefs/internal/shorthand"
 	"goosefs/ufs"
 
 	"github.com/urfave/cli/v2"
@@ -43,6 +44,9 @@ const optionFlag = "option"
 func flags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "path", Usage: "a `URI`, as goosefs fs mount takes it"},
+		&cli.StringFlag{Name: "endpoint-url", Usage: "the `URL` of the store"},
+		&cli.StringFlag{Name: "region", Usage: "the `region` of the bucket"},
+		&cli.StringFlag{Name: "profile", Usage: "take keys and settings from this `profile` in ~/.aws"},
 		&cli.StringSliceFlag{Name: optionFlag, Usage: "a mount option, `key=val`; may be repeated"},
 	}
 }
@@ -52,7 +56,7 @@ func testsCommand(d Deps, name, example string, aliases ...string) *cli.Command 
 		Name:      name,
 		Aliases:   aliases,
 		Usage:     "check that a source does all that goosefs depends on" + strings.Join(append([]string{""}, aliases...), "; also: goosefs "),
-		UsageText: "goosefs " + name + " URI [--option key=val]... [--test NAME] [--json]",
+		UsageText: "goosefs " + name + " URI [--endpoint-url URL] [--region REGION] [--profile PROFILE] [--option key=val]... [--test NAME] [--json]",
 		Description: "It reads, writes, lists, renames and removes, and in a bucket tries each condition, parts, copies, pages, metadata and versions. It prints\n" +
 			"what it finds, what that means, and how to fix it. It writes about 25 MB into a new folder, which it removes, also after Ctrl-C. With\n" +
 			"credentials that only read, it only reads. No cluster is needed. The exit code is 1 if a check fails, and 0 with warnings.\n\n" +
@@ -167,6 +171,16 @@ func (d Deps) openSource(c *cli.Context) (s source, err error) {
 	}
 	if s.options, err = d.Options(c); err != nil {
 		return s, cli.Exit(err.Error(), 1)
+	}
+	for _, name := range []string{"endpoint-url", "region", "profile"} {
+		if !c.IsSet(name) {
+			continue
+		}
+		more, _, err := shorthand.Expand(s.uri, strings.TrimSuffix(name, "-url"), c.String(name))
+		if err != nil {
+			return s, cli.Exit(fmt.Sprintf("%s: --%s: %v", c.Command.Name, name, err), 2)
+		}
+		maps.Copy(s.options, more)
 	}
 	for _, pair := range c.StringSlice(optionFlag) {
 		key, value, ok := strings.Cut(pair, "=")

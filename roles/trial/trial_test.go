@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"regexp"
 	"slices"
@@ -61,7 +62,7 @@ func run(u ufs.UFS, words ...string) (out string, code int) {
 				return mem.New(), "mem", nil
 			}
 			if uri != "mem://x" || options["a"] != "b" {
-				return nil, "", errors.New("nothing at " + uri)
+				return nil, "", fmt.Errorf("nothing at %s with %v", uri, options)
 			}
 			return u, "mem", nil
 		},
@@ -93,6 +94,9 @@ func TestTests(t *testing.T) {
 		{source, "--path mem://y", 1, []string{"nothing at mem://y"}},
 		{source, "--path mem://x --option a=c", 1, []string{"nothing at mem://x"}},
 		{source, "--path mem://x --option a", 2, []string{"--option a: write key=val"}},
+		{source, "--region eu s3://b --endpoint-url http://store --profile p", 1, []string{"s3.endpoint:http://store", "s3.region:eu", "s3.credentials.profile:p"}},
+		{source, "mem://x --region eu", 2, []string{"--region: this kind of source has no such setting"}},
+		{source, "s3://b --endpoint-url=", 2, []string{"--endpoint-url: needs a value"}},
 		{source, "", 2, []string{"name one source\nUsage: goosefs runUfsTests"}},
 		{&broken{UFS: source, keeps: true}, "--path mem://x", 1, []string{"deleteFile FAILED a name that is not there was not refused", "with 1 failed."}},
 		{&broken{UFS: source, replaces: true}, "--path mem://x --test renameFile", 1, []string{"a rename to a name that is taken was not refused"}},

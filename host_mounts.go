@@ -12,6 +12,7 @@ func hostMounts(env roles.Env) shell.HostMounts {
 		Open:  env.OpenFolder,
 		Conf:  env.FolderConf,
 		Serve: env.ServeSource,
+		Job:   env.RunFolder,
 		Roots: roles.MountRoots,
 		List: func() (mounts []shell.HostMount, err error) {
 			found, err := standalone.List()

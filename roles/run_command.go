@@ -88,7 +88,7 @@ func runUsageError(err error) error {
 }
 
 func (e Env) runTask(c *cli.Context, program []string) error {
-	environ := os.Environ() // before the request makes the paths in it absolute
+	environ := append(os.Environ(), runConfVariable+"="+clusterVariables()) // before the request makes the paths in it absolute
 	switch {
 	case len(program) == 0:
 		return runUsageError(errors.New("name the program after --"))

@@ -158,7 +158,7 @@ func (h *jobHost) serve(ctx context.Context) error {
 	hurrying, stop := context.WithCancel(ctx)
 	defer stop()
 	go h.hurry(hurrying)
-	h.tasks.Run(ctx, endpoint, func() error { return h.flush(ctx, nil) })
+	h.tasks.Run(ctx, endpoint, h.programVariables(), func() error { return h.flush(ctx, nil) })
 	failure := withdraw()
 	waits := time.AfterFunc(quietFor, func() { h.say("this host's programs have ended; it stays for the other hosts") })
 	if err := h.barrier(ctx, nil); err != nil {
@@ -188,12 +188,12 @@ func (h *jobHost) hurry(ctx context.Context) {
 func (h *jobHost) flush(ctx context.Context, progress func(client.Backlog)) error {
 	_, path, inCluster := h.Cluster()
 	switch {
-	case inCluster && !h.Writable:
-		return nil
 	case !inCluster:
-		path = "/"
+		return withJobRemedy(h.masters.Drain(ctx, "/", runFailingFor, progress))
+	case h.Writable:
+		return h.masters.Drain(ctx, path, runFailingFor, progress)
 	}
-	return h.masters.Drain(ctx, path, runFailingFor, progress)
+	return nil
 }
 
 // store is the last step. It clears the folder's record only if the master's host has said that nothing is pending.

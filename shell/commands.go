@@ -70,6 +70,7 @@ type env struct {
 	leaderWithin time.Duration // how long masterInfo waits for a leader
 	linesAfter   time.Duration // how long a wait takes before its progress is printed where no terminal reads
 	failingFor   time.Duration // how long changes may fail before an unmount refuses
+	inJob        bool          // its cluster is that of a goosefs run
 }
 
 // Commands are the commands of a user: fs, fsadmin, ns, job, snapshot, getConf and version. Their errors are cli.ExitCoders whose text,

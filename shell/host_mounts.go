@@ -36,6 +36,8 @@ type HostMounts struct {
 	Serve func(ctx context.Context, source string) (folder string, stop func() error, err error)
 	// Roots returns, for each mount point of a cluster on this host, the directory that it shows.
 	Roots func(*conf.Conf) map[string]string
+	// Job returns the folder of the goosefs run whose cluster commands are for, or "". Open and Conf take it.
+	Job func() string
 }
 
 // inFolder returns an env whose cluster is the mount that runs in a folder.
@@ -47,6 +49,18 @@ func (e env) inFolder(folder string) env {
 			return nil, err
 		}
 		return clientCluster{f}, nil
+	}
+	return e
+}
+
+// forJob returns an env whose cluster is that of the goosefs run that this process belongs to, or else e.
+func (e env) forJob() env {
+	if e.mounts.Job == nil {
+		return e
+	}
+	if folder := e.mounts.Job(); folder != "" {
+		e = e.inFolder(folder)
+		e.inJob = true
 	}
 	return e
 }
@@ -80,7 +94,7 @@ func (s *session) redirect(ctx context.Context, command string) error {
 // redirectToSource turns the session to a mount of this host if the command's paths are in one, and rewrites them as paths within it.
 //
 // An absolute path could also be one of a cluster, and has always meant that. So the cluster takes precedence if the configuration names
-// one, or if one runs at the default address and has the path of the mount point.
+// one, or if one runs at the default address and has the path of the mount point. In a job the mount does.
 func (s *session) redirectToSource(ctx context.Context, command string) error {
 	args := slices.Clone(s.flags.Args().Slice())
 	paths := pathArguments(command, args)
@@ -90,12 +104,12 @@ func (s *session) redirectToSource(ctx context.Context, command string) error {
 	if len(paths) == 0 || s.env.mounts.Locate == nil || strings.Contains(paths[0], "://") || paths[0] == "" {
 		return nil
 	}
-	absolute := strings.HasPrefix(paths[0], "/")
-	if absolute && s.namesCluster() {
+	ambiguous := strings.HasPrefix(paths[0], "/") && !s.env.inJob
+	if ambiguous && s.namesCluster() {
 		return nil
 	}
 	m, _, err := s.env.mounts.Locate(paths[0])
-	if err != nil || m.Point == "" || absolute && s.defaultClusterHas(ctx, m.Point) {
+	if err != nil || m.Point == "" || ambiguous && s.defaultClusterHas(ctx, m.Point) {
 		return nil // without a table of mounts, as in a chroot, commands still reach their cluster
 	}
 	if m.PID == 0 {

@@ -101,6 +101,7 @@ func (v verb) start(c *cli.Context, e env) error {
 	context.AfterFunc(ctx, stop)
 	s := newSession(flags, e)
 	if v.parent == "goosefs fs" {
+		s.env, s.loaded = e.forJob(), nil
 		err = s.redirect(ctx, v.name)
 	}
 	if err == nil {

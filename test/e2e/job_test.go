@@ -121,6 +121,23 @@ func TestRunOnOneHost(t *testing.T) {
 	expectExit(t, program.Start(t, "s3", s3), 0, "This endpoint serves only s3://bkt/p/")
 	bucket.expect(t, "p/out4", []byte("input"))
 
+	// After a conflict, the program that the message names decides it, also where the variables name another cluster.
+	run := func(mode, script string) *program.Process {
+		cmd := exec.Command(bin, "run", "s3://bkt/p", mode, "--cache", "cache", "--size", "64M", "-o", "rw", "--", "sh", "-ec", script)
+		cmd.Dir, cmd.Env = home, append(jobEnvironment(home, server.URL), "G="+bin, "GOOSEFS_CONF_DIR="+home)
+		return program.Start(t, script, cmd)
+	}
+	conflict := run("mnt", "exec 3>>mnt/in; echo mine >&3; echo written; until [ -e go ]; do sleep 0.05; done; exec 3>&-")
+	conflict.Await(t, "written\n")
+	bucket.Put("p/in", []byte("theirs"))
+	must(t, os.WriteFile(filepath.Join(home, "go"), nil, 0o644))
+	expectExit(t, conflict, 125, "after --:\n    goosefs fs resolve ")
+	expectExit(t, run("mnt", "$G fs resolve --keep store /; $G fs cat $PWD/mnt/out1 >read; cmp read copy"), 0, "Dropped 1")
+	bucket.expect(t, "p/in", []byte("theirs"))
+	const others = `echo goosefs.user.rpc.retry.max.duration=never >other; $G fs --config other ls / && exit 1; GOOSEFS_CONFIG_FILE=other $G fs ls / && exit 1; `
+	const version2 = `curl -sS "$AWS_ENDPOINT_URL/bkt/p/in?AWSAccessKeyId=$AWS_ACCESS_KEY_ID&Signature=x&Expires=1" | grep s3v4; ` // the refusal names the remedy
+	expectExit(t, run("--s3", others+version2+"$G fs resolve --keep goosefs /; $G fs ls /bkt/p"), 0, "/bkt/p/out4")
+
 	bucket.refuses.Store(http.StatusBadRequest)
 	expectExit(t, start("cp mnt/in mnt/out3"), 125, "changes may not have reached s3://bkt/p")
 }

@@ -31,6 +31,7 @@ type hostMessage struct {
 	Say     string    `json:",omitempty"` // for the user
 	Ready   bool      `json:",omitempty"` // the program may start
 	S3      *Endpoint `json:",omitempty"` // with Ready
+	Environ []string  `json:",omitempty"` // with Ready: further variables of the program
 	End     bool      `json:",omitempty"` // the task may exit when the connection closes
 	Last    bool      `json:",omitempty"` // with End: the server exits, too
 	Failure string    `json:",omitempty"` // with End
@@ -182,11 +183,11 @@ func (h *Host) Say(format string, args ...any) {
 // Stopping is closed when a task has got a signal that asks it to end.
 func (h *Host) Stopping() <-chan struct{} { return h.stopping }
 
-// Run lets the programs start, and returns when all have ended or the host is abandoned. s3 may be nil. flush waits until what has been
-// written so far is stored; it is not called after Run has returned.
-func (h *Host) Run(ctx context.Context, s3 *Endpoint, flush func() error) {
+// Run lets the programs start, and returns when all have ended or the host is abandoned. s3 may be nil. The programs get the variables
+// in environ besides their tasks'. flush waits until what has been written so far is stored; it is not called after Run has returned.
+func (h *Host) Run(ctx context.Context, s3 *Endpoint, environ []string, flush func() error) {
 	h.change(func() {
-		h.mu.ready, h.mu.flush = &hostMessage{Ready: true, S3: s3}, flush
+		h.mu.ready, h.mu.flush = &hostMessage{Ready: true, S3: s3, Environ: environ}, flush
 		for _, t := range h.mu.tasks {
 			t.send(h.mu.ready)
 		}

@@ -149,7 +149,7 @@ func TestTasksOfOneHost(t *testing.T) {
 				servers <- ctx
 				go func() {
 					defer l.Close()
-					h.Run(ctx, nil, func() error { return nil })
+					h.Run(ctx, nil, nil, func() error { return nil })
 					h.Finish(ctx, io.ErrShortWrite)
 					h.change(func() { // as the exit of the process would
 						for _, task := range h.mu.tasks {

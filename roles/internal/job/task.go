@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -68,7 +69,7 @@ func (t Task) Run() (code int, err error) {
 		case stop != 0:
 			return signaled + int(stop), nil
 		case m.Ready:
-			return s.run(t.Program, m.S3.environment(t.Environ))
+			return s.run(t.Program, slices.Concat(m.S3.environment(t.Environ), m.Environ))
 		case m.End:
 			return Failed, s.end(m)
 		case s.started != nil:

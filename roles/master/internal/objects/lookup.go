@@ -30,11 +30,6 @@ func (s *Service) stat(ctx context.Context, p string, age metasync.MaxAge) (meta
 	return s.core.Metadata.Stat(ctx, p, s.ageAt(p, age))
 }
 
-// list is stat that also loads the entries of a directory.
-func (s *Service) list(ctx context.Context, p string, age metasync.MaxAge) (metastore.Resolution, error) {
-	return s.core.Metadata.Prepare(ctx, p, s.ageAt(p, age))
-}
-
 // checkPath refuses an invalid path, and one that lacks the source which the caller's write type needs.
 func (s *Service) checkPath(ctx context.Context, p string) error {
 	return cmp.Or(core.Nameable("put", p), s.core.CheckChosenType(ctx, "put", path.Clean(p)))

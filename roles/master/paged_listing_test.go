@@ -447,3 +447,17 @@ func TestLookupsEarnAListing(t *testing.T) {
 		}
 	})
 }
+
+// Outside buckets a lookup is cheap. Programs there rely on finding by name what another one has just written.
+func TestLookupsListNoOtherSource(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		src := mem.New()
+		m := alone(t, func(o *master.Options) { o.SyncInterval = time.Minute }, map[string]ufs.UFS{"mem://root": src})
+		for i := range 20 {
+			put(t, src, fmt.Sprint(i), "x")
+			stat(t, m.FS, fmt.Sprint("/", i))
+			synctest.Wait()
+		}
+	})
+}

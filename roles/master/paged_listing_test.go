@@ -431,6 +431,14 @@ func TestParallelWalkInAnyOrder(t *testing.T) {
 
 func TestLookupsEarnAListing(t *testing.T) {
 	overBucket(t, slices.Concat(keysLike("huge/%05d", 30_000), keysLike("small/%03d", 500)), func(t *testing.T, m *lone, b *keyBucket) {
+		for i := range 20 {
+			_, err := m.rpc.GetStatus(t.Context(), &pb.GetStatusPRequest{Path: new(fmt.Sprintf("/small/%03d", i))})
+			must(t, err)
+		}
+		if pages := b.pages.Load(); pages > 0 || b.requests() != 21 {
+			t.Errorf("lookups without a mount have caused %d pages", pages)
+		}
+		(&followed{lone: m, t: t}).watch()
 		for i := range 100 {
 			_, err := m.Stat(t.Context(), fmt.Sprint("/small/new", i), client.StatOptions{})
 			want(t, err, syscall.ENOENT, "")
@@ -454,6 +462,7 @@ func TestLookupsListNoOtherSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		src := mem.New()
 		m := alone(t, func(o *master.Options) { o.SyncInterval = time.Minute }, map[string]ufs.UFS{"mem://root": src})
+		(&followed{lone: m, t: t}).watch()
 		for i := range 20 {
 			put(t, src, fmt.Sprint(i), "x")
 			stat(t, m.FS, fmt.Sprint("/", i))

@@ -32,6 +32,12 @@ func (co *Core) Push(paths []string) {
 	}
 }
 
+// MountUses reports whether a mount is notified of changes of a path. Those without a session hear of all.
+func (co *Core) MountUses(p string) bool {
+	t := co.CurrentTerm()
+	return co.Invalidations.Count() > 0 || t != nil && t.Keeper.Table.Concerns(p)
+}
+
 // awaitMounts returns when the mounts of other clients than the caller have acknowledged a push.
 func (t *Term) awaitMounts(ctx context.Context, pending sessions.Pending) {
 	if len(pending) > 0 {

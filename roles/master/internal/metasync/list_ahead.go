@@ -241,12 +241,12 @@ func (c *lookupCount) add(name string, now time.Time) (pages int) {
 
 // lookingUp is called before a name that an unloaded directory lacks is looked up, whether it is then found or not. Who asks for many
 // asks for more, so they earn its listing. That hides later names until the refresh finds them, so it is only for buckets, whose
-// lookups are costly, and only with a refresh.
+// lookups are costly, and for directories that a mount uses. Other clients rely on finding by name what others have just written.
 func (l *Syncer) lookingUp(r metastore.Resolution, name string, max MaxAge) {
 	if r.Deepest.ChildrenLoaded || !max.in(r.Mount).Refreshed() {
 		return
 	}
-	if src, err := l.sources.Get(r.Mount); err != nil || !src.Paged() {
+	if src, err := l.sources.Get(r.Mount); err != nil || !src.Paged() || !l.leader.MountUses(nspath.Child(r.DeepestPath, name)) {
 		return
 	}
 	l.ahead.mu.Lock()

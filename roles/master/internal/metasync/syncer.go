@@ -34,6 +34,8 @@ type Leader interface {
 	Propose(ctx context.Context, c writeback.Command, paths ...string) (*metastore.Result, error)
 	// Push notifies mounts, and does not wait for them.
 	Push(paths []string)
+	// MountUses reports whether a mount is notified of changes of a path.
+	MountUses(path string) bool
 	// KnowsFormat reports whether all masters know a format of the journal. AwaitFormat gives them time to say so.
 	KnowsFormat(format int) bool
 	AwaitFormat(ctx context.Context, format int) bool

@@ -70,7 +70,7 @@ func List[T any](ctx context.Context, src Source[T]) iter.Seq2[Page[T], error] {
 // No item is lost or repeated, whatever the store does with a start key. A span is read beyond its end, and the next one takes over only
 // if their items overlap. Otherwise that is dropped, and the earlier span goes on in its place.
 //
-// Speculation is earned. Requests run at most one and a half times as far ahead as the reader has come, and start only while it asks for
+// Speculation is earned. Requests run at most as far ahead as the reader has come, and start only while it asks for
 // a page. A boundary wastes at most one request, so there are only as many as keep the waste below wasteShare.
 //
 // Only the reader's goroutine uses the lister. Requests report through answers.
@@ -246,7 +246,7 @@ func (l *lister[T]) request(s *span[T], p link.Priority) {
 
 // schedule starts the requests that the reader has earned, nearest first, and divides the spans that look long.
 func (l *lister[T]) schedule() {
-	window, held := min(maxAhead, 1.5*(l.read-1)), 0
+	window, held := min(maxAhead, l.read-1), 0
 	for _, s := range l.spans {
 		held += len(s.pages) + 1
 	}

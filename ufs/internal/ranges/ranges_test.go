@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -32,7 +33,7 @@ func (s *sorted) source() Source[string] {
 		}
 		return func(context.Context) (Page[string], error) {
 			s.requests.Add(1)
-			time.Sleep(time.Second)
+			time.Sleep(time.Second + time.Duration(crc32.ChecksumIEEE([]byte(after))%1e6)) // no two end together, so each run is the same
 			from, _ := slices.BinarySearch(s.keys, after+"\x00")
 			items := slices.Clone(s.keys[from:min(len(s.keys), from+testPage)])
 			if slices.Contains(items, s.failAt) {

@@ -59,7 +59,8 @@
 // # Listing
 //
 // A directory is read with READDIRPLUS, in pages (internal/listing): each is shown when the leader has it, and the next is asked for when
-// the program has come to it. The leader decides what to list ahead. When a program reads only names, the kernel uses READDIR. The kernel caches the names of a listing while they
+// the program has come to it. The leader decides what to ask the source ahead; list_ahead.go only hides the calls to it.
+// When a program reads only names, the kernel uses READDIR. The kernel caches the names of a listing while they
 // are valid. The mount keeps complete listings in dir_cache.go, some 50 bytes for each entry, until a path in them
 // changes: when the kernel forgets a directory and asks again, no master is called.
 //

@@ -37,12 +37,17 @@ type prefetcher struct {
 	batches chan struct{} // holds one for each batch under way
 	wg      sync.WaitGroup
 
+	walks struct {
+		sync.Mutex              // no other lock is taken while it is held
+		recent     []*walkedDir // the one that was walked last in front
+	}
 	mu struct {
 		sync.Mutex // no other lock is taken while it is held
 		plan       *prefetch.Plan
 		running    bool                // a goroutine asks the plan what to do
 		paused     time.Time           // until then nothing is fetched
 		failed     map[int64]time.Time // the same for single workers, by id
+		listing    int                 // directories that are being listed ahead
 		ended      bool
 	}
 }

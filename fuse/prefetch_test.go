@@ -162,3 +162,36 @@ func TestPrefetchPausesAfterAFailedRead(t *testing.T) {
 		t.Errorf("%d files were prefetched", len(asked))
 	}
 }
+
+// Of a program that walks a tree, only the first few listings wait for the source.
+func TestDirectoriesAreListedAhead(t *testing.T) {
+	for _, on := range []bool{true, false} {
+		tree := coldFiles()
+		for i := range 30 {
+			tree.put(fmt.Sprintf("/walk/d%02d/f0", i), []byte("small"))
+		}
+		dir, m := mounted(t, tree, Options{Prefetch: on, EntryTimeout: time.Minute, AttrTimeout: time.Minute})
+		wait.Until(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
+		list := func(name string, want int) (listings int64) {
+			if entries, err := os.ReadDir(dir + name); err != nil || len(entries) != want {
+				t.Fatalf("%s: %d entries, %v", name, len(entries), err)
+			}
+			tree.readSome(t, dir, m, 0, 0)
+			return m.Stats().Lists
+		}
+		list("/walk", 30)
+		want := map[bool][]int64{true: {2, 3, 10, 12, 14, 16}, false: {2, 3, 4, 5, 6, 7}}[on]
+		for i := range 30 {
+			if i == 6 { // what was listed ahead follows changes
+				tree.put("/walk/d06/f1", []byte("new"))
+				tree.changed([]string{"/walk/d06/f1"}, false)
+				list("/walk/d06", 2)
+			} else if got := list(fmt.Sprintf("/walk/d%02d", i), 1); i < len(want) && got != want[i] {
+				t.Errorf("prefetch %v: %d listings after %d of the program, want %d", on, got, i+2, want[i])
+			}
+		}
+		if asked, _ := tree.readSome(t, dir, m, 0, 0); len(asked) > 0 {
+			t.Errorf("%d files were prefetched", len(asked))
+		}
+	}
+}

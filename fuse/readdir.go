@@ -238,6 +238,7 @@ func (h *dirHandle) receive(ctx context.Context) (info client.Info, more bool, e
 // ahead and ends with stop, the end or the first error.
 func (h *dirHandle) begin() {
 	m := h.n.m
+	m.prefetcher.listing(h.n)
 	if e := h.n.cachedListing(); e != nil {
 		h.asked, h.learned, h.known = e.asked, e.learned, e.list.read()
 		return
@@ -310,13 +311,17 @@ func (m *view) listAndCache(ctx context.Context, at string, ino uint64, each fun
 // cacheListing lists a directory for the directory cache, unless it has more than a few entries.
 func (n node) cacheListing() {
 	if at := n.path(); at != "" {
-		n.m.stats.lists.Add(1)
-		left := 64
-		n.m.listAndCache(n.m.serving, at, n.ino(), func(client.Info, error) bool {
-			left--
-			return left >= 0
-		})
+		n.m.listUpTo(n.m.serving, at, n.ino(), 64)
 	}
+}
+
+// listUpTo caches the listing of a directory, unless it has more than most entries.
+func (m *view) listUpTo(ctx context.Context, at string, ino uint64, most int) {
+	m.stats.lists.Add(1)
+	m.listAndCache(ctx, at, ino, func(client.Info, error) bool {
+		most--
+		return most >= 0
+	})
 }
 
 // listTries is how often a listing is begun that breaks because the directory changed.

@@ -161,7 +161,7 @@ func walkers() []walker {
 		{"`find`", `find "$0" -type f | wc -l`, "2400", "", 20},
 		{"`du`", `du -a "$0" | wc -l`, "3731", "", 20},
 		{"Python's `glob`", python(`import glob; print(len(glob.glob(sys.argv[1] + "/*/*/*/*.parquet")))`), "2400", "glob", 20},
-		{"`find -maxdepth 2`", `find "$0" -maxdepth 2 | wc -l`, "131", "", 12},
+		{"`find -maxdepth 2`", `find "$0" -maxdepth 2 | wc -l`, "131", "", 20},
 		{"`ls \\| head`", `ls "$0" | head -n 1`, "y=0", "", 4},
 		{"pyarrow, one month", python(hive), "20", "pyarrow", 80},
 		{"DuckDB, one month", python(duck), "20", "duckdb", 80},

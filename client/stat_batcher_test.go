@@ -87,9 +87,11 @@ func TestStatsShareMessages(t *testing.T) {
 	if counts["batch"] != 2 || counts["stat"] > maxAlone+3 {
 		t.Errorf("asked %v", counts)
 	}
-	if f.stats.mu.inFlight != 0 || len(f.stats.mu.waiting) != 0 {
-		t.Errorf("%d fly, %d wait", f.stats.mu.inFlight, len(f.stats.mu.waiting))
-	}
+	wait.Until(t, "all slots are free", func() bool { // a message frees its own after it has answered the callers
+		f.stats.mu.Lock()
+		defer f.stats.mu.Unlock()
+		return f.stats.mu.inFlight == 0 && len(f.stats.mu.waiting) == 0
+	})
 }
 
 func TestKnownPathsDoNotWaitForASource(t *testing.T) {

@@ -26,9 +26,7 @@ type bareHost struct {
 	pid       string // of the process that holds its namespaces
 }
 
-// bootHost first drops its copies of other tests' mounts, which would keep those alive.
-const bootHost = `findmnt -rno TARGET | grep "^$3/" | xargs -r umount -lic || :
-mkdir etc mnt opt lib bin; touch bin/goosefs; mount --bind "$2" bin/goosefs
+const bootHost = dropMounts + `mkdir etc mnt opt lib bin; touch bin/goosefs; mount --bind "$2" bin/goosefs
 mv hosts etc; cp /etc/passwd /etc/group etc; echo 'hosts: files' > etc/nsswitch.conf
 cat /proc/sys/kernel/random/uuid > boot_id; mount --bind boot_id /proc/sys/kernel/random/boot_id
 hostname "$1"; mount --bind mnt /mnt; mount --bind opt /opt; mount --bind lib /var/lib; mount --bind etc /etc
@@ -42,7 +40,7 @@ func newBareHost(t *testing.T, l *lan, name, hostname string) *bareHost {
 		table += address + " " + host + "\n"
 	}
 	must(t, os.WriteFile(filepath.Join(h.dir, "hosts"), []byte(table), 0o644))
-	cmd := l.on(name, "unshare", "--mount", "--uts", "sh", "-ec", bootHost, "sh", hostname, executable(t), os.TempDir())
+	cmd := l.on(name, "unshare", "--mount", "--uts", "sh", "-ec", bootHost, "sh", hostname, executable(t))
 	cmd.Dir = h.dir
 	holder := program.Start(t, "host "+name, cmd)
 	holder.Await(t, "booted")

@@ -179,7 +179,7 @@ func (c *cluster) python(script string, args ...string) {
 	}
 	own := filepath.Join(c.home, "hosts")
 	must(c.t, os.WriteFile(own, []byte(hosts), 0o644))
-	const within = `mount --bind "$0" /etc/hosts && exec "$@"`
+	const within = dropMounts + `mount --bind "$0" /etc/hosts && exec "$@"`
 	cmd := exec.Command("unshare", append([]string{"--mount", "sh", "-c", within, own, interpreter, "-c", script, strings.Join(record.Masters, ",")}, args...)...)
 	if r := run(c.t, cmd); r.code != 0 {
 		c.t.Errorf("the Python client: exit code %d\n%s%s", r.code, r.stdout, r.stderr)

@@ -171,7 +171,7 @@ func newTestJob(t *testing.T, l *lan, uid int) *testJob {
 
 // on starts a script as the job's user. In its mount namespace every user can open /dev/fuse, as on most hosts.
 func (j *testJob) on(host string, variables []string, args ...string) *program.Process {
-	const enter = `mount -t tmpfs none /mnt && mknod -m 666 /mnt/fuse c 10 229 && mount --bind /mnt/fuse /dev/fuse &&
+	const enter = dropMounts + `mount -t tmpfs none /mnt && mknod -m 666 /mnt/fuse c 10 229 && mount --bind /mnt/fuse /dev/fuse &&
 		echo "user$0:x:$0:$0::/:/bin/sh" >/mnt/passwd && mount --bind /mnt/passwd /etc/passwd &&
 		exec setpriv --reuid $0 --regid $0 --clear-groups "$@"`
 	cmd := j.lan.on(host, "unshare", append([]string{"--mount", "sh", "-c", enter, strconv.Itoa(j.uid)}, args...)...)

@@ -89,6 +89,11 @@ func (l *lan) on(host, name string, args ...string) *exec.Cmd {
 	return exec.Command("nsenter", append([]string{"--net=" + filepath.Join("/run/netns", l.prefix+host), name}, args...)...)
 }
 
+// dropMounts is the first line of every script in a new mount namespace. Its copies of other tests' mounts would keep those from ending.
+const dropMounts = `findmnt -rno TARGET,SOURCE,FSTYPE |
+	awk '$1 != "/" && ($3 ~ /^(fuse(\.|$)|erofs)/ || $2 ~ /^\/dev\/loop/) {print $1}' | xargs -r umount -nlic || :
+`
+
 // table is the value of goosefs.network.hosts.
 func (l *lan) table() string {
 	var entries []string

@@ -335,9 +335,7 @@ func TestOneLineKeepsAConflict(t *testing.T) {
 
 // asUser sets up, in a namespace of mounts, a host with the helpers of the packages and two users who may use FUSE. Then the first user
 // mounts the bucket, and root mounts that user's master like a cluster.
-const asUser = `
-# Copies of other tests' mounts would keep these from ending.
-awk '$3 == "fuse.goosefs-fuse" || $3 == "erofs" {print $2}' /proc/mounts | while read -r point; do umount -n -i -c -l "$point" || true; done
+const asUser = dropMounts + `
 cp "$PROGRAM" goosefs
 mkdir dev sbin ann fstab-bucket fstab-cluster
 chown 4321:4321 ann

@@ -47,8 +47,8 @@ func (h *handle) firstRead(ctx context.Context) error {
 		return err
 	}
 	if m.follows() { // the tree would show the version of a draft, which is the old one until its publication has returned
-		if now, findErr := m.sharer.Find(ctx, h.inode.number); findErr == nil && now.ID != info.ID {
-			return nil // a client has written it, and reads follow that
+		if now, findErr := m.sharer.Find(ctx, h.inode.number); findErr == nil && (now.ID != info.ID || now.Percent == 100) {
+			return nil // a client has written it, or other workers have all of it by now. Reads follow both
 		}
 	}
 	if p := h.n.path(); p != "" {

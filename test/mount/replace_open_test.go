@@ -2,7 +2,9 @@ package mount
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -73,5 +75,37 @@ func TestClosedFileLeavesItsRoom(t *testing.T) {
 		same(t, name, f, want)
 		check(t, f.Close())
 		wait.Until(t, "the mount has heard of the close", func() bool { return h.mounts[1].Stats().Open == 0 })
+	}
+}
+
+// The cache keeps a replaced file on another worker than its open descriptor knows. Only that one can still serve an open by the
+// descriptor's name, or the second try of an open that the rename has overtaken.
+func TestReplacedFileIsOpenedWhereItIsKept(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 2, BlockSize: 1 << 20, Quota: 256 << 20})
+	live := func(n int) {
+		wait.Until(t, "the masters know the workers", func() bool {
+			workers, err := h.admin.Workers(t.Context())
+			return err == nil && len(slices.DeleteFunc(workers, func(w client.Worker) bool { return !w.Live })) == n
+		})
+	}
+	h.StopWorker(1)
+	live(1)
+	through := map[string]string{"goosefs.user.file.writetype.default": "CACHE_THROUGH"}
+	check(t, h.admin.ChangeSettings(t.Context(), "/", client.SettingsChange{Properties: through}))
+	const files, size = 16, 1_200_000 // the second worker gets half of them
+	var held []*os.File
+	for i := range files {
+		check(t, os.WriteFile(fmt.Sprint(h.Root, "/", i), randomBytes(uint64(i), size), 0o644))
+	}
+	for i := range files {
+		held = append(held, open(t, fmt.Sprint(h.dirs[1], "/", i)))
+	}
+	h.StartWorker(1)
+	live(2)
+	check(t, h.admin.Free(t.Context(), "/", true))
+	wait.Until(t, "the cache is empty", func() bool { return cachedBlocks(t, h.admin) == 0 })
+	for i, f := range held {
+		check(t, os.WriteFile(h.dirs[0]+"/next", []byte("next"), 0o644), os.Rename(h.dirs[0]+"/next", fmt.Sprint(h.dirs[0], "/", i)))
+		readOnce(t, fmt.Sprint("/proc/self/fd/", f.Fd()), randomBytes(uint64(i), size))
 	}
 }

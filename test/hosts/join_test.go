@@ -273,5 +273,7 @@ func TestJoinAfterForeground(t *testing.T) {
 		s.run(host, "mkdir /srv/local")
 	}
 	s.says("m1", "goosefs fs mount /local /srv/local", "Mounted.*fails the reads of worker 10.213.8.14:9203: ")
-	s.refuses("h1", join+" -o uid=nobody-knows", "mnt-goosefs.service has failed: .*uid")
+	s.refuses("h1", join+" -o uid=nobody-knows", `^join: mount option "uid=`)
+	s.run("h1", "cmp /root/file /mnt/goosefs/data/file; mkdir /mnt/full; touch /mnt/full/file")
+	s.refuses("h1", strings.Replace(join, "/mnt/goosefs", "/mnt/full", 1), "mnt-full.service has failed: .*not empty")
 }

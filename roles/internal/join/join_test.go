@@ -63,6 +63,7 @@ func TestRefusedSetups(t *testing.T) {
 		"--masters=m":                               "would run nothing",
 		"--masters=self -orw":                       "-o needs --mount",
 		"--masters=self --mount=/a --mount=/b":      "once",
+		"--masters=self --mount=/a -ouid=x":         "not a number",
 		"--masters=self --mount=/":                  "write a folder",
 		"--masters=self -Daws.secretKey=s":          "is a secret",
 		"--masters=self --tier=HDD:/tmp/d:1G":       "private /tmp",

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"goosefs/conf"
+	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
 	"goosefs/roles/internal/units"
 )
@@ -196,6 +197,9 @@ func (s *setup) takeMount(r request) error {
 	point, err := filepath.Abs(r.mounts[0])
 	if err != nil || r.mounts[0] == "" || point == "/" {
 		return fmt.Errorf("--mount %q: write a folder such as /mnt/goosefs", r.mounts[0])
+	}
+	if _, _, err := (fuse.Options{Raw: r.options}).WithDefaults(); err != nil {
+		return err
 	}
 	s.Mount, s.Options = mountinfo.Resolve(point), r.options
 	return nil

@@ -48,6 +48,8 @@ func (s unitState) ready() bool { return s.active == "active" && !s.busy }
 
 // lastWarning returns the last warning or error that a unit's process has logged since a time.
 func lastWarning(unit string, since time.Time) string {
-	out, _ := run("journalctl", "--quiet", "--no-pager", "--output=cat", "--priority=warning", "--lines=1", fmt.Sprintf("--since=@%d", since.Unix()), "_SYSTEMD_UNIT="+unit)
-	return out
+	run("journalctl", "--sync") // the process may have ended before the journal has read its last line
+	// With --since, --lines counts from the first line in some versions of systemd.
+	out, _ := run("journalctl", "--quiet", "--no-pager", "--output=cat", "--priority=warning", fmt.Sprintf("--since=@%d", since.Unix()), "_SYSTEMD_UNIT="+unit)
+	return out[strings.LastIndexByte(out, '\n')+1:]
 }

@@ -181,7 +181,7 @@ func (s *session) eachProcess(ctx context.Context, a *archive, file func(process
 	c, err := s.cluster()
 	var list []process
 	if err == nil {
-		list, err = processes(ctx, c, "all")
+		list, err = s.processes(ctx, c, "all")
 	}
 	if stops(err) {
 		return err

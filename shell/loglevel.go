@@ -11,14 +11,14 @@ import (
 
 func logLevelVerb() verb {
 	return verb{
-		name: "logLevel", args: "[--target <master|masters|workers|all|host:port>] [--level <level>]",
+		name: "logLevel", args: "[--target <master|masters|workers|all|host[:port]>] [--level <level>]",
 		summary: "print or change which lines running processes log",
 		about: "Levels are debug, info, warn and error. A change lasts until the process is started again or reloads its configuration; " +
 			"goosefs.logs.level keeps it. The level is that of the whole process: --logName is accepted and has no effect.",
-		examples: []string{"goosefs logLevel", "goosefs logLevel --target workers --level debug", "goosefs logLevel --target worker-1:9203 --level info"},
+		examples: []string{"goosefs logLevel", "goosefs logLevel --target workers --level debug", "goosefs logLevel --target worker-1 --level info"},
 		flags: func() []cli.Flag {
 			return []cli.Flag{
-				&cli.StringFlag{Name: "target", Usage: "processes: master (the leading one), masters, workers, all or `HOST:PORT`; several with commas", Value: "all"},
+				&cli.StringFlag{Name: "target", Usage: "processes: master (the leading one), masters, workers, all or `HOST[:PORT]`; several with commas", Value: "all"},
 				&cli.StringFlag{Name: "level", Usage: "the new level"},
 				&cli.StringFlag{Name: "logName", Usage: "has no effect"},
 				jsonFlag(),
@@ -33,7 +33,7 @@ func logLevelVerb() verb {
 			if err != nil {
 				return err
 			}
-			list, err := processes(ctx, c, s.flags.String("target"))
+			list, err := s.processes(ctx, c, s.flags.String("target"))
 			if err != nil {
 				return err
 			}

@@ -15,9 +15,9 @@ type process struct {
 
 func (p process) String() string { return p.kind + " " + p.address }
 
-// processes are those that a target names: master (the leading one), masters, workers, all, or host:port, and several of these
+// processes are those that a target names: master (the leading one), masters, workers, all, a host, or host:port, and several of these
 // with commas between them.
-func processes(ctx context.Context, c cluster, target string) (list []process, err error) {
+func (s *session) processes(ctx context.Context, c cluster, target string) (list []process, err error) {
 	for _, word := range strings.Split(target, ",") {
 		var found []process
 		switch word {
@@ -36,10 +36,11 @@ func processes(ctx context.Context, c cluster, target string) (list []process, e
 		case "job_master", "job_workers":
 			return nil, usagef("there is no %s: masters and workers do its work", word)
 		default:
-			if _, _, err := net.SplitHostPort(word); err != nil {
-				return nil, usagef("there is no target %q; use master, masters, workers, all or HOST:PORT", word)
+			if _, _, noPort := net.SplitHostPort(word); noPort == nil {
+				found = []process{{"process", word}}
+			} else {
+				found, err = s.processesOn(ctx, c, word)
 			}
-			found = []process{{"process", word}}
 		}
 		if err != nil {
 			return nil, err
@@ -51,6 +52,27 @@ func processes(ctx context.Context, c cluster, target string) (list []process, e
 		}
 	}
 	return list, nil
+}
+
+// processesOn returns the master and the live workers of a host.
+func (s *session) processesOn(ctx context.Context, c cluster, host string) ([]process, error) {
+	list, err := allMasters(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	list = slices.DeleteFunc(list, func(p process) bool { return !strings.EqualFold(hostOf(p.address), host) })
+	workers, err := c.Workers(ctx)
+	live, _ := byLife(workers)
+	listed := s.workerName(host, live)
+	for _, w := range live {
+		if w.Host == listed {
+			list = append(list, process{"worker", addressOf(w)})
+		}
+	}
+	if err == nil && len(list) == 0 {
+		err = usagef("there is no target %q; use master, masters, workers, all, the HOST of a master or live worker, or HOST:PORT", host)
+	}
+	return list, err
 }
 
 func leadingMaster(ctx context.Context, c cluster) ([]process, error) {

@@ -39,7 +39,7 @@ func updateConfVerb() verb {
 			if err != nil {
 				return err
 			}
-			list, err := processes(ctx, c, "all")
+			list, err := s.processes(ctx, c, "all")
 			if err != nil {
 				return err
 			}

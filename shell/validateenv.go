@@ -113,7 +113,7 @@ func (s *session) validateRunning(ctx context.Context, target string) error {
 	if err != nil {
 		return err
 	}
-	list, err := processes(ctx, c, target)
+	list, err := s.processes(ctx, c, target)
 	if err != nil {
 		return err
 	}

@@ -268,6 +268,7 @@ func TestJoinAfterForeground(t *testing.T) {
 	s.eventually("h1", "journalctl -u goosefs-worker | grep 'has the same id.*formatWorker'")
 	s.run("h1", "systemctl stop goosefs-worker; goosefs formatWorker; goosefs join")
 	s.says("m1", "goosefs fsadmin report", "Live Workers: 4")
+	s.says("m1", "goosefs logLevel --target h1", "^worker 10.213.8.14:9203: info$")
 
 	for _, host := range hosts {
 		s.run(host, "mkdir /srv/local")

@@ -268,7 +268,10 @@ func (l *Syncer) lookingUp(r metastore.Resolution, name string, max MaxAge) {
 // listInBackground has so many pages of a directory loaded, and does not wait for them.
 func (l *Syncer) listInBackground(dir string, max MaxAge, pages, attributes int) {
 	since := max.since(time.Now())
-	ld, err := l.joinDirectory(dir, "", attributes, func(ld *load) bool { return ld.after == "" && !ld.done && ld.names == nil && ld.since(since) })
+	ld, err := l.join(request{
+		scope: scope{path: dir}, attributes: attributes, linger: linger, run: l.loadDirectory,
+		suits: func(ld *load) bool { return ld.after == "" && !ld.done && ld.names == nil && ld.since(since) },
+	})
 	if err == nil { // or this master no longer leads
 		ld.want(pages)
 		ld.leave()

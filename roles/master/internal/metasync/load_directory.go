@@ -16,11 +16,6 @@ import (
 // allAttributes is for a load whose readers need inodes, whatever they cost.
 const allAttributes = math.MaxInt
 
-// joinDirectory joins a load of a directory that suits, or starts one after a name.
-func (l *Syncer) joinDirectory(dir, after string, attributes int, suits func(*load) bool) (*load, error) {
-	return l.join(request{scope: scope{path: dir, after: after}, attributes: attributes, linger: linger, suits: suits, run: l.loadDirectory})
-}
-
 // loadDirectory lists a directory in its source and brings it into the namespace.
 func (l *Syncer) loadDirectory(ctx context.Context, ld *load) error {
 	s := ld.scope

@@ -84,36 +84,67 @@ func (l *Syncer) awaitSource(ctx context.Context, r metastore.Resolution, rd rea
 	if rd.walks {
 		l.listAhead(ctx, r, rd.max)
 	}
-	if now, err := l.store.Resolve(r.Path); err == nil && rd.max != 0 && now.Inode != nil { // another listing may have brought it meanwhile
-		known, fresh := coverage{progress: progress{done: true}}, now.Inode.SyncTime != r.Inode.SyncTime && !l.mustList(now, rd.max)
-		if !fresh && rd.namesOnly && now.Inode.Dir {
-			known.names, fresh = l.cachedNames(now, rd.max)
-		}
-		if fresh {
-			return known, nil
-		}
+	if known, fresh := l.listedSince(r, rd); fresh {
+		return known, nil
 	}
 	if rd.after != "" && !rd.continued && r.Inode.Children < listPage { // most directories have one page, and are better known whole
 		first := rd
 		first.after = ""
-		if c, err := l.awaitLoad(ctx, r.Path, first, since); err != nil || c.done {
+		if c, err := l.awaitLoad(ctx, r, first, since); err != nil || c.done {
 			return c, err
 		}
 	}
-	c, err := l.awaitLoad(ctx, r.Path, rd, since)
+	c, err := l.awaitLoad(ctx, r, rd, since)
 	if err == nil && c.names != nil && !(rd.namesOnly && c.names.has(rd.after)) { // it has too many names, or has begun anew
 		rd.namesOnly = false
-		return l.awaitLoad(ctx, r.Path, rd, since)
+		return l.awaitLoad(ctx, r, rd, since)
 	}
 	return c, err
 }
 
-func (l *Syncer) awaitLoad(ctx context.Context, dir string, rd reader, since time.Time) (coverage, error) {
-	attributes, record := allAttributes, l.store.LastRecord()
-	if rd.namesOnly {
-		attributes = fewDescriptions
+// listedSince reports whether another listing has brought what a reader needs, since r was resolved.
+func (l *Syncer) listedSince(r metastore.Resolution, rd reader) (known coverage, fresh bool) {
+	now, err := l.store.Resolve(r.Path)
+	if err != nil || rd.max == 0 || now.Inode == nil {
+		return known, false
 	}
-	ld, err := l.joinDirectory(dir, rd.after, attributes, func(ld *load) bool {
+	known.done, fresh = true, now.Inode.SyncTime != r.Inode.SyncTime && !l.mustList(now, rd.max)
+	if !fresh && rd.namesOnly && now.Inode.Dir {
+		known.names, fresh = l.cachedNames(now, rd.max)
+	}
+	return known, fresh
+}
+
+// awaitLoad joins a load, or starts one. That lists nothing if another one has ended just before.
+func (l *Syncer) awaitLoad(ctx context.Context, r metastore.Resolution, rd reader, since time.Time) (coverage, error) {
+	wish := request{scope: scope{path: r.Path, after: rd.after}, attributes: allAttributes, linger: linger, suits: rd.suits(since, l.store.LastRecord())}
+	if rd.namesOnly {
+		wish.attributes = fewDescriptions
+	}
+	wish.run = func(ctx context.Context, ld *load) error {
+		if _, fresh := l.listedSince(r, rd); fresh {
+			return errAnswered
+		}
+		return l.loadDirectory(ctx, ld)
+	}
+	for {
+		ld, err := l.join(wish)
+		if err != nil {
+			return coverage{}, err
+		}
+		p, err := ld.await(ctx, func(p progress) bool { return !rd.whole && p.upTo > rd.after })
+		if ld.leave(); err != errAnswered {
+			return coverage{progress: p, load: ld}, err
+		}
+		if known, fresh := l.listedSince(r, rd); fresh { // or that was an answer to another reader
+			return known, nil
+		}
+	}
+}
+
+// suits returns the test of whether a load serves the reader. record is the last one of the write-back log.
+func (rd reader) suits(since time.Time, record uint64) func(*load) bool {
+	return func(ld *load) bool {
 		switch {
 		case !ld.since(since), ld.done && !rd.continued:
 			return false
@@ -122,13 +153,7 @@ func (l *Syncer) awaitLoad(ctx context.Context, dir string, rd reader, since tim
 		}
 		near := ld.done || ld.upTo >= rd.after || ld.upTo != "" && strings.HasPrefix(rd.after, ld.upTo+"/")
 		return ld.after == rd.after || ld.fromStart || ld.after < rd.after && near
-	})
-	if err != nil {
-		return coverage{}, err
 	}
-	defer ld.leave()
-	p, err := ld.await(ctx, func(p progress) bool { return !rd.whole && p.upTo > rd.after })
-	return coverage{progress: p, load: ld}, err
 }
 
 // readAhead is called when a reader has got all that a load had.

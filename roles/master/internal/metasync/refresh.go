@@ -135,7 +135,7 @@ func (r refreshLoader) load(ctx context.Context, c refresh.Comparison) error {
 	if err != nil || dir.Inode == nil {
 		return err
 	}
-	if _, err = r.sync.awaitLoad(ctx, c.Path, reader{whole: true}, time.Now()); err == nil {
+	if _, err = r.sync.awaitLoad(ctx, dir, reader{whole: true}, time.Now()); err == nil {
 		c.Compared(dir.Inode.ID)
 	}
 	return err

@@ -58,7 +58,7 @@ func (l *Syncer) Stat(ctx context.Context, p string, max MaxAge) (metastore.Reso
 		err = l.sources.Await(ctx, r.Mount, enough(r), func(ctx context.Context) error {
 			found := func() bool {
 				now, _ := l.store.Resolve(target)
-				return max > 0 && what == syncMissing && now.Inode != nil
+				return max != 0 && what == syncMissing && now.Inode != nil
 			}
 			return l.shareUnless(ctx, "stat "+target, since, found, func(ctx context.Context) error { return l.SyncPath(ctx, target) })
 		})

@@ -16,7 +16,8 @@ import (
 
 var binary = flag.String("program", "", "the program for the tests of join; by default that in the packages")
 
-// joinLoad is a reader and a writer on a mount, until /run/load-end is there. Each file's bytes follow from its name.
+// joinLoad is a reader and a writer on a mount, until /run/load-end is there. Each file's bytes follow from its name. The writer begins no
+// file while /run/load-pause is there.
 const joinLoad = `
 . /in/bytes
 loop() {
@@ -28,7 +29,10 @@ loop() {
 	done
 }
 reads() { dd if=/proc/self/fd/3 iflag=direct bs=1M status=none | cmp - /root/file >&2; }
-writes() { bytes $1 | dd of=/mnt/goosefs/data/w$1 conv=fsync bs=1M iflag=fullblock status=none; }
+writes() {
+	while [ -e /run/load-pause ]; do touch /run/load-paused; sleep 0.1; done
+	bytes $1 | dd of=/mnt/goosefs/data/w$1 conv=fsync bs=1M iflag=fullblock status=none
+}
 exec 3</mnt/goosefs/data/file
 loop reads &
 loop writes &
@@ -180,9 +184,11 @@ func TestJoin(t *testing.T) {
 	s.run("m1", "goosefs token --revoke")
 	s.loadGoesOn("with h1")
 
-	// Replace a master
+	// Replace a master. Its host has a worker too, which may hold the one copy of a pending file. So none is pending when the host dies.
+	s.eventually("m2", "touch /run/load-pause; test -e /run/load-paused")
 	s.run("m1", "goosefs fs flush /")
 	s.powers["m3"].Kill()
+	s.run("m2", "rm /run/load-pause")
 	s.loadGoesOn("without m3")
 	replace := strings.Replace(join, "m1,m2,m3", "m1,m2,m4", 1)
 	s.giveToken(token, "m4")

@@ -162,6 +162,31 @@ func TestListingEndsWithItsReader(t *testing.T) {
 	})
 }
 
+// The console needs a whole directory, gives up after 10 s, and asks again after a pause. Its listing must not begin anew each time.
+func TestListingGoesOnForACallerThatRetries(t *testing.T) {
+	const pages = 25
+	overBucket(t, keysLike("d/%06d", pages*1000-1), func(t *testing.T, m *lone, b *keyBucket) {
+		list := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second) // for 10 pages
+			defer cancel()
+			_, _, err := m.ListPage(ctx, "/d", client.PageOptions{StatOptions: client.StatOptions{MaxAge: -1}, Most: 1})
+			return err
+		}
+		for try := 1; list() != nil; try++ {
+			if try == 5 {
+				t.Fatalf("%d pages have not brought a listing of %d", b.pages.Load(), pages)
+			}
+			before := b.pages.Load()
+			if time.Sleep(30 * time.Second); b.pages.Load() > before+1 {
+				t.Errorf("%d pages while nobody waits", b.pages.Load()-before)
+			}
+		}
+		if got := b.pages.Load(); got != pages {
+			t.Errorf("%d pages, want %d", got, pages)
+		}
+	})
+}
+
 // A directory "part" comes behind all "part-…" in a bucket. Readers who pause for longer than a load waits lose nothing either.
 func TestPagesHaveEachNameOnce(t *testing.T) {
 	keys := slices.Concat(keysLike("d/part-%04d", 3500), []string{"d/part/x", "d/a", "d/z"})

@@ -7,8 +7,12 @@ import (
 	"time"
 )
 
-// linger is how long a load waits for its next reader. Clients come back for each page.
-const linger = 10 * time.Second
+const (
+	// linger is how long a load waits for its next reader. Clients come back for each page.
+	linger = 10 * time.Second
+	// retryLinger is the same after a reader of a whole directory has given up. It has no cursor, so a new load would begin at the first name.
+	retryLinger = time.Minute
+)
 
 // progress is how far a load has come. Its slices do not change.
 type progress struct {
@@ -199,6 +203,13 @@ func (ld *load) await(ctx context.Context, enough func(progress) bool) (p progre
 		err = p.err
 	}
 	return p, err
+}
+
+// expectRetry makes the load wait longer for its next reader. The caller has joined it.
+func (ld *load) expectRetry() {
+	ld.all.mu.Lock()
+	defer ld.all.mu.Unlock()
+	ld.linger = retryLinger
 }
 
 // want has the load go on to so many pages, though nobody waits for them.

@@ -133,6 +133,9 @@ func (l *Syncer) awaitLoad(ctx context.Context, r metastore.Resolution, rd reade
 			return coverage{}, err
 		}
 		p, err := ld.await(ctx, func(p progress) bool { return !rd.whole && p.upTo > rd.after })
+		if rd.whole && ctx.Err() != nil {
+			ld.expectRetry()
+		}
 		if ld.leave(); err != errAnswered {
 			return coverage{progress: p, load: ld}, err
 		}

@@ -110,8 +110,12 @@ func runTraining(t *testing.T, section string, sets []dataset, slower bool) {
 			}
 		}
 	}
+	method := fmt.Sprintf("medians of %d rounds", rounds)
+	if slices.ContainsFunc(sides, func(d side) bool { return d.name == "JuiceFS" }) {
+		method += "; JuiceFS has its metadata in " + juicefsDatabase()
+	}
 	if !t.Failed() {
-		s.report(t, section, captioned(fmt.Sprintf("medians of %d rounds", rounds), run.table(sets)))
+		s.report(t, section, captioned(method, run.table(sets)))
 	}
 }
 

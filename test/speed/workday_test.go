@@ -78,17 +78,24 @@ func workplaces(t *testing.T, program string) (places []workplace, names string)
 		options    []string
 	}{{"JuiceFS", "always", nil}, {juicefsWriteBack, "everysec", []string{"--writeback"}}} {
 		database, _ := redisOrSqlite(t, way.sync)
-		names, _, _ = strings.Cut(database, ":")
 		url, requests := distant()
 		storage := []string{"--storage", "minio", "--bucket", url + "/" + g.Bucket(t), "--access-key", g.Key, "--secret-key", g.Secret, "--trash-days", "0"}
 		places = append(places, workplace{writableJuicefs(t, way.name, juicefs, database, storage, append(way.options, "--backup-meta", "0")...), requests})
 	}
-	return places, names
+	return places, juicefsDatabase()
+}
+
+// juicefsDatabase is the kind of database that redisOrSqlite makes.
+func juicefsDatabase() string {
+	if _, err := exec.LookPath("redis-server"); err != nil {
+		return "sqlite3"
+	}
+	return "redis"
 }
 
 // redisOrSqlite is a new database for JuiceFS, and its processes. Redis is the faster one; sync says when it syncs its log.
 func redisOrSqlite(t *testing.T, sync string) (url string, pids []string) {
-	if _, err := exec.LookPath("redis-server"); err != nil {
+	if juicefsDatabase() != "redis" {
 		return sqlite(t), nil
 	}
 	port := freePort(t)

@@ -30,12 +30,12 @@ const ownColour, peerColour = "#0969da", "#bc4c00"
 var headlines = []struct{ title, section, row, peer string }{
 	{"read 30,000 files of 100 KiB from the cache's disk", "training", "30,000 files of 100 KiB, from the cache's disk", "JuiceFS"},
 	{"read them again, warm", "training", "30,000 files of 100 KiB, warm", "JuiceFS"},
+	{"read a file of 2 GiB from the bucket", "training", "a file of 2 GiB, first read", "JuiceFS"},
 	{"read a file of 2 GiB from the cache's disk", "training", "a file of 2 GiB, from the cache's disk", "JuiceFS"},
 	{"list a folder of 100,000 files for the first time", "listing", "a folder of 100,000 files", "s5cmd"},
 	{"untar 200 files", "workday", "untar", juicefsWriteBack},
 	{"write a checkpoint of 2 GiB, until it is stored", "stored", "checkpoint", "s5cmd"},
 	{"write 300 files of 3 MiB, until they are stored", "stored", "photos", "s5cmd"},
-	{"rename a folder of 5,000 files, until it is stored", "stored", "move", "s5cmd"},
 }
 
 // headline picks its figures from the tables of the page.

@@ -76,7 +76,7 @@ func (s *Store) MarkRecovered(g Gap) error {
 	t.close()
 	s.mu.Unlock()
 	s.batch.Unlock()
-	return s.MarkRestored()
+	return s.markRecordsRestored()
 }
 
 // reserveGroups reserves the groups from first to before end, of which no id is in use.

@@ -69,9 +69,17 @@ func (r *Record) parkedIfRestored() *Record {
 	return r
 }
 
-// MarkRestored says that the state is that of a backup, which begins a new cluster. What it would remove in a UFS is parked. It is
-// called before any command is applied.
+// MarkRestored says that the state is that of a backup, which begins a new cluster. What it would remove in a UFS is parked, and so
+// are the pending files whose bytes only workers had. It is called before any command is applied.
 func (s *Store) MarkRestored() error {
+	if err := s.parkWithoutBytes(); err != nil {
+		return err
+	}
+	return s.markRecordsRestored()
+}
+
+// markRecordsRestored says of all records that a UFS may be ahead of them, and makes the state durable.
+func (s *Store) markRecordsRestored() error {
 	s.batch.Lock()
 	s.mu.Lock()
 	t := s.treeLocked()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/membership"
 	"goosefs/roles/master/internal/sleep"
+	"goosefs/roles/master/internal/writeback"
 )
 
 // A backup is an image of the namespace in one compressed file. A new cluster can begin with it. That has another cluster id, and
@@ -129,11 +131,47 @@ func (m *Master) prepareStore(mode membership.Mode) error {
 	if err = store.Restore(z); err == nil {
 		err = errors.Join(store.MarkRestored(), store.SkipIDs(membership.RandomID()), noteRestored(store, m.options.hasTLS(), m.core.Now(), m.log))
 	}
+	if err == nil {
+		logParked(store, m.log)
+	}
 	if err := errors.Join(err, store.Close()); err != nil {
 		return fmt.Errorf("restore from %s: %w", file, err)
 	}
 	m.log.Info("restored the cluster from a backup", "file", file)
 	return nil
+}
+
+// mostLogged is how many files without bytes a restore names.
+const mostLogged = 100
+
+// lostInRestore reports whether a record, which may be nil, is a put of a backup that is parked for its bytes.
+func lostInRestore(r *metastore.Record) bool {
+	return r != nil && r.Restored && r.Park == metastore.BytesLost
+}
+
+// logParked says which changes of a backup wait for a decision.
+func logParked(store *metastore.Store, log *slog.Logger) {
+	var files, bytes, destructive int64
+	for _, mount := range store.Mounts() {
+		destructive += int64(store.Parked(mount.ID, metastore.Restored))
+		for _, r := range store.Records(mount.ID) {
+			if !lostInRestore(r) {
+				continue
+			}
+			if files, bytes = files+1, bytes+r.Length; files <= mostLogged {
+				at := store.PathsOf(r)[0]
+				log.Warn("the backup lacks the bytes of a pending file", "path", at, "bytes", r.Length, "command", writeback.DropCommand(at))
+			}
+		}
+	}
+	if files > 0 {
+		log.Warn("pending files without bytes are parked, and hold back later changes such as empty files, _SUCCESS, renames and removals: "+
+			"write each file again, or run its command, which drops it and keeps what the source has; goosefs fs resolve lists them",
+			"files", files, "bytes", bytes)
+	}
+	if destructive > 0 {
+		log.Warn("pending renames and removals are parked, and hold back the changes that depend on them: goosefs fs resolve lists them", "changes", destructive)
+	}
 }
 
 // backUpDaily makes a backup every day at the configured time, for as long as this master leads, and deletes old ones.

@@ -18,6 +18,9 @@ func (s *adminService) LostFiles(ctx context.Context, req *clusterpb.LostFilesRe
 	stranded := strandedFiles(s.core)
 	err := walk(ctx, s.core, func(at string, n *metastore.Inode) {
 		index, found := s.core.FirstLostBlock(n, s.core.Now())
+		if !found && lostInRestore(s.core.Store.RecordOf(n.ID, metastore.Put)) {
+			index, found = 0, true
+		}
 		block := wire.BlockID(n.ID, index)
 		if b, is := stranded[n.ID]; is && !found {
 			index, block, found = wire.BlockIndex(b.Block), b.Block, true

@@ -32,6 +32,8 @@ type pending struct {
 
 func (p *pending) reason() string {
 	switch {
+	case p.park == metastore.BytesLost && p.Restored:
+		return p.Reason + "; to drop it and release the changes that it holds back, run: " + DropCommand(p.paths[0])
 	case p.park != metastore.NotParked:
 		return p.Reason
 	case p.failure != nil:

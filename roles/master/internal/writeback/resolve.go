@@ -3,8 +3,10 @@ package writeback
 import (
 	"context"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
+	"unicode"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/nspath"
@@ -14,6 +16,17 @@ import (
 
 // mostNamed is how many decided changes an answer names.
 const mostNamed = 100
+
+// DropCommand is the command that drops the parked changes of a path, as it is typed into a shell.
+func DropCommand(path string) string {
+	plain := func(r rune) bool {
+		return unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("/._-+=:,@%", r)
+	}
+	if strings.TrimFunc(path, plain) != "" {
+		path = "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	}
+	return "goosefs fs resolve --keep store " + path
+}
 
 // Resolve decides the parked changes at and below a path.
 func (l *Log) Resolve(ctx context.Context, path string, keep clusterpb.ResolveRequest_Keep) (*clusterpb.ResolveReply, error) {
@@ -61,7 +74,7 @@ func (l *Log) overrule(ctx context.Context, s store, r *metastore.Record, step *
 	impossible := func(why string) error {
 		return errorf(l.pathOf(r), syscall.EBUSY, "Cannot keep goosefs's version of %s: %s. Mend that, or use --keep store", l.pathOf(r), why)
 	}
-	if r.Park == metastore.BytesLost && l.Leader.PutLost(r) {
+	if r.Park == metastore.BytesLost && l.Leader.PutLost(r) || l.stillLost(r) {
 		return impossible("no worker has its bytes")
 	}
 	if r.Park == metastore.BytesLost && l.needsObject(r) {

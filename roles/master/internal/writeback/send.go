@@ -14,6 +14,9 @@ import (
 
 // chooseSender chooses the worker that holds most of a file, of those that obey an UploadOrder if there are any.
 func (t *try) chooseSender(r *metastore.Record) (worker int64, current bool, err error) {
+	if t.stillLost(r) {
+		return 0, false, judged{errorf(t.pathOf(r), syscall.EIO, "%s", r.Reason), lost}
+	}
 	if t.Leader.PutLost(r) {
 		return 0, false, judged{errorf(t.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more; see goosefs fsadmin report lost", t.pathOf(r)), lost}
 	}
@@ -36,6 +39,19 @@ func (t *try) chooseSender(r *metastore.Record) (worker int64, current bool, err
 		return cmp.Or(cmp.Compare(age[live[a]], age[live[b]]), cmp.Compare(held[b], held[a]), cmp.Compare(busy[a], busy[b]), cmp.Compare(a, b))
 	})
 	return worker, live[worker], nil
+}
+
+// stillLost reports whether a put of a backup is parked for its bytes, and no worker has told of them since. Unlike [Leader.PutLost] it
+// does not give workers time to report to a new leader.
+func (l *Log) stillLost(r *metastore.Record) bool {
+	if !r.Restored || r.Park != metastore.BytesLost {
+		return false
+	}
+	unheld := func(id int64) bool { return len(l.Workers.CachedBytes(id)) == 0 }
+	if r.Patched == 0 {
+		return unheld(r.File)
+	}
+	return slices.ContainsFunc(l.Store.Parts(r.File), func(p metastore.Part) bool { return !p.Stored && unheld(p.ID) })
 }
 
 // send has a worker fill the upload of a task, or answer with the bytes if it has none.

@@ -17,6 +17,11 @@
 // If it has hers.txt, a snapshot that a user has made, it has three masters, and its worker and mount are told only of the first. It also
 // has forgotten names, the rights of a vanished one, an unfinished job, and the worker's catalog. Its folder of MinIO is not opened.
 //
+// If it has jobs.txt, it has tests of its own. Its three masters began with a token, and tls/ has the certificates of hosts and users, of
+// whom bob was revoked before the backup and carl after it. The tests sign them again, so that they pass on any date. It has unclosed
+// files, files that were uploaded while they were written (large.txt), owners in a mounted bucket (owners.txt), tags, a copy that its bucket
+// has not answered, and the folders of killed jobs of goosefs run (jobs.txt). Its source that is a folder, and MinIO's, are not opened.
+//
 // To add a release, run its program with a goosefs-site.properties like the ones here, store files of every write type,
 // kill both processes, and pack their folders.
 package released

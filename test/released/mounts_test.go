@@ -101,31 +101,36 @@ func TestMountedBackup(t *testing.T) {
 }
 
 // mountSource runs goosefs mount with a folder below home, and returns the mount point.
-func (p pending) mountSource(folder, source string, flags ...string) (point string) {
-	p.t.Helper()
-	point = filepath.Join(p.home, folder+"-mount")
-	p.mount(point, func() {
-		cmd := p.command(append([]string{"mount", "-f", source, point, "--cache", filepath.Join(p.home, folder), "--size", "64M"}, flags...)...)
-		cmd.Env = append(cmd.Env, "AWS_ENDPOINT_URL=http://"+s3Address, "AWS_ACCESS_KEY_ID="+s3Key, "AWS_SECRET_ACCESS_KEY="+s3Secret)
-		p.background("mount", cmd)
+func (r *release) mountSource(folder, source string, flags ...string) (point string) {
+	r.t.Helper()
+	point = filepath.Join(r.home, folder+"-mount")
+	r.mount(point, func() {
+		cmd := r.command(append([]string{"mount", "-f", source, point, "--cache", filepath.Join(r.home, folder), "--size", "64M"}, flags...)...)
+		cmd.Env = append(cmd.Env, storeEnv()...)
+		r.background("mount", cmd)
 	})
 	return point
 }
 
 // mount makes a mount point, calls start, and returns when something is mounted there.
-func (p pending) mount(point string, start func()) {
-	p.t.Helper()
+func (r *release) mount(point string, start func()) {
+	r.t.Helper()
 	if err := os.Mkdir(point, 0o755); err != nil {
-		p.t.Fatal(err)
+		r.t.Fatal(err)
 	}
-	p.t.Cleanup(func() { unix.Unmount(point, unix.MNT_DETACH) }) // in case its process was killed
+	r.t.Cleanup(func() { unix.Unmount(point, unix.MNT_DETACH) }) // in case its process was killed
 	start()
-	wait.NoError(p.t, "the mount is up", func() error {
+	wait.NoError(r.t, "the mount is up", func() error {
 		if _, mounted, err := mountinfo.At(point); !mounted {
 			return errors.Join(err, fmt.Errorf("nothing is mounted at %s", point))
 		}
 		return nil
 	})
+}
+
+// storeEnv tells a program where the S3 server is.
+func storeEnv() []string {
+	return []string{"AWS_ENDPOINT_URL=http://" + s3Address, "AWS_ACCESS_KEY_ID=" + s3Key, "AWS_SECRET_ACCESS_KEY=" + s3Secret}
 }
 
 // sums reads a file that sha256sum wrote, and returns the checksums by path.

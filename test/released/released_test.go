@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,9 +28,19 @@ func TestMain(m *testing.M) {
 	os.Exit(program.Main(m))
 }
 
-// releases runs a test for each release whose folder has such a file.
+// releases runs a test for each release whose folder has such a file, and whose cluster has no TLS.
 func releases(t *testing.T, having string, test func(t *testing.T, r *release)) {
+	eachRelease(t, having, false, test)
+}
+
+// releasesWithToken runs a test for each release whose cluster began with a token.
+func releasesWithToken(t *testing.T, test func(t *testing.T, r *release)) {
+	eachRelease(t, "state.tar.gz", true, test)
+}
+
+func eachRelease(t *testing.T, having string, withToken bool, test func(t *testing.T, r *release)) {
 	folders, err := filepath.Glob("testdata/*/" + having)
+	folders = slices.DeleteFunc(folders, func(f string) bool { return (&release{dir: filepath.Dir(f)}).hasToken() != withToken })
 	if err != nil || len(folders) == 0 {
 		t.Fatalf("no state of a release: %v", err)
 	}
@@ -98,6 +109,14 @@ func TestBackup(t *testing.T) {
 type release struct {
 	t                  *testing.T
 	program, dir, home string
+	env                []string // of its commands
+}
+
+func (r *release) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
 }
 
 type file struct {
@@ -158,7 +177,7 @@ func (r *release) command(args ...string) *exec.Cmd {
 		r.t.Fatal(err)
 	}
 	cmd := exec.Command(r.program, args...)
-	cmd.Env = append(os.Environ(), "GOOSEFS_CONF_DIR="+conf, "TZ=UTC", "AWS_EC2_METADATA_DISABLED=true")
+	cmd.Env = slices.Concat(os.Environ(), []string{"GOOSEFS_CONF_DIR=" + conf, "TZ=UTC", "AWS_EC2_METADATA_DISABLED=true"}, r.env)
 	cmd.Dir = r.home
 	return cmd
 }
@@ -183,10 +202,17 @@ func (r *release) startWorkerIn(folder string) (stop func()) {
 	r.t.Helper()
 	dir := filepath.Join(r.home, folder)
 	stop = r.start("worker", "-Dgoosefs.work.dir="+dir, "-Dgoosefs.worker.tieredstore.level0.dirs.path="+filepath.Join(dir, "cache"))
+	r.awaitWorker()
+	return stop
+}
+
+// awaitWorker returns when the master knows a worker.
+func (r *release) awaitWorker() {
+	r.t.Helper()
 	quota := strings.TrimSpace(r.run("getConf", "--unit", "B", "goosefs.worker.tieredstore.level0.dirs.quota"))
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		if out, err := r.command("fs", "getCapacityBytes").Output(); err == nil && strings.Contains(string(out), quota) {
-			return stop
+			return
 		}
 		if time.Now().After(end) {
 			r.t.Fatal("the master does not know the worker after a minute")
@@ -250,9 +276,12 @@ func unpack(archive, to string) error {
 			return err
 		}
 		path := filepath.Join(to, filepath.FromSlash(h.Name))
-		if h.Typeflag == tar.TypeDir {
+		switch h.Typeflag {
+		case tar.TypeSymlink:
+			continue // only a source that is a folder has them, and that is not opened
+		case tar.TypeDir:
 			err = os.MkdirAll(path, 0o700)
-		} else {
+		default:
 			err = writeSparse(path, in, h.Size)
 		}
 		for key, value := range h.PAXRecords {

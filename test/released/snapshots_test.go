@@ -25,10 +25,16 @@ func (r *release) hasSnapshots() bool {
 func (r *release) compareSettings() {
 	r.t.Helper()
 	times, expiring, acl := "created", "/ttl/team/ann/old", ""
-	if r.hasQuorum() {
+	switch {
+	case r.hasToken():
+		times, expiring, acl = "created instant", "/bkt/w/log", r.entriesOfBob()
+	case r.hasQuorum():
 		times, expiring, acl = "created instant", "/ttl/team/bob/old", r.entriesOfBob()
 	}
-	got := r.fields(r.run("snapshot", "ls", "--json"), "name id path "+times+" complete files bytes unversioned") + r.run("snapshot", "diff", "v1", "v2")
+	got := r.fields(r.run("snapshot", "ls", "--json"), "name id path "+times+" complete files bytes unversioned")
+	if !r.hasToken() { // which has only one snapshot
+		got += r.run("snapshot", "diff", "v1", "v2")
+	}
 	for line := range strings.Lines(r.run("ns", "cacheRestrictList")) {
 		words := strings.Fields(line)
 		got += strings.Join(words[:min(4, len(words))], " ") + "\n"

@@ -79,6 +79,7 @@ func recorded(t *testing.T) (root, releases string) {
 	write(t, root+"/m/q/q.go", "package q\n\nfunc F() {}\n")
 	write(t, root+"/m/internal/hidden/hidden.go", "package hidden\n\ntype Inner struct{}\n\nfunc Free() {}\n")
 	write(t, filepath.Join(releases, acceptedName), "# nothing\n")
+	write(t, filepath.Join(releases, addedName), "# nothing\n")
 	if err := record(root, releases+"/v1", []string{"m"}); err != nil {
 		t.Fatal(err)
 	}
@@ -96,8 +97,57 @@ func TestCompatibleChanges(t *testing.T) {
 	root, releases := recorded(t)
 	write(t, root+"/m/p/p.go", strings.Replace(released, "secret int", "Added string", 1)+"\nfunc New() {}\n")
 	write(t, root+"/m/internal/hidden/hidden.go", "package hidden\n\ntype Inner struct{}\n")
+	write(t, filepath.Join(releases, addedName), "m/p: New | callers need it\nm/p: T.* | so they do\n")
 	if err := check(root, releases); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestNewNames(t *testing.T) {
+	root, releases := recorded(t)
+	write(t, root+"/m/p/p.go", strings.NewReplacer("secret int", "Added, private int", "Promoted int", "Promoted, Also int").Replace(released)+`
+const Limit = 1
+type Alias = hidden.Other
+func (*T) Pointer() {}
+func (base) Embedded() {}
+func (Set[E]) Len() int { return 0 }
+func unexported() {}
+type private struct{ Field int }
+func (private) String() string { return "" }
+`)
+	write(t, root+"/m/p/p_test.go", "package p\n\nfunc ForTests() {}\n")
+	write(t, root+"/m/r/r.go", "package r\n\ntype Reader interface{ Read() }\n")
+	write(t, root+"/m/r/r.pb.go", "package r\n\ntype Message struct{ Id int }\n\nfunc (*Message) GetId() int { return 0 }\n")
+	write(t, root+"/m/cmd/main.go", "package main\n\nfunc Run() {}\nfunc main() {}\n")
+	write(t, root+"/m/internal/hidden/more.go", "package hidden\n\ntype Other struct{}\n\nfunc (Other) Leaked() {}\n")
+	write(t, filepath.Join(releases, addedName), "m/p: Limit | callers need it\n")
+	const want = `m/p: Alias
+m/p: Alias.Leaked
+m/p: Set.Len
+m/p: T.Added
+m/p: T.Also
+m/p: T.Embedded
+m/p: T.Pointer
+m/r: Message
+m/r: Message.Id
+m/r: Reader
+m/r: Reader.Read
+the next release would freeze`
+	if err := check(root, releases); err == nil || !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("got %v, want %s", err, want)
+	}
+
+	for _, line := range []string{"m/p: *", "m/p: * | "} {
+		write(t, filepath.Join(releases, addedName), line)
+		wantError(t, check(root, releases), "has no reason")
+	}
+
+	write(t, filepath.Join(releases, addedName), "")
+	if err := record(root, releases+"/v2", []string{"m"}); err != nil {
+		t.Fatal(err)
+	}
+	if err := check(root, releases); err != nil {
+		t.Errorf("after their release: %v", err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -10,7 +11,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -18,91 +18,109 @@ import (
 	"golang.org/x/tools/txtar"
 )
 
-const acceptedName = "api-accepted.txt"
+const (
+	acceptedName = "api-accepted.txt"
+	addedName    = "api-added.txt"
+)
 
-// check compares the modules below root with the records below releases. Its error lists the incompatible changes.
+// check compares the modules below root with the records below releases. Its error lists the incompatible changes, and the new names.
 func check(root, releases string) error {
 	accepted, err := readAccepted(filepath.Join(releases, acceptedName))
 	if err != nil {
 		return err
 	}
-	var records, broken []string
-	err = fs.WalkDir(os.DirFS(releases), ".", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.Name() == recordName {
-			records = append(records, path)
-		}
-		return err
-	})
+	justified, err := readAdded(filepath.Join(releases, addedName))
 	if err != nil {
 		return err
 	}
-	if len(records) == 0 {
-		return fmt.Errorf("%s has no record of a release", releases)
+	records, err := readRecords(releases)
+	if err != nil {
+		return err
 	}
-	for _, path := range records {
-		release, below, _ := strings.Cut(path, "/")
-		changes, err := incompatible(filepath.Join(releases, path), filepath.Join(root, filepath.Dir(below)))
+	var broken, added []string
+	for _, dir := range slices.Sorted(maps.Keys(records)) {
+		var foreign []string
+		for _, old := range records[dir] {
+			foreign = append(foreign, old.foreignImports()...)
+		}
+		slices.Sort(foreign)
+		now, err := load(filepath.Join(root, dir), slices.Compact(foreign))
+		if err != nil {
+			return err
+		}
+		names := now.names()
+		for _, old := range records[dir] {
+			packages, err := old.importable(now.foreign)
+			if err != nil {
+				return fmt.Errorf("%s: %w", old.record, err)
+			}
+			for _, change := range accepted.unmatched(incompatible(packages, now)) {
+				broken = append(broken, "since "+old.commit+": "+change)
+			}
+			for _, p := range packages {
+				for name := range namesOf(p) {
+					delete(names, name)
+				}
+			}
+		}
+		added = append(added, justified.unmatched(slices.Sorted(maps.Keys(names)))...)
+	}
+	return errors.Join(
+		findings(broken, "programs use these released names: keep the old form beside the new one, and mark it as deprecated"),
+		findings(added, "the next release would freeze these new names: unexport them, move them below internal, or list them with a reason in "+
+			filepath.Join(releases, addedName)))
+}
+
+func findings(lines []string, remedy string) error {
+	if len(lines) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s\n%s", strings.Join(lines, "\n"), remedy)
+}
+
+// readRecords returns the records below releases, by the folder of their module.
+func readRecords(releases string) (map[string][]*release, error) {
+	records := map[string][]*release{}
+	err := fs.WalkDir(os.DirFS(releases), ".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.Name() != recordName {
+			return err
+		}
+		r, err := readRelease(filepath.Join(releases, path))
 		if err != nil {
 			return fmt.Errorf("%s: %w", filepath.Join(releases, path), err)
 		}
-		for _, change := range changes {
-			if !slices.ContainsFunc(accepted, func(a *regexp.Regexp) bool { return a.MatchString(change) }) {
-				broken = append(broken, "since "+release+": "+change)
-			}
-		}
+		commit, below, _ := strings.Cut(path, "/")
+		r.commit = commit
+		records[filepath.Dir(below)] = append(records[filepath.Dir(below)], r)
+		return nil
+	})
+	if err == nil && len(records) == 0 {
+		err = fmt.Errorf("%s has no record of a release", releases)
 	}
-	if len(broken) > 0 {
-		return fmt.Errorf("%s\nprograms use these released names: keep the old form beside the new one, and mark it as deprecated", strings.Join(broken, "\n"))
-	}
-	return nil
+	return records, err
 }
 
-// readAccepted reads patterns of whole changes, one a line. * stands for any text, and # begins a comment line.
-func readAccepted(path string) ([]*regexp.Regexp, error) {
-	text, err := os.ReadFile(path)
-	var patterns []*regexp.Regexp
-	for line := range strings.Lines(string(text)) {
-		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-			patterns = append(patterns, regexp.MustCompile("^"+strings.ReplaceAll(regexp.QuoteMeta(line), `\*`, ".*")+"$"))
+// incompatible are the changes from the packages of a release to a module that break a caller.
+func incompatible(released []*types.Package, now module) (changes []string) {
+	for _, p := range released {
+		if now.own[p.Path()] == nil {
+			changes = append(changes, p.Path()+": removed")
+			continue
 		}
-	}
-	return patterns, err
-}
-
-// incompatible are the changes from a record to the module in dir that break a caller.
-func incompatible(record, dir string) ([]string, error) {
-	old, err := readRelease(record)
-	if err != nil {
-		return nil, err
-	}
-	now, err := load(dir, old.foreignImports())
-	if err != nil {
-		return nil, err
-	}
-	old.packages = now.foreign
-	var changes []string
-	for _, path := range slices.Sorted(maps.Keys(old.files)) {
-		p, err := old.Import(path)
-		switch {
-		case err != nil:
-			return nil, err
-		case !importable(p):
-		case now.own[path] == nil:
-			changes = append(changes, path+": removed")
-		default:
-			for _, c := range apidiff.Changes(p, now.own[path].Types).Changes {
-				if !c.Compatible {
-					changes = append(changes, path+": "+c.Message)
-				}
+		for _, c := range apidiff.Changes(p, now.own[p.Path()].Types).Changes {
+			if !c.Compatible {
+				changes = append(changes, p.Path()+": "+c.Message)
 			}
 		}
 	}
 	slices.Sort(changes)
-	return changes, nil
+	return changes
 }
 
 // A release gives the packages of a record.
 type release struct {
+	record    string // its file
+	commit    string
 	positions *token.FileSet
 	files     map[string]*ast.File      // by import path
 	packages  map[string]*types.Package // those of other modules, and those of files that were imported
@@ -116,7 +134,7 @@ func readRelease(record string) (*release, error) {
 	if len(archive.Files) == 0 {
 		return nil, fmt.Errorf("it has no package")
 	}
-	r := &release{positions: token.NewFileSet(), files: map[string]*ast.File{}}
+	r := &release{record: record, positions: token.NewFileSet(), files: map[string]*ast.File{}}
 	for _, f := range archive.Files {
 		if r.files[f.Name], err = parser.ParseFile(r.positions, f.Name, f.Data, parser.SkipObjectResolution); err != nil {
 			return nil, err
@@ -133,8 +151,22 @@ func (r *release) foreignImports() (paths []string) {
 			}
 		}
 	}
-	slices.Sort(paths)
-	return slices.Compact(paths)
+	return paths
+}
+
+// importable returns the packages that programs could import. The foreign ones are those of other modules.
+func (r *release) importable(foreign map[string]*types.Package) (all []*types.Package, err error) {
+	r.packages = maps.Clone(foreign)
+	for _, path := range slices.Sorted(maps.Keys(r.files)) {
+		p, err := r.Import(path)
+		if err != nil {
+			return nil, err
+		}
+		if importable(p) {
+			all = append(all, p)
+		}
+	}
+	return all, nil
 }
 
 func (r *release) Import(path string) (*types.Package, error) {

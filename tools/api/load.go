@@ -36,6 +36,15 @@ func load(dir string, also []string) (module, error) {
 	return m, nil
 }
 
+// inMessages reports whether o is declared in the code that is generated for the messages of one of the module's protos.
+func (m module) inMessages(o types.Object) bool {
+	if o.Pkg() == nil || m.own[o.Pkg().Path()] == nil {
+		return false
+	}
+	source := m.own[o.Pkg().Path()].Fset.Position(o.Pos()).Filename
+	return strings.HasSuffix(source, ".pb.go") && !strings.HasSuffix(source, "_grpc.pb.go")
+}
+
 // importable says whether a program outside the module can import p.
 func importable(p *types.Package) bool {
 	return p.Name() != "main" && !slices.Contains(strings.Split(p.Path(), "/"), "internal")

@@ -134,8 +134,7 @@ func (r recorder) typeDeclaration(o *types.TypeName, text func(types.Type) strin
 		fmt.Fprintf(&b, "type %s %s\n", text(named), text(named.Underlying()))
 	}
 	// The methods of a proto's messages follow from their fields, and would be most of the record.
-	source := r.module.own[o.Pkg().Path()].Fset.Position(o.Pos()).Filename
-	if strings.HasSuffix(source, ".pb.go") && !strings.HasSuffix(source, "_grpc.pb.go") {
+	if r.module.inMessages(o) {
 		return b.String()
 	}
 	for method := range named.Methods() {

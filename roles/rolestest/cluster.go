@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -87,6 +88,7 @@ type Cluster struct {
 	t       testing.TB
 	options Options
 	dir     string
+	ids     *rand.Rand // of new workers
 }
 
 // Start brings a cluster up and returns when it serves.
@@ -108,6 +110,7 @@ func Start(t testing.TB, o Options) *Cluster {
 		o.SyncInterval = -1
 	}
 	c := &Cluster{Net: wire.NewMemory(), Root: o.Root, t: t, options: o, dir: t.TempDir()}
+	c.ids = workerIDs(t, c.dir)
 	c.Masters = make([]*master.Master, o.Masters)
 	c.Workers = make([]*worker.Worker, o.Workers)
 	t.Cleanup(c.stop)
@@ -223,6 +226,7 @@ func (c *Cluster) StartWorker(i int) {
 	if c.options.Simulated {
 		o.Socket, o.Report = "", 2*time.Second
 	}
+	c.seedWorker(o.Cache)
 	w, err := worker.Start(o)
 	if err != nil {
 		c.t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/internal/clitest"
 
 	"github.com/urfave/cli/v2"
 )
@@ -21,13 +22,13 @@ func execute(t *testing.T, args ...string) (text string, code int) {
 func executeBench(t *testing.T, args ...string) (text string, code int) {
 	t.Helper()
 	var out strings.Builder
-	app := &cli.App{
+	app := clitest.WithoutHelp(&cli.App{
 		Writer: &out, ErrWriter: io.Discard, ExitErrHandler: func(*cli.Context, error) {},
 		Commands: []*cli.Command{Command(Deps{
 			Open:       func(*cli.Context) (*client.FS, error) { return nil, errors.New("no master is named") },
 			Properties: []string{"goosefs.a=b", "-Dgoosefs.c=d"}, Version: "test",
 		})},
-	}
+	})
 	err := app.RunContext(t.Context(), append([]string{"goosefs", "bench"}, args...))
 	var coder cli.ExitCoder
 	if errors.As(err, &coder) {

@@ -21,6 +21,7 @@ import (
 	"goosefs/blockcache"
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/clitest"
 	"goosefs/internal/pki"
 	"goosefs/internal/pki/pkitest"
 	"goosefs/roles/master"
@@ -127,10 +128,10 @@ func (s *site) conf(host, mode string) *conf.Conf {
 // run runs goosefs tls on a host, and returns what it prints, or its error.
 func (s *site) run(host, stdin string, args ...string) string {
 	var out bytes.Buffer
-	app := &cli.App{
+	app := clitest.WithoutHelp(&cli.App{
 		Commands: []*cli.Command{Command(func(*cli.Context) (*conf.Conf, error) { return s.conf(host, "REQUIRED"), nil })},
 		Reader:   strings.NewReader(stdin), Writer: &out, ExitErrHandler: func(*cli.Context, error) {},
-	}
+	})
 	if err := app.Run(append([]string{"goosefs", "tls"}, args...)); err != nil {
 		return "error: " + err.Error()
 	}

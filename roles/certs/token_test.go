@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/conf"
+	"goosefs/internal/clitest"
 	"goosefs/internal/pki"
 	"goosefs/internal/pki/pkitest"
 	"goosefs/roles/internal/enroll"
@@ -33,10 +34,10 @@ import (
 // token runs goosefs token on a host, and returns what it prints, or its error.
 func (s *site) token(host string, args ...string) string {
 	var out bytes.Buffer
-	app := &cli.App{
+	app := clitest.WithoutHelp(&cli.App{
 		Commands: []*cli.Command{TokenCommand(func(*cli.Context) (*conf.Conf, error) { return s.conf(host, "REQUIRED"), nil })},
 		Writer:   &out, ExitErrHandler: func(*cli.Context, error) {},
-	}
+	})
 	if err := app.Run(append([]string{"goosefs", "token"}, args...)); err != nil {
 		return "error: " + err.Error()
 	}

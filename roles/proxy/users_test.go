@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/clitest"
 	"goosefs/internal/pki"
 	"goosefs/internal/pki/pkitest"
 	"goosefs/roles/proxy/internal/s3err"
@@ -26,10 +27,10 @@ import (
 // accesskey runs the command as a user.
 func (s *stand) accesskey(user string, args ...string) (string, error) {
 	var out bytes.Buffer
-	app := cli.App{
+	app := clitest.WithoutHelp(&cli.App{
 		Writer: &out, ExitErrHandler: func(*cli.Context, error) {},
 		Commands: []*cli.Command{KeyCommand(func(*cli.Context) (*client.FS, error) { return s.cluster.ClientOf(user), nil })},
-	}
+	})
 	err := app.RunContext(s.t.Context(), append([]string{"goosefs", "accesskey"}, args...))
 	return out.String(), err
 }

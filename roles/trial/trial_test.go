@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/clitest"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 
@@ -56,7 +57,7 @@ func (b *broken) Create(ctx context.Context, name string, mode fs.FileMode) (ufs
 
 func run(u ufs.UFS, words ...string) (out string, code int) {
 	var printed bytes.Buffer
-	app := &cli.App{Writer: &printed, ErrWriter: &printed, ExitErrHandler: func(*cli.Context, error) {}, Commands: Commands(Deps{
+	app := clitest.WithoutHelp(&cli.App{Writer: &printed, ErrWriter: &printed, ExitErrHandler: func(*cli.Context, error) {}, Commands: Commands(Deps{
 		Open: func(uri string, options map[string]string) (ufs.UFS, string, error) {
 			if strings.HasPrefix(uri, "mem://x/goosefs-test-") {
 				return mem.New(), "mem", nil
@@ -67,7 +68,7 @@ func run(u ufs.UFS, words ...string) (out string, code int) {
 			return u, "mem", nil
 		},
 		Options: func(*cli.Context) (map[string]string, error) { return map[string]string{"a": "b"}, nil },
-	})}
+	})})
 	err := app.Run(append([]string{"goosefs"}, words...))
 	var coder cli.ExitCoder
 	if errors.As(err, &coder) {

@@ -16,6 +16,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/internal/clitest"
 	"goosefs/roles/proxy"
 	"goosefs/roles/rolestest"
 	"goosefs/shell"
@@ -171,10 +172,10 @@ func (s *site) open(path string, flags int) *os.File {
 func (s *site) command(words ...string) []byte {
 	s.t.Helper()
 	stdout, stderr, code := shelltest.Run(func(args []string) (*cli.App, []string) {
-		return &cli.App{Name: "goosefs", Commands: shell.Commands(shell.Deps{
+		return clitest.WithoutHelp(&cli.App{Name: "goosefs", Commands: shell.Commands(shell.Deps{
 			Open: func(*cli.Context) (*client.FS, error) { return s.client(), nil },
 			Conf: func(*cli.Context) (*conf.Conf, error) { return conf.Defaults(), nil },
-		})}, args
+		})}), args
 	}, words...)
 	if code != 0 {
 		s.t.Fatalf("goosefs %s: exit %d, %s", strings.Join(words, " "), code, stderr)

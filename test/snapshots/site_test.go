@@ -15,6 +15,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/clitest"
 	"goosefs/roles/rolestest"
 	"goosefs/shell"
 	"goosefs/shell/shelltest"
@@ -53,10 +54,10 @@ func (s *site) as(user string) *site {
 
 func (s *site) run(line string) (said string, code int) {
 	commands := func(args []string) (*cli.App, []string) {
-		return &cli.App{Name: "goosefs", Commands: shell.Commands(shell.Deps{
+		return clitest.WithoutHelp(&cli.App{Name: "goosefs", Commands: shell.Commands(shell.Deps{
 			Open: func(*cli.Context) (*client.FS, error) { return s.ClientOf(s.user), nil },
 			Conf: func(*cli.Context) (*conf.Conf, error) { return conf.Defaults(), nil },
-		})}, args
+		})}), args
 	}
 	stdout, stderr, code := shelltest.Run(commands, strings.Fields(line)...)
 	return stdout + stderr, code

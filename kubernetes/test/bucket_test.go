@@ -61,7 +61,7 @@ func bucket(t *testing.T, n node) {
 // volumeOfManual returns the first block of code in the manual's section on buckets.
 func volumeOfManual(t *testing.T) string {
 	page, err := os.ReadFile("../../docs/operate/kubernetes.md")
-	block := regexp.MustCompile(`\n## A bucket as a volume\n\n((?:    .*\n)+)`).FindSubmatch(page)
+	block := regexp.MustCompile(`\n## A bucket as a volume\n(?:\n|[^ #\n].*\n)*((?:    .*\n)+)`).FindSubmatch(page)
 	if block == nil {
 		t.Fatalf("the manual has no volume: %v", err)
 	}

@@ -39,7 +39,7 @@ func TestManifestsOfTheManual(t *testing.T) {
 	must(t, os.Symlink(bin, filepath.Join(home, "goosefs"))) // as make build leaves it
 	var up *program.Process
 	did := map[string]bool{}
-	for _, block := range pageBlocks(t, "## A cluster on one host", "On several hosts") {
+	for _, block := range pageBlocks(t, "## A cluster on one host") {
 		block = replace.Replace(block)
 		first, _, _ := strings.Cut(block, "\n")
 		name, isFile := strings.CutPrefix(first, "# ")
@@ -85,23 +85,23 @@ func TestFirstMountOfTheManual(t *testing.T) {
 			t.Errorf("the mount is left; unmounting it: %v", unmount(mount))
 		}
 	})
-	cmd := exec.Command("sh", "-ec", strings.Join(pageBlocks(t, "## Try it with a folder", "## Mount a bucket"), ""))
+	cmd := exec.Command("sh", "-ec", strings.Join(pageBlocks(t, "## Try it with a folder"), ""))
 	cmd.Dir, cmd.Env = home, environment()
 	if r := run(t, cmd); r.code != 0 || !strings.HasSuffix(r.stdout, "hello\n") {
 		t.Errorf("exit code %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 }
 
-// pageBlocks are the indented blocks of docs/start/one-host.md between two texts.
-func pageBlocks(t *testing.T, from, to string) []string {
+// pageBlocks are the indented blocks of docs/start/one-host.md in the section with a heading.
+func pageBlocks(t *testing.T, heading string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "start", "one-host.md"))
 	must(t, err)
-	_, text2, ok := strings.Cut(string(text), from)
-	part, _, ok2 := strings.Cut(text2, to)
-	if !ok || !ok2 {
-		t.Fatalf("the page has nothing between %q and %q", from, to)
+	_, rest, ok := strings.Cut(string(text), "\n"+heading+"\n")
+	if !ok {
+		t.Fatalf("the page has no heading %q", heading)
 	}
+	part, _, _ := strings.Cut(rest, "\n#")
 	var blocks []string
 	inside := false
 	for line := range strings.Lines(part) {

@@ -6,9 +6,9 @@ GO ?= go
 export CGO_ENABLED = 0
 export GOFLAGS := $(GOFLAGS) -trimpath
 TOOLS := $(CURDIR)/bin
-IDLE := nice -n 19
 RESULTS := $(TOOLS)/results
-TESTING := test test-rest quick stress
+BEGAN := $(shell date +%s.%N)
+TESTING := check test test-rest quick stress
 # Compilers and linters take a fifth less time with this. Tests run with the default.
 $(TESTING): export GOGC = 400
 # Large libraries of the operator and the test tools, which spend little time in them. They compile faster without inlining. The program
@@ -23,9 +23,9 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image release test test-all test-rest announce suite program short short-rest stress short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes kubernetes-upgrade upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image release test test-all test-rest announce suite program short short-mounts short-rest stress short-modules pages long long-mounts long-modules quick clients compile format check unit race race-mounts sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes kubernetes-upgrade upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
 
-# The version of the program itself. A release is built with VERSION=0.6.0.
+# The version of the program itself. A release is built with VERSION=0.7.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
 
 COMMIT := $(shell git describe --always --dirty --abbrev=40 --exclude '*' 2>/dev/null)
@@ -54,23 +54,27 @@ release: packages
 	cd dist && sha256sum goosefs* >SHA256SUMS
 
 # The steps of make test and of the rest. In "a,b+c", b runs after a, and c beside both. STEPS="unit race" runs other stages instead.
-# tools/lacks says which stages a machine cannot run.
+# tools/lacks says which stages a machine cannot run, and test/inputs.txt what each depends on.
 # Stages that mostly wait run beside those that compute. systemd and test-kubernetes cannot share a step: both write to dist. The busiest
-# test of Kubernetes comes last, when the other lanes have ended; check has the lowest priority, and uses the time that is left over.
+# test of Kubernetes comes last, when the other lanes have ended.
 SHORT = short
-REST = short-rest,prepare,clients+short-modules long,race+test-hadoop,test-clients+systemd,long-modules,old-kernels test-kubernetes+upgrade-newest,sim+check
-SUITE = $(TOOLS)/suite -lacks tools/lacks -skips test/skips.txt -results $(RESULTS) -limit $(or $(LIMIT),0) $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict)
-LEFT = make test-all runs the skipped tests, the suites of whole clusters, linters, clients, Hadoop, systemd, Kubernetes and upgrades
+REST = short-mounts,short-rest,prepare,clients+pages,short-modules \
+	long-mounts,long,race+test-hadoop,test-clients,race-mounts+systemd,long-modules,old-kernels \
+	test-kubernetes+upgrade-newest,sim
+SUITE = $(TOOLS)/suite -make tools/stage -lacks tools/lacks -skips test/skips.txt -results $(RESULTS) -limit $(or $(LIMIT),0) $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict)
+LEFT = make test-all runs the skipped tests, the suites of whole clusters, linters, the race detector, clients, Hadoop, systemd, Kubernetes and upgrades
 
 test: suite program
 	@$(SUITE) $(or $(STEPS),-left '$(LEFT)' -packages $(words $(FIRST_PACKAGES)) $(SHORT))
 
-test-all:
-	@$(MAKE) --no-print-directory -j1 --keep-going announce test $(if $(STEPS),,test-rest)
+test-all: announce
+	@$(if $(STEPS),,$(MAKE) --no-print-directory check)
+	@$(MAKE) --no-print-directory -j1 --keep-going test $(if $(STEPS),,test-rest) REUSE=
 
-# test-rest goes on where make test has ended, and reports on both.
+# test-rest goes on where make test has ended, and reports on both. It records the stages that pass. With REUSE=1 it leaves out those that
+# have passed on this machine with the same inputs.
 test-rest: announce suite program
-	@$(SUITE) -after $(SHORT) $(or $(STEPS),$(REST))
+	@$(SUITE) -after $(SHORT) -inputs test/inputs.txt -began $(BEGAN) $(if $(filter 1,$(REUSE)),-reuse) $(or $(STEPS),$(REST))
 
 announce:
 	@tools/prepare --dry-run
@@ -91,34 +95,47 @@ AT_ONCE = -p $(shell echo $$(($$(nproc) + 2))) -parallel 8
 # clusters. test/e2e and roles/up start real ones.
 LATER = ./test/% ./roles/master ./roles/wiretest ./roles/rolestest ./roles/proxy ./roles/bench ./roles/internal/secrecy ./ufs/cosn ./ufs/hdfs ./ufs/hf ./ufs/web
 ANYWAY = ./test/e2e ./test/writeback
-TESTED = $(SLOWEST) $(filter-out $(SLOWEST),$(patsubst goosefs%,.%,$(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)))
+TESTED = $(SLOWEST) $(filter-out $(SLOWEST),$(patsubst goosefs%,.%,$(shell $(GO) list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)))
 FIRST_PACKAGES = $(ANYWAY) $(filter-out $(LATER),$(TESTED))
 
-# short, short-rest and short-modules are the tests that need only Go: of this module, and of the others. A test that lacks something skips.
-short short-rest short-modules: export GOOSEFS_TEST_ALL =
-short:
-	@$(TEST) -short -timeout 20m $(AT_ONCE) $(FIRST_PACKAGES)
+# The later tests come in two halves, so that a change of the mount need not run the other. The stages *-mounts have the packages whose
+# tests import fuse or a package below it, or have the program mount.
+MOUNT_USERS = . ./fuse ./fuse/% ./shell ./roles $(addprefix ./roles/,bench csi internal/console internal/join internal/secrecy standalone up) \
+	$(addprefix ./test/,baddisk chaos e2e history kernels mount released rights snapshots speed upgrade)
+mounts_of = $(filter $(MOUNT_USERS),$1)
+others_of = $(filter-out $(MOUNT_USERS),$1)
 
-short-rest:
-	@$(TEST) -short -timeout 20m $(AT_ONCE) $(filter-out $(FIRST_PACKAGES),$(TESTED))
+# The short stages are the tests that need only Go: of this module, and of the others. A test that lacks something skips.
+short short-mounts short-rest short-modules: export GOOSEFS_TEST_ALL =
+short: PACKAGES = $(FIRST_PACKAGES)
+short-mounts: PACKAGES = $(call mounts_of,$(filter-out $(FIRST_PACKAGES),$(TESTED)))
+short-rest: PACKAGES = $(call others_of,$(filter-out $(FIRST_PACKAGES),$(TESTED)))
+short short-mounts short-rest:
+	@$(TEST) -short -timeout 20m $(AT_ONCE) $(PACKAGES)
 
 short-modules:
 	@for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) -short -timeout 20m -p 1 ./...) || failed=1; done; exit $${failed:-0}
 
-# long and long-modules run the tests that those have skipped, but not in the packages that have a stage of their own.
-OWN_STAGE = ^goosefs/(test/(clients|hosts|sim|upgrade)|kubernetes/test(/sanity)?)$$
-long:
-	@cat $(RESULTS)/short.skipped $(RESULTS)/short-rest.skipped >$(RESULTS)/long.list
-	@START_WITH='^goosefs/(test/(e2e|chaos|mount)|ufs/(hdfs|s3))$$' tools/skipped $(RESULTS)/long.list '$(OWN_STAGE)' $(GOTEST) -timeout 20m -p 3 -parallel 8
+# pages has the tests of the manual that make test leaves out.
+pages:
+	@$(TEST) -run '^Test(HeadlineIsCurrent|ReportUpdatesHeadline|PageHasPlaceForEachPart)$$' ./test/speed
 
-long-modules:
-	@tools/skipped $(RESULTS)/short-modules.skipped '$(OWN_STAGE)' $(GOTEST) -timeout 20m
+# The long stages run the tests that the short ones have skipped, but not in the packages that have a stage of their own. The checksum of
+# the list is in the recipe, so that a pass is reused only for the same list.
+OWN_STAGE = ^goosefs/(test/(clients|hosts|sim|upgrade)|kubernetes/test(/sanity)?)$$
+skipped_in = grep -hE '^goosefs($(subst $() ,|,$(patsubst .%,%/?,$(strip $1)))) ' $(2:%=$(RESULTS)/%.skipped)
+long-mounts: LIST = $(call skipped_in,$(call mounts_of,$(TESTED)),short short-mounts)
+long: LIST = $(call skipped_in,$(call others_of,$(TESTED)),short short-rest)
+long-modules: LIST = cat $(RESULTS)/short-modules.skipped
+long-mounts long: LONG_AT_ONCE = -p 3 -parallel 8
+long-mounts long long-modules:
+	@$(LIST) >$(RESULTS)/$@.list # $(shell $(LIST) | cksum)
+	@START_WITH='^goosefs/(test/(e2e|chaos|mount)|ufs/(hdfs|s3))$$' tools/skipped $(RESULTS)/$@.list '$(OWN_STAGE)' $(GOTEST) -timeout 20m $(LONG_AT_ONCE)
 
 # quick is the loop of a contributor: gofmt and the short tests, without root and installations. It leaves out the packages whose tests are
 # mostly whole clusters. Go runs only those packages again that a change touches.
 CLUSTERS = ^goosefs/(test/.*|roles/master|roles/wiretest|ufs/hdfs)$$
-quick: program
-	@tools/lint format
+quick: format program
 	@$(GO) test -short $(TESTFLAGS) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -Ev '$(CLUSTERS)')
 	cd kubernetes && $(GO) test -short $(TESTFLAGS) ./plan ./cacheruntime
 
@@ -140,24 +157,31 @@ compile:
 	$(GO) list -export -deps -test ./... >/dev/null
 	cd kubernetes && $(GO) list -export -deps -test ./... >/dev/null
 
-# What needs no running: format, vet and staticcheck in every module, the released Go names, generated code.
-check: tools generated
-	$(IDLE) tools/lint
-	$(IDLE) $(TOOLS)/api check test/released/testdata
+# check is the gate: all that needs no running. It stops at the first finding, and begins with what needs no build.
+check: format
+	@$(MAKE) --no-print-directory tools generated
+	tools/lint
+	$(TOOLS)/api check test/released/testdata
+
+format:
+	@tools/lint format
 
 # unit runs the short and the long tests of every module in one pass. Those of the operator start API servers, and need no root.
 unit:
 	@$(TEST) -timeout 20m $(SLOWEST) $$($(GO) list ./... | grep -v -e /test/sim -e /test/clients); failed=$$?; \
 	for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) -timeout 20m ./...) || failed=1; done; exit $$failed
 
-# The race detector takes five times as long, so race runs only tests in which goroutines share state: the short tests of RACE_PACKAGES,
-# without those that have one goroutine, and chosen tests of masters and mounts. make race RACE=./... runs all short tests of some packages.
-RACE_PACKAGES := ./roles/worker ./blockcache ./client ./raftlog ./fuse ./fuse/internal/prefetch ./client/internal/... ./roles/worker/internal/... ./roles/proxy ./metastore \
-	./roles/master/internal/... ./roles/master/workers ./roles/csi ./ufs/object ./ufs/internal/ranges ./ufs/web ./ufs/limit ./ufs/pool ./ufs/internal/fetch \
-	./ufs/internal/keys ./internal/activity ./internal/lane ./internal/limits ./internal/visitors ./wire ./wire/auth
-RACE_SEQUENTIAL := TruncatedAnywhere EveryFlippedBitOfTheIndexIsNoticed AThousandFlippedBitsOfTheData TheHotSetSurvivesAScan \
+# The race detector takes the short tests of every package of the main module but these. Of roles/master and test/mount it runs chosen tests,
+# since it takes five times as long. test/e2e and test/chaos test processes that are built without it, and the others replay seeds for minutes.
+# make race RACE=./... runs all short tests of some packages.
+NO_RACE := ./roles/master ./test/mount ./test/e2e ./test/chaos ./test/sim ./test/writeback
+RACE_PACKAGES = $(filter-out $(NO_RACE),$(TESTED))
+# It skips the tests that have one goroutine, and those that only repeat at length what others of their package do.
+RACE_SKIPPED := TruncatedAnywhere EveryFlippedBitOfTheIndexIsNoticed AThousandFlippedBitsOfTheData TheHotSetSurvivesAScan \
 	OrdersRankEachBlockOnce Traces Model RandomObjects RandomWriteBack Transcripts SameLogSameResults ListingAmongRandomCommands \
-	ListingsAreThoseOfS3 EpochsBesidePinnedBlocks ANewDatasetThatFitsIsFetchedTwiceAtMost NightlySnapshots
+	ListingsAreThoseOfS3 EpochsBesidePinnedBlocks ANewDatasetThatFitsIsFetchedTwiceAtMost NightlySnapshots \
+	Code MessagesNameRealPages PagesNameRealTests TroubleshootingHasRealMessages Seeds AccessPatterns CrowdOfMounts SlowWatcher ManyFiles CheckFindsEachDefect \
+	RenameLarge LargeDirectory HostileFileCalls EveryCallAsEveryCaller WaitingReadsLeaveAWorkerThatIsCutOff ReadsWaitOutAnOutageOfAllHosts
 RACE_MASTER := ParallelWalkInAnyOrder PagesHaveEachNameOnce ManyAsk ManyChanges OneOfManyMakesIt OneLookForAll LooksDoNotUndoChanges LoadTreeIsShared \
 	ChangesDuringLoadTree Invalidation.* LeadersComeAndGo LeaderDiesInTheMiddle LeadersFinishMoves BackupWhileWritesGoOn Grow Snapshot \
 	TransportOutlivesItsPeer .*Locks.* CanceledRecall Reload SourcesOpenAndClose SickMountSlowsNobody BlocksGo Copies BacklogIsBounded \
@@ -167,16 +191,19 @@ RACE_MOUNT := SharedMounts SharedPages HeldRecords TruncationsInTurns BusyRivals
 	OpenMeetsAWriteOfItsHost RenameReachesABusyDirectory ManyHostsReadOneFile PackedFilesAreRepairedAndFreed Direct
 pattern = '^Test($(subst $() ,|,$(strip $1)))$$'
 # Under the detector sync.Pool drops buffers. Without the threshold it maps new shadow memory for each, which is slow.
-RACE_TEST = CGO_ENABLED=1 GORACE="clear_shadow_mmap_threshold=8388608 $$GORACE" $(TEST) -race -timeout 20m
+RACE_TEST = CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608 $$GORACE" $(TEST) -race -timeout 20m
+RACE_SHORT = $(RACE_TEST) -short -skip $(call pattern,$(RACE_SKIPPED))
 race:
 ifdef RACE
 	$(RACE_TEST) -short $(RACE)
 else
-	$(RACE_TEST) -short -skip $(call pattern,$(RACE_SEQUENTIAL)) $(RACE_PACKAGES) || failed=1; \
-	$(RACE_TEST) -parallel 4 -run $(call pattern,$(RACE_MASTER)) ./roles/master || failed=1; \
-	$(RACE_TEST) -run $(call pattern,$(RACE_MOUNT)) ./test/mount -seeds 4 || failed=1; \
-	exit $${failed:-0}
+	$(RACE_SHORT) $(call others_of,$(RACE_PACKAGES)) || failed=1; \
+	$(RACE_TEST) -parallel 4 -run $(call pattern,$(RACE_MASTER)) ./roles/master && exit $${failed:-0}
 endif
+
+race-mounts:
+	$(RACE_SHORT) $(call mounts_of,$(RACE_PACKAGES)) || failed=1; \
+	$(RACE_TEST) -run $(call pattern,$(RACE_MOUNT)) ./test/mount -seeds 4 && exit $${failed:-0}
 
 # sim simulates three masters: a share, or SEEDS=10000 seeds. mutants shows that it, and writeback, would notice mistakes.
 sim:
@@ -239,7 +266,7 @@ kubernetes-upgrade:
 
 # upgrade builds the released versions from git, or RELEASED=4efe300, and upgrades a cluster of each, host by host, while programs read and
 # write: some minutes. make test-all upgrades from the newest only.
-RELEASES := fa75545 4efe300 7ddcc54 94f26c8 65bf4e7
+RELEASES := fa75545 4efe300 7ddcc54 94f26c8 65bf4e7 7ab3bd9
 upgrade: RELEASED ?= $(RELEASES)
 upgrade-newest: RELEASED = $(lastword $(RELEASES))
 upgrade upgrade-newest:
@@ -334,7 +361,7 @@ microbench:
 
 tools:
 	@mkdir -p $(TOOLS)
-	cd tools && $(IDLE) $(GO) build -o $(TOOLS)/ tool ./api ./protos
+	cd tools && $(GO) build -o $(TOOLS)/ tool ./api ./protos
 
 # generate makes the code of the protos anew. generated says whether it is what is checked in.
 PROTOS := wire/proto metastore/metapb

@@ -29,7 +29,7 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory '*'
-      - run: .ci/run
+      - run: .ci/run --all
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

@@ -1,10 +1,14 @@
 // Suite runs targets of the Makefile as the stages of one test run. It prints a line for each package as it ends, and at last each failure
 // in full, the time of each stage, the tests that were skipped, and the counts.
 //
-//	suite [-strict] [-skips FILE] [-lacks PROGRAM] [-limit DURATION] [-results FOLDER] [-after STEP] [-left TEXT] [-packages N] STEP...
+//	suite [-strict] [-skips FILE] [-lacks PROGRAM] [-limit DURATION] [-results FOLDER] [-after STEP] [-left TEXT] [-packages N]
+//	      [-inputs FILE [-began SECONDS] [-reuse]] STEP...
 //
 // Steps run one after the other, even after a failure. In the step "a,b+c", b runs after a, and c runs beside both. A stage gets
 // TESTFLAGS=-json, which its recipe passes to go test.
+//
+// With -inputs, a table of the paths that each stage depends on, passes are recorded in the user's cache. With -reuse a stage does not run
+// if it has passed with the same inputs.
 package main
 
 import (
@@ -15,6 +19,7 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 )
 
 func main() {
@@ -29,6 +34,9 @@ func main() {
 	flag.StringVar((*string)(&r.results), "results", "results", "the folder for the logs of stages and the list of tests")
 	after := flag.String("after", "", "a step of an earlier run, whose stages are part of this run's report")
 	limit := flag.Duration("limit", 0, "end the run after so long, and name the tests that had not ended; 0: never")
+	inputs := flag.String("inputs", "", "the table of the paths that each stage depends on; without it nothing is recorded")
+	began := flag.Float64("began", float64(time.Now().UnixMicro())/1e6, "the Unix time since which the inputs of a recorded stage must be unchanged")
+	flag.BoolVar(&r.reuse, "reuse", false, "do not run a stage that has passed with the same inputs")
 	flag.Parse()
 	text, err := os.ReadFile(*skips)
 	if err != nil {
@@ -36,6 +44,11 @@ func main() {
 	}
 	if r.expected, err = parseExpected(string(text)); err != nil {
 		fail(fmt.Errorf("%s: %w", *skips, err))
+	}
+	if *inputs != "" {
+		if r.record, err = openRecord(*inputs, r.make, time.UnixMicro(int64(*began*1e6))); err != nil {
+			fail(err)
+		}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -47,7 +60,7 @@ func main() {
 	for name := range strings.FieldsFuncSeq(*after, func(c rune) bool { return c == '+' || c == ',' }) {
 		stages = append(stages, r.results.load(name))
 	}
-	stages = append(stages, r.run(ctx, flag.Args())...)
+	stages = r.run(ctx, stages, flag.Args())
 	if o.err = context.Cause(ctx); o.err == nil {
 		o.err = r.results.writeTests(stages)
 	}

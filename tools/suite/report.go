@@ -67,6 +67,10 @@ func writeExcerpts(w io.Writer, stages []*stage) {
 func writeStages(w io.Writer, stages []*stage) {
 	fmt.Fprintln(w, "\n== stages")
 	for _, s := range stages {
+		if !s.reused.IsZero() {
+			fmt.Fprintf(w, "%-16s reused: its inputs are those with which it passed on %s\n", s.name, s.reused.Format("2006-01-02 at 15:04"))
+			continue
+		}
 		result := "ok"
 		if s.failed() {
 			result = "FAIL"
@@ -77,15 +81,24 @@ func writeStages(w io.Writer, stages []*stage) {
 	}
 }
 
-// writeCounts writes the last lines. A fault outside any test, such as a linter's finding, counts as failed, too.
+// writeCounts writes the last lines. A fault outside any test, such as a linter's finding, counts as failed, too. A test that has passed
+// only in reused stages does not count.
 func writeCounts(w io.Writer, stages []*stage, faults int) {
-	count, subtests := map[string]int{}, 0
+	count, subtests, reused := map[string]int{}, 0, 0
 	outcomes := outcomesOf(stages)
+	fresh := outcomesOf(slices.DeleteFunc(slices.Clone(stages), func(s *stage) bool { return !s.reused.IsZero() }))
 	for t, outcome := range outcomes {
-		count[outcome]++
+		if outcome == "pass" && fresh[t] != "pass" {
+			reused++
+		} else {
+			count[outcome]++
+		}
 		if strings.Contains(t.name, "/") {
 			subtests++
 		}
+	}
+	if reused > 0 {
+		fmt.Fprintf(w, "%d passes are reused, and not counted in the last line\n", reused)
 	}
 	fmt.Fprintf(w, "%d tests and %d subtests\n", len(outcomes)-subtests, subtests)
 	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", count["pass"], max(count["fail"], faults), count["skip"])

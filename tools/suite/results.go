@@ -34,13 +34,7 @@ func (r results) begin(stage string) (*os.File, error) {
 func (r results) load(name string) *stage {
 	s := newStage(name)
 	log, err := os.ReadFile(r.path(name + ".log"))
-	for line := range strings.Lines(string(log)) {
-		s.read(line)
-	}
-	s.end()
-	if !s.ended {
-		s.err = fmt.Errorf("stage %s has not run to its end", name)
-	}
+	s.replay(log)
 	if err != nil {
 		s.err = fmt.Errorf("stage %s has not run: %w", name, err)
 	}

@@ -16,9 +16,6 @@ type expectation struct {
 }
 
 func parseExpected(text string) (all []expectation, err error) {
-	pattern := func(s string) *regexp.Regexp {
-		return regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(strings.TrimSpace(s)), `\*`, ".*") + "$")
-	}
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
@@ -27,7 +24,7 @@ func parseExpected(text string) (all []expectation, err error) {
 		if len(f) != 3 || slices.ContainsFunc(f, func(s string) bool { return strings.TrimSpace(s) == "" }) {
 			return nil, fmt.Errorf("%q is not WHERE | MESSAGE | REASON", line)
 		}
-		all = append(all, expectation{pattern(f[0]), pattern(f[1]), strings.TrimSpace(f[2])})
+		all = append(all, expectation{wildcard(strings.TrimSpace(f[0])), wildcard(strings.TrimSpace(f[1])), strings.TrimSpace(f[2])})
 	}
 	return all, nil
 }

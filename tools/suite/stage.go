@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -18,6 +19,9 @@ type stage struct {
 	err   error
 	took  time.Duration
 	cpu   time.Duration // of the processes that were waited for: a stage with little can run beside another
+
+	key    string    // in the record; empty if the stage cannot be recorded
+	reused time.Time // when it passed, if that takes the place of running it
 
 	ran      map[test]bool     // true: passed, false: failed
 	skipped  map[test][]string // with the test's messages
@@ -46,6 +50,23 @@ func newStage(name string) *stage {
 }
 
 func (s *stage) failed() bool { return s.err != nil || len(s.failures) > 0 }
+
+// passed reports whether the stage has run to its end without a failure, and each test that it skipped has run elsewhere or is expected to
+// skip. The skips are those of the whole run.
+func (s *stage) passed(skips []skip) bool {
+	return s.ended && !s.failed() && !slices.ContainsFunc(skips, func(k skip) bool { return k.reason == "" && s.skipped[k.test] != nil })
+}
+
+// replay reads the log of an earlier run.
+func (s *stage) replay(log []byte) {
+	for line := range strings.Lines(string(log)) {
+		s.read(line)
+	}
+	s.end()
+	if !s.ended {
+		s.err = fmt.Errorf("stage %s has not run to its end", s.name)
+	}
+}
 
 // read takes a line of the stage's output, which may be an event of go test -json. It returns what to show at once.
 func (s *stage) read(line string) (show string) {

@@ -66,14 +66,18 @@ type outcome struct {
 	stages      []*stage
 }
 
-func run(t *testing.T, ctx context.Context, steps ...string) (o outcome) {
+func run(t *testing.T, ctx context.Context, steps ...string) outcome {
+	return runWith(t, ctx, nil, false, steps)
+}
+
+func runWith(t *testing.T, ctx context.Context, passes *record, reuse bool, steps []string) (o outcome) {
 	expected, err := parseExpected("# a comment\nm/good * | make bench* | benchmarks\n* | make long* | long runs\n")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var during, end strings.Builder
-	r := runner{make: "make", lacks: "./lacks", results: "results", expected: expected, packages: 9, out: &during}
-	o.stages = r.run(ctx, steps)
+	r := runner{make: "make", lacks: "./lacks", results: "results", expected: expected, record: passes, reuse: reuse, packages: 9, out: &during}
+	o.stages = r.run(ctx, nil, steps)
 	o.passed = report(&end, o.stages, expected, reportOptions{})
 	o.during, o.end = during.String(), end.String()
 	return o

@@ -80,6 +80,7 @@ announce:
 	@tools/prepare --dry-run
 
 suite:
+	$(if $(word 2,$(CURDIR)),$(error the tests cannot run in a folder whose path has a space: $(CURDIR)))
 	@cd tools && $(GO) build -o $(TOOLS)/ ./suite
 
 program:
@@ -92,7 +93,7 @@ SLOWEST = ./test/write ./test/mount ./roles/master ./raftlog ./roles/wiretest ./
 AT_ONCE = -p $(shell echo $$(($$(nproc) + 2))) -parallel 8
 
 # make test may take twice the CPU time of make build. So it leaves out these packages, most of whose time goes to building and starting whole
-# clusters. test/e2e and roles/up start real ones.
+# clusters. A few tests of test/e2e start real ones.
 LATER = ./test/% ./roles/master ./roles/wiretest ./roles/rolestest ./roles/proxy ./roles/bench ./roles/internal/secrecy ./ufs/cosn ./ufs/hdfs ./ufs/hf ./ufs/web
 ANYWAY = ./test/e2e ./test/writeback
 TESTED = $(SLOWEST) $(filter-out $(SLOWEST),$(patsubst goosefs%,.%,$(shell $(GO) list -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)))
@@ -176,7 +177,7 @@ unit:
 # make race RACE=./... runs all short tests of some packages.
 NO_RACE := ./roles/master ./test/mount ./test/e2e ./test/chaos ./test/sim ./test/writeback
 RACE_PACKAGES = $(filter-out $(NO_RACE),$(TESTED))
-# It skips the tests that have one goroutine, and those that only repeat at length what others of their package do.
+# It skips the tests that have one goroutine, and some of the slowest.
 RACE_SKIPPED := TruncatedAnywhere EveryFlippedBitOfTheIndexIsNoticed AThousandFlippedBitsOfTheData TheHotSetSurvivesAScan \
 	OrdersRankEachBlockOnce Traces Model RandomObjects RandomWriteBack Transcripts SameLogSameResults ListingAmongRandomCommands \
 	ListingsAreThoseOfS3 EpochsBesidePinnedBlocks ANewDatasetThatFitsIsFetchedTwiceAtMost NightlySnapshots \

@@ -12,10 +12,6 @@ import (
 	"time"
 )
 
-// codeSuffix makes the path of a page that of its headings and code blocks. They are an input of their own, for tests that run the page's
-// commands and do not read its prose.
-const codeSuffix = "#code"
-
 // An input is a file of the checkout as it is on the disk, committed or not.
 type input struct {
 	path     string
@@ -28,7 +24,7 @@ type input struct {
 func listFiles() ([]string, error) {
 	out, err := exec.Command("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard").Output()
 	if err != nil {
-		return nil, fmt.Errorf("git ls-files: %w", err)
+		return nil, fmt.Errorf("git cannot list the files, as outside of a clone: %w", err)
 	}
 	paths := strings.FieldsFunc(string(out), func(c rune) bool { return c == 0 })
 	if len(paths) == 0 {
@@ -46,7 +42,7 @@ func readInputs(t table, stage string) (inputs []input, err error) {
 	}
 	for _, path := range paths {
 		whole := t.rowOf(path).affects(stage)
-		if !whole && !(strings.HasSuffix(path, ".md") && t.rowOf(path+codeSuffix).affects(stage)) {
+		if !whole && !t.runsCodeOf(path, stage) {
 			continue
 		}
 		info, err := os.Lstat(path)
@@ -71,17 +67,20 @@ func contentOf(path string, info fs.FileInfo) (string, error) {
 	if info.Mode()&fs.ModeSymlink != 0 {
 		return os.Readlink(path)
 	}
+	if info.IsDir() {
+		return "", fmt.Errorf("%s is another git repository: move it away, or add it to .git/info/exclude", path)
+	}
 	content, err := os.ReadFile(path)
 	return string(content), err
 }
 
-// codeOf returns the headings and the indented blocks of a page, with an empty line after each block.
+// codeOf returns the headings and the indented blocks of a page, with an empty line before each block.
 func codeOf(page string) string {
 	var code strings.Builder
 	inBlock := false
 	for line := range strings.Lines(page) {
 		indented := strings.HasPrefix(line, "    ")
-		if inBlock && !indented {
+		if indented && !inBlock {
 			code.WriteString("\n")
 		}
 		if inBlock = indented; indented || strings.HasPrefix(line, "#") {

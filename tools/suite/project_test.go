@@ -59,7 +59,7 @@ func TestEachFileBelongsToAStage(t *testing.T) {
 	}
 	files := strings.Split(strings.TrimSuffix(output(t, "git", "ls-files", "-z"), "\x00"), "\x00")
 	for _, file := range files {
-		if inputs.rowOf(file).patterns == nil {
+		if !inputs.rowOf(file).known() {
 			t.Errorf("%s belongs to no stage: add it to test/inputs.txt", file)
 		}
 	}

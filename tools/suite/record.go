@@ -50,6 +50,16 @@ func openRecord(file, makeProgram string, began time.Time) (*record, error) {
 	return r, err
 }
 
+// unknownFiles returns a line about the files that make every stage run because the table lacks them, or nothing.
+func (r *record) unknownFiles() string {
+	paths, _ := listFiles() // key reports the error
+	paths = slices.DeleteFunc(paths, func(path string) bool { return r.table.rowOf(path).known() })
+	if len(paths) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("== every stage depends on %d files that the table of inputs does not know, such as %q\n", len(paths), paths[:min(5, len(paths))])
+}
+
 // key returns the key of a stage, and whether its inputs have been at rest since the run began.
 func (r *record) key(stage string) (key string, atRest bool, err error) {
 	inputs, err := readInputs(r.table, stage)

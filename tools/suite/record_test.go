@@ -22,7 +22,7 @@ $both = one two
 a/both : $both
 a/* : one cluster
 b/* page.md#code : two
-page.md : always
+page.md other.md : always
 Makefile lacks table .gitignore : all
 `
 
@@ -102,10 +102,10 @@ func TestAStageRunsIfItsInputsHaveChanged(t *testing.T) {
 		{"ln -sf both a/link", "one"},
 		{"rm a/f", "one"},
 		{"echo ignored >results/file", ""},
-		{"sed -i s/Prose/Text/ page.md; echo More. >>page.md", "two"}, // ends the block
-		{"sed -i s/Text/Words/ page.md; echo More. >>page.md", ""},
+		{"sed -i s/Prose/Text/ page.md; echo More. >>page.md", ""},
 		{"sed -i s/command/other/ page.md", "two"},
 		{"sed -i s/Title/Heading/ page.md", "two"},
+		{"echo '# Heading' >other.md", ""},
 		{"echo >>Makefile", "one two"},
 		{"echo unknown >c", "one two"},
 		{"echo more >>c", "one two"},
@@ -119,7 +119,7 @@ func TestAStageRunsIfItsInputsHaveChanged(t *testing.T) {
 	}
 	t.Setenv("GOFLAGS", " -gcflags=all=-dwarf=false -short")
 	t.Setenv("GOOSEFS_TEST_ALL", "1")
-	expectRun(t, "with the settings of .ci/run", "")
+	want(t, expectRun(t, "with the settings of .ci/run", "").during, `does not know, such as ["c"]`)
 }
 
 func TestClonesShareTheRecord(t *testing.T) {
@@ -129,9 +129,11 @@ func TestClonesShareTheRecord(t *testing.T) {
 	expectRun(t, "in another clone", "")
 	want(t, recorded(t, t.Context(), true, "install").during, "== make install")
 	want(t, recorded(t, t.Context(), false, "one").during, "== make one")
+	shell(t, "git init -q a/nested")
+	want(t, expectRun(t, "with a repository among its inputs", "one").during, "a/nested/ is another git repository")
 	must(t, os.RemoveAll(".git"))
 	t.Setenv("GIT_DIR", "none")
-	want(t, expectRun(t, "without git", "one two").during, "one is not recorded: git ls-files")
+	want(t, expectRun(t, "without git", "one two").during, "one is not recorded: git cannot list")
 }
 
 func TestOnlyAPassIsRecorded(t *testing.T) {

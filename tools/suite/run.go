@@ -29,6 +29,9 @@ type runner struct {
 
 // run runs the steps until ctx ends, and updates the record. It appends the stages that it began to those of an earlier run.
 func (r *runner) run(ctx context.Context, stages []*stage, steps []string) []*stage {
+	if r.reuse && r.record != nil {
+		r.print(r.record.unknownFiles())
+	}
 	for _, step := range steps {
 		if ctx.Err() != nil {
 			break

@@ -10,6 +10,10 @@ import (
 // allStages stands for every stage in a row of the table.
 const allStages = "all"
 
+// codeSuffix makes the path of a page that of its headings and code blocks. They are an input of their own, for tests that run the page's
+// commands and do not read its prose.
+const codeSuffix = "#code"
+
 // A table says which stages depend on a path. Its text has two kinds of lines:
 //
 //	PATTERN... : STAGE...    a row. In a pattern * stands for any text, also with slashes
@@ -62,7 +66,7 @@ func wildcard(pattern string) *regexp.Regexp {
 	return regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*") + "$")
 }
 
-// rowOf returns the row that decides about a path. The row of an unknown path has no patterns.
+// rowOf returns the row that decides about a path. An unknown path gets one that is not in the table.
 func (t table) rowOf(path string) row {
 	for _, r := range t {
 		if slices.ContainsFunc(r.patterns, func(p *regexp.Regexp) bool { return p.MatchString(path) }) {
@@ -76,6 +80,17 @@ func (t table) rowOf(path string) row {
 func (t table) names(stage string) bool {
 	return slices.ContainsFunc(t, func(r row) bool { return slices.Contains(r.stages, stage) })
 }
+
+// runsCodeOf reports whether a stage depends on the code of a page.
+func (t table) runsCodeOf(path, stage string) bool {
+	if !strings.HasSuffix(path, ".md") {
+		return false
+	}
+	r := t.rowOf(path + codeSuffix)
+	return r.known() && r.affects(stage)
+}
+
+func (r row) known() bool { return r.patterns != nil }
 
 func (r row) affects(stage string) bool {
 	return slices.Contains(r.stages, stage) || slices.Contains(r.stages, allStages)

@@ -120,6 +120,11 @@ func TestSyncedFileOutlivesItsObject(t *testing.T) {
 			_, err := h.admin.Stat(ctx, "/inbox/f", client.StatOptions{Sync: true})
 			return errors.Is(err, fs.ErrNotExist)
 		})
+		// A mount learns of a change in the source a moment after the masters. Until then the name opens the file that is gone.
+		wait.Until(t, "the mount knows that", func() bool {
+			_, err := os.Stat(h.dirs[0] + "/inbox/f")
+			return errors.Is(err, fs.ErrNotExist)
+		})
 	}
 }
 

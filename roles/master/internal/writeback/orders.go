@@ -23,6 +23,25 @@ type senders struct {
 		sync.Mutex
 		orders map[uint64]*order // by ticket
 	}
+	written, uploaders snapshot // of [Workers.FilesBeingWritten] and [Workers.Uploaders]
+}
+
+// snapshot is a map that all waiting orders share, because it is built under the lock of the workers. Nobody changes it.
+type snapshot struct {
+	mu    sync.Mutex
+	taken time.Time
+	ids   map[int64]bool
+}
+
+// get returns the map, which take builds anew if it has reached an age.
+func (s *snapshot) get(maxAge time.Duration, take func() map[int64]bool) map[int64]bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	if now.Sub(s.taken) >= maxAge {
+		s.ids, s.taken = take(), now
+	}
+	return s.ids
 }
 
 type order struct {
@@ -76,10 +95,12 @@ func (l *Log) awaitAnswer(ctx context.Context, o *order) (*clusterpb.PersistedRe
 		if o.needless != nil && o.needless() && o.state.CompareAndSwap(ordered, withdrawn) {
 			return nil, errSuperseded()
 		}
-		if time.Since(heard) > silenceLimit/10 && l.Workers.FilesBeingWritten()[o.file] {
+		maxAge := l.Every / 2 // so that a snapshot is younger than the order, and knows its worker
+		if time.Since(heard) > silenceLimit/10 && l.senders.written.get(maxAge, l.Workers.FilesBeingWritten)[o.file] {
 			heard = time.Now()
 		}
-		if _, lives := l.Workers.Uploaders()[o.worker]; !lives || time.Since(heard) > silenceLimit {
+		_, lives := l.senders.uploaders.get(maxAge, l.Workers.Uploaders)[o.worker]
+		if !lives || time.Since(heard) > silenceLimit {
 			return nil, judged{errorf("", syscall.EIO, "the worker that was to send the file is gone"), later}
 		}
 	}

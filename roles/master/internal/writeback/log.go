@@ -6,6 +6,7 @@
 //	schedule.go   where each record waits; start.go decides until when, and delay.go has the waits that writers ask for
 //	dispatch.go   starts and stops tries, within the limits of their lanes (lanes.go)
 //	try.go        one try: claim, perform, and say what came of it
+//	look.go       readings of a store; looks.go keeps them from undoing a record that ends meanwhile
 //	confirm.go    whether this master still leads, right before a request
 //	put.go, move.go, remove.go, perform.go   the requests to the store
 //	attributes.go, unstored.go   links and attributes, and those that a store lacks
@@ -114,6 +115,7 @@ type Log struct {
 	running sync.WaitGroup
 	waking  chan struct{}
 	steps   chan *steps
+	looks   *looks
 	senders senders
 	early   earlyUploads
 
@@ -125,12 +127,12 @@ type Log struct {
 
 	// olderPuts is held in part while files of a closed log are persisted, and whole while the log opens.
 	olderPuts *semaphore.Weighted
-	// gate is held whole while the namespace learns of a change in a store, and in part by what must not overlap with that.
+	// gate is held whole while the log opens, while a store is changed with the log closed, and while a mount is removed. Commits that must
+	// not overlap with those hold it in part.
 	gate *semaphore.Weighted
 	mu   struct {
 		sync.Mutex
 		schedule
-		looks       map[*Look]bool
 		refusals    map[uint64]refusal    // of held records, for their callers
 		landed      map[int64]time.Time   // files that doubted records have completed, likewise
 		olderFailed map[int64]error       // by file, while the log is closed
@@ -146,13 +148,13 @@ const whole = 1 << 30
 // New makes the Log of a leadership, which ends with ctx.
 func New(ctx context.Context, o Options) *Log {
 	l := &Log{
-		Options: o, ctx: ctx, waking: make(chan struct{}, 1), steps: make(chan *steps),
+		Options: o, ctx: ctx, waking: make(chan struct{}, 1), steps: make(chan *steps), looks: newLooks(),
 		olderPuts: semaphore.NewWeighted(whole), gate: semaphore.NewWeighted(whole),
 	}
 	l.senders.mu.orders = map[uint64]*order{}
 	l.mu.schedule = newSchedule()
 	l.mu.inherited = o.Store.LastRecord()
-	l.mu.looks, l.mu.refusals, l.mu.changed = map[*Look]bool{}, map[uint64]refusal{}, make(chan struct{})
+	l.mu.refusals, l.mu.changed = map[uint64]refusal{}, make(chan struct{})
 	l.mu.landed, l.mu.olderFailed, l.mu.older = map[int64]time.Time{}, map[int64]error{}, map[int64]*olderMount{}
 	l.mu.firstUses = map[int64]firstUse{}
 	return l

@@ -122,7 +122,7 @@ func (l *Log) changeOlder(ctx context.Context, m metastore.Mount, r *metastore.R
 	r.Held, r.Token = "by the caller", fmt.Sprintf("%s-file-%x-%s", l.Cluster, r.File, rand.Text()[:8])
 	k, nothing := &task{Record: r}, func() error { return nil }
 	err := l.performOlder(ctx, m, k, nothing)
-	defer l.tellLooks(outcome{paths: paths, moves: r.Dir, rereads: err != nil})
+	defer l.looks.committed(outcome{paths: paths, moves: r.Dir, rereads: err != nil})
 	if err != nil {
 		return nil, err
 	}

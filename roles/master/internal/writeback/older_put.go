@@ -171,7 +171,7 @@ func (l *Log) putOlder(r *metastore.Record) error {
 		return err
 	}
 	if held {
-		defer l.tellLooks(outcome{paths: []string{at}})
+		defer l.looks.committed(outcome{paths: []string{at}})
 	}
 	set := metastore.SetAttribute{Header: l.Leader.Header(), Path: at, IfID: r.File, Persistence: new(metastore.Persisted), Version: &k.settled.Version}
 	if _, err := l.Leader.ProposeReserved(l.ctx, set); err != nil {

@@ -245,14 +245,30 @@ func (l *Log) proposeSteps() {
 	}
 }
 
-// propose logs steps. Looks at the store hear of those that end a record before they can tell the namespace anything again.
+// propose logs steps. Looks at the store hear of those that end a record before the namespace does.
 func (l *Log) propose(list []metastore.Step) error {
 	recent, err := l.takeRecentKeys()
 	if err != nil {
 		return err
 	}
-	var ended []outcome
-	var sent []int64
+	ended, sent := l.outcomesOf(list)
+	c := metastore.Advance{Header: l.Leader.Header(), Steps: list, Recent: recent}
+	if len(ended) == 0 {
+		_, err := l.Leader.ProposeReserved(l.ctx, c)
+		return err
+	}
+	if err := l.proposeEnds(c, ended); err != nil {
+		return err
+	}
+	sent = slices.DeleteFunc(sent, l.Store.Cached)
+	if len(sent) > 0 {
+		l.Workers.MarkPersistedOnHolders(sent)
+	}
+	return nil
+}
+
+// outcomesOf returns what steps may mean to looks, and the files that the store has got from workers.
+func (l *Log) outcomesOf(list []metastore.Step) (ended []outcome, sent []int64) {
 	for _, s := range list {
 		r, _ := l.Store.Record(s.Seq)
 		if r == nil || s.Kind == metastore.Claim || s.Kind == metastore.Overtake || s.Kind == metastore.Note || s.Kind == metastore.Abandon {
@@ -266,23 +282,32 @@ func (l *Log) propose(list []metastore.Step) error {
 			sent = append(sent, r.File)
 		}
 	}
-	if len(ended) > 0 {
-		if err := l.gate.Acquire(l.ctx, whole); err != nil {
-			return ErrNotLeading
-		}
-		defer l.gate.Release(whole)
-		defer l.tellLooks(ended...)
+	return ended, sent
+}
+
+// proposeEnds proposes a command that ends records.
+func (l *Log) proposeEnds(c metastore.Advance, ended []outcome) error {
+	if err := l.gate.Acquire(l.ctx, 1); err != nil {
+		return ErrNotLeading
 	}
-	result, err := l.Leader.ProposeReserved(l.ctx, metastore.Advance{Header: l.Leader.Header(), Steps: list, Recent: recent})
+	defer l.gate.Release(1)
+	f, err := l.looks.announce(l.ctx, ended)
 	if err != nil {
-		return err
+		return ErrNotLeading
 	}
-	for i := range ended { // a record that only stalled has changed nothing
-		o := &ended[i]
-		o.rereads = o.rereads && slices.ContainsFunc(o.paths, func(p string) bool { return slices.Contains(result.Touched, p) })
+	result, err := l.Leader.ProposeReserved(l.ctx, c)
+	if err == nil {
+		ended = narrowed(ended, result.Touched)
 	}
-	if sent = slices.DeleteFunc(sent, l.Store.Cached); len(sent) > 0 {
-		l.Workers.MarkPersistedOnHolders(sent)
+	l.looks.finish(f, ended)
+	return err
+}
+
+// narrowed returns outcomes that reread only if their command has touched one of their paths: a record that only stalled has changed nothing.
+func narrowed(announced []outcome, touched []string) []outcome {
+	actual := slices.Clone(announced)
+	for i, o := range actual {
+		actual[i].rereads = o.rereads && slices.ContainsFunc(o.paths, func(p string) bool { return slices.Contains(touched, p) })
 	}
-	return nil
+	return actual
 }

@@ -9,6 +9,7 @@
 //	look.go       readings of a store; looks.go keeps them from undoing a record that ends meanwhile
 //	confirm.go    whether this master still leads, right before a request
 //	put.go, move.go, remove.go, perform.go   the requests to the store
+//	relay.go      files that a worker hands to the leader, and how a folder knows them again
 //	attributes.go, unstored.go   links and attributes, and those that a store lacks
 //	links.go      changes that would pass through a symbolic link in a folder
 //	withheld.go   files that their writers have not closed yet

@@ -120,7 +120,7 @@ func (t *try) complete(s store, k *task, d ufs.Draft, receipt string) (ufs.Info,
 
 // upload has a worker send a file. The log knows of the upload before it has a byte, and of its receipt before it is completed.
 func (t *try) upload(s store, k *task, d ufs.Draft) (ufs.Info, error) {
-	if k.Park == metastore.Conflict || k.Patched != 0 { // which may need bytes of what it replaces
+	if (k.Park == metastore.Conflict || k.Patched != 0) && !t.mustCompare(k) { // which may need bytes of what it replaces
 		if err := stillTaken(t.ctx, s, d); err != nil {
 			return ufs.Info{}, err
 		}
@@ -155,7 +155,7 @@ func (t *try) upload(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 		if k.Patched != 0 {
 			t.keepCached(k.Record, sent.GetContent())
 		}
-		return t.putFile(s, k, d, sent.GetContent())
+		return t.relay(s, k, d, sent.GetContent())
 	}
 	return t.completeFilled(s, k, d, sent.GetReceipt())
 }

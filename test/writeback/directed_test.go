@@ -94,6 +94,18 @@ func TestDroppedDirectoryGoesWithTheLastChangeInIt(t *testing.T) {
 	})
 }
 
+// The rename of a directory in a bucket does not wait for the copy. Other calls on its names do.
+func TestRemovalWaitsForTheDirectoryThatHadItsName(t *testing.T) {
+	direct(t, func(w *world, back, through *actor, in *area) {
+		through.do(in, change{verb: mkdir, name: "x/d"})
+		through.writeOf(in, "x/d/f", small)
+		back.writeOf(in, "x/d/f", small)
+		back.do(in, change{verb: rename, from: "x/d", name: "x/e"})
+		back.do(in, change{verb: rename, from: "x/e/f", name: "x/d"})
+		through.do(in, change{verb: remove, name: "x/d"})
+	})
+}
+
 // A record that cannot be tried for now is not tried in a loop, in which no time would pass here.
 func TestRecordThatIsPutOffWaits(t *testing.T) {
 	direct(t, func(w *world, back, through *actor, in *area) {

@@ -51,16 +51,17 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 		h.Wait, h.Store = c.Wait, l.abilities(ctx, m)
 	}
 	before := l.Store.LastRecord()
-	result, err := l.Leader.ProposeReserved(ctx, c.Command(h), c.Touched...)
+	command := c.Command(h)
+	result, err := l.Leader.ProposeReserved(ctx, command, c.Touched...)
 	switch {
 	case err != nil:
 		return nil, err
 	case result.Held != 0:
 		return result, l.awaitOutcome(ctx, m, result.Held)
 	case h.Wait && c.Repeated:
-		return result, l.awaitLogged(ctx, m, append([]string{c.Path}, c.Touched...))
+		return result, l.awaitLogged(ctx, m, append([]string{c.Path}, c.Touched...), renamesDir(command, result))
 	case h.Wait && l.Store.LastRecord() > before:
-		return result, l.awaitLogged(ctx, m, c.Touched)
+		return result, l.awaitLogged(ctx, m, c.Touched, renamesDir(command, result))
 	}
 	return result, nil
 }
@@ -82,11 +83,17 @@ func (l *Log) awaitOutcome(ctx context.Context, m metastore.Mount, seq uint64) e
 	return l.awaitRest(ctx, seq)
 }
 
-// awaitLogged waits for the store to follow a change that could not be held. A directory that is copied is not waited for. The
-// change is found by its names: it may have merged with an earlier record.
-func (l *Log) awaitLogged(ctx context.Context, m metastore.Mount, paths []string) error {
+func renamesDir(c Command, result *metastore.Result) bool {
+	_, renames := c.(metastore.Rename)
+	return renames && result.Inode.Dir
+}
+
+// awaitLogged waits for the store to follow a change that could not be held. The change is found by its names: it may have merged with
+// an earlier record. The rename of a directory does not wait for a copy. Other changes do: until then the store has their names.
+func (l *Log) awaitLogged(ctx context.Context, m metastore.Mount, paths []string, renamesDir bool) error {
 	for _, path := range paths {
-		if r, _ := l.Store.Record(l.Store.LastTouching(m.ID, nameIn(m, path))); r != nil && !r.Copies {
+		r, _ := l.Store.Record(l.Store.LastTouching(m.ID, nameIn(m, path)))
+		if r != nil && !(r.Copies && renamesDir) {
 			if err := l.awaitRest(ctx, r.Seq); err != nil {
 				return err
 			}

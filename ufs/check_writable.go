@@ -23,14 +23,25 @@ func CheckWritable(ctx context.Context, u UFS, name string) error {
 	defer cancel()
 	draft := Draft{Name: name, Token: "check-" + rand.Text(), Size: -1}
 	upload, err := changer.Begin(beginning, draft)
-	if err == nil {
-		canceling, cancel := context.WithTimeout(ctx, checkLimit)
-		defer cancel()
-		_ = changer.Cancel(canceling, draft, upload) // it has no bytes
-		return nil
-	}
-	if errno := Errno(err); !Retryable(err) && (errno == syscall.EACCES || errno == syscall.EPERM || errno == syscall.EROFS) {
+	errno := Errno(err)
+	if !Retryable(err) && (errno == syscall.EACCES || errno == syscall.EPERM || errno == syscall.EROFS) {
 		return err
 	}
+	cancelCheck(ctx, changer, draft, upload) // also after a failure, which may be a lost answer
 	return nil
+}
+
+// cancelTries is how often the upload of a check is canceled before it is left. It has no bytes.
+const cancelTries = 3
+
+// cancelCheck cancels the upload of a check, by its token if there is no handle. All tries share one checkLimit.
+func cancelCheck(ctx context.Context, changer Changer, draft Draft, upload string) {
+	ctx, cancel := context.WithTimeout(ctx, checkLimit)
+	defer cancel()
+	for range cancelTries {
+		err := changer.Cancel(ctx, draft, upload)
+		if !Retryable(err) || ctx.Err() != nil {
+			return
+		}
+	}
 }

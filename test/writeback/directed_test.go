@@ -106,6 +106,28 @@ func TestRemovalWaitsForTheDirectoryThatHadItsName(t *testing.T) {
 	})
 }
 
+// park has the store refuse a new file until its put is parked, and leaves the refusal in force.
+func (a *actor) park(in *area, name string, length int) {
+	a.w.locked(func() { a.w.refusal = refusal{toWrite, name} })
+	a.writeOf(in, name, length)
+	time.Sleep(10 * time.Second)
+}
+
+func TestWriteCheckLeavesNoUpload(t *testing.T) {
+	for request, err := range map[string]error{"begin x/g": nil, "cancel x/g": failure("x/g", syscall.EAGAIN, "", true)} {
+		t.Run(request, func(t *testing.T) {
+			direct(t, func(w *world, back, _ *actor, in *area) {
+				back.park(in, "x/f", small)
+				w.next(request, err)
+				back.writeOf(in, "x/g", small)
+				if n := w.mem.Uploads(); n > 0 {
+					w.fail("%d uploads are left", n)
+				}
+			})
+		})
+	}
+}
+
 // A record that cannot be tried for now is not tried in a loop, in which no time would pass here.
 func TestRecordThatIsPutOffWaits(t *testing.T) {
 	direct(t, func(w *world, back, through *actor, in *area) {

@@ -128,6 +128,20 @@ func TestWriteCheckLeavesNoUpload(t *testing.T) {
 	}
 }
 
+func TestDroppedPutLeavesNoUploadWhoseBeginWasNotAnswered(t *testing.T) {
+	direct(t, func(w *world, back, _ *actor, in *area) {
+		back.park(in, "x/f", large)
+		w.next("begin x/f", nil)
+		for w.mem.Uploads() == 0 { // until the next try
+			time.Sleep(100 * time.Millisecond)
+		}
+		w.locked(func() { w.refusal = refusal{} })
+		if err := back.resolve(in, client.LoggedChange{Path: "/x/f", Parked: "refused"}, client.KeepStore); err != nil {
+			w.fail("%v", err)
+		}
+	})
+}
+
 // A record that cannot be tried for now is not tried in a loop, in which no time would pass here.
 func TestRecordThatIsPutOffWaits(t *testing.T) {
 	direct(t, func(w *world, back, through *actor, in *area) {

@@ -66,7 +66,21 @@ func (l *Log) resolve(ctx context.Context, seq uint64, keep clusterpb.ResolveReq
 	if err != nil {
 		return forCallers(r, l.pathOf(r), err)
 	}
+	if step.Kind == metastore.Drop {
+		l.cancelUnnoted(m, r)
+	}
 	return l.advance(step)
+}
+
+// cancelUnnoted cancels what a claimed put may have begun without the log learning its handle. Only its token leads there, and that
+// ends with the record. A failure does not stop the operator: a store that refuses the put usually refuses this too.
+func (l *Log) cancelUnnoted(m metastore.Mount, r *metastore.Record) {
+	if r.Kind != metastore.Put || !r.Claimed() || r.Upload != "" {
+		return
+	}
+	if err := l.cancelUpload(m, r, ""); err != nil {
+		l.Logger.Warn("cannot cancel the upload of a dropped file; it may stay in the under file system", "path", l.pathOf(r), "err", err)
+	}
 }
 
 // overrule lets a step name the versions that the store has now, if they are what parked its record.

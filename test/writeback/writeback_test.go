@@ -52,6 +52,16 @@ func TestFirstSeeds(t *testing.T) {
 	runSeeds(t, 1, lastShortSeed)
 }
 
+// Later seeds that have found a mistake.
+func TestRegressionSeeds(t *testing.T) {
+	if *seed != 0 || *seeds != 0 {
+		t.Skip("TestSeeds runs the seeds that the flags name")
+	}
+	for _, n := range []uint64{466, 1573, 1958, 2509, 3046} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) { simulate(t, newWorld(planOf(n))) })
+	}
+}
+
 func TestSeeds(t *testing.T) {
 	switch {
 	case *seed != 0:

@@ -65,6 +65,8 @@ type Host struct {
 		left  bool         // some task has disconnected
 		ready *hostMessage
 		flush func() error
+
+		unsaid string // a warning that no task could pass on
 	}
 }
 
@@ -74,8 +76,18 @@ func Serve(l net.Listener, tasks int, timeout time.Duration) (context.Context, *
 	h := &Host{expected: tasks, abandon: abandon, complete: make(chan struct{}), idle: make(chan struct{}), stopping: make(chan struct{})}
 	h.mu.seen = map[int]bool{}
 	time.AfterFunc(timeout, func() { h.change(func() { closeOnce(h.complete) }) })
-	go accept(l, h.serve)
+	go accept(l, h.serve, h.cannotAccept)
 	return ctx, h
+}
+
+// cannotAccept tells the user why a task has to wait. If no task is connected, the next one says it.
+func (h *Host) cannotAccept(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	warning := fmt.Sprintf("warning: a task waits, because it cannot be accepted: %v", err)
+	if !h.sayLocked(warning) {
+		h.mu.unsaid = warning
+	}
 }
 
 func (h *Host) serve(p *peer) {
@@ -124,6 +136,10 @@ func (h *Host) admit(t *attached, index int) bool {
 		return false
 	}
 	h.mu.seen[index], h.mu.tasks = true, append(h.mu.tasks, t)
+	if h.mu.unsaid != "" {
+		t.send(hostMessage{Say: h.mu.unsaid})
+		h.mu.unsaid = ""
+	}
 	if h.mu.ready != nil {
 		t.send(h.mu.ready)
 	}
@@ -175,9 +191,16 @@ func (h *Host) release(t *attached) {
 func (h *Host) Say(format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if i := slices.IndexFunc(h.mu.tasks, func(t *attached) bool { return !t.released }); i >= 0 {
-		h.mu.tasks[i].send(hostMessage{Say: fmt.Sprintf(format, args...)})
+	h.sayLocked(fmt.Sprintf(format, args...))
+}
+
+// sayLocked reports whether a task was there to pass the message on.
+func (h *Host) sayLocked(message string) bool {
+	i := slices.IndexFunc(h.mu.tasks, func(t *attached) bool { return !t.released })
+	if i >= 0 {
+		h.mu.tasks[i].send(hostMessage{Say: message})
 	}
+	return i >= 0
 }
 
 // Stopping is closed when a task has got a signal that asks it to end.

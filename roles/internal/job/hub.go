@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -33,6 +35,8 @@ type hub struct {
 	Options
 	listener net.Listener
 	members  []*peer // by host; nil: it has not joined, or has left
+
+	acceptErr atomic.Pointer[error] // the latest; nil: there was none
 }
 
 // startHub listens, and publishes the ticket. stop returns when the ticket is removed and all connections are closing.
@@ -91,7 +95,7 @@ func (h *hub) gather(ctx context.Context) (failure string) {
 			}
 		}
 		p.Close()
-	})
+	}, func(err error) { h.acceptErr.Store(&err) })
 	for slices.Contains(h.members, nil) {
 		select {
 		case a := <-arrivals:
@@ -100,21 +104,41 @@ func (h *hub) gather(ctx context.Context) (failure string) {
 			}
 			h.members[a.host] = a.peer
 		case <-gathering.Done():
-			return fmt.Sprintf("%s did not join the job within %s. %s", h.missing(), h.Timeout, h.advice())
+			return fmt.Sprintf("%s did not join the job within %s. %s", h.missing(), h.Timeout, h.whyMissing())
 		}
 	}
 	return ""
 }
 
-// accept calls serve in a new goroutine for each connection, until the listener is closed.
-func accept(l net.Listener, serve func(*peer)) {
+// acceptPause is the wait after a connection could not be accepted, for example for lack of file descriptors.
+const acceptPause = 100 * time.Millisecond
+
+// accept calls serve in a new goroutine for each connection, until the listener is closed. failed gets the first error of each series.
+func accept(l net.Listener, serve func(*peer), failed func(error)) {
+	failing := false
 	for {
 		conn, err := l.Accept()
-		if err != nil {
+		switch {
+		case err == nil:
+			go serve(newPeer(conn))
+		case errors.Is(err, net.ErrClosed):
 			return
+		case !failing:
+			failed(err)
 		}
-		go serve(newPeer(conn))
+		failing = err != nil
+		if failing {
+			time.Sleep(acceptPause)
+		}
 	}
+}
+
+// whyMissing names the likely cause of a host's absence.
+func (h *hub) whyMissing() string {
+	if err := h.acceptErr.Load(); err != nil {
+		return fmt.Sprintf("%s could not accept a connection: %v", h.Hosts[0], *err)
+	}
+	return h.advice()
 }
 
 // greet reads the hello of a connection.

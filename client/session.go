@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/internal/coherence"
+	"goosefs/internal/dropped"
 	"goosefs/wire"
 )
 
@@ -26,6 +27,7 @@ type Session struct {
 	id       uint64
 	observer Observer
 	began    time.Time
+	dropped  *dropped.Ledger
 
 	leased   atomic.Int64 // until when, as a duration since began
 	unbroken atomic.Int64 // since when the lease has had no gap, likewise
@@ -50,10 +52,12 @@ type Session struct {
 
 // NewSession prepares a session. Its id stays the same for all processes that serve one mount.
 func (f *FS) NewSession(id uint64, o Observer) *Session {
-	return &Session{
+	s := &Session{
 		fs: f, id: id, observer: o, began: time.Now(),
 		open: map[int64]int{}, unreported: map[int64]bool{}, deleteEnded: make(chan struct{}), writing: map[int64]time.Time{},
 	}
+	s.dropped = dropped.NewLedger(s.deliverDropped)
+	return s
 }
 
 // Leased reports whether the masters still wait for this mount before they answer a change. Older ones never do: then it is always true.

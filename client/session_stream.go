@@ -112,7 +112,7 @@ func (s *Session) serve(ctx context.Context, leader string, up func()) error {
 	}
 }
 
-// begin sends the first report, which has all open files, subscriptions and registrations.
+// begin sends the first report, which has all open files, subscriptions, registrations and dropped writes.
 func (c *sessionStream) begin() {
 	c.sending.Lock()
 	defer c.sending.Unlock()
@@ -123,6 +123,7 @@ func (c *sessionStream) begin() {
 	for sub := range c.subscribed.All() {
 		r.Subscribe = append(r.Subscribe, subscriptionMessage(sub))
 	}
+	c.dropped.Connect(r)
 	c.current, c.created = c, nil
 	c.mu.Unlock()
 	_, r.Holds = c.observer.(Holder)
@@ -137,6 +138,7 @@ func (c *sessionStream) end() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.current, c.deleting = nil, nil
+	c.dropped.Disconnect()
 	c.wakeOpensLocked()
 	c.dropRequestsLocked()
 }
@@ -197,6 +199,7 @@ func (c *sessionStream) send(r *clusterpb.SessionReport, renew bool) (asked rene
 	}
 	clear(c.unreported)
 	c.reportCreatedLocked(r)
+	c.dropped.AddChanges(r)
 	if renew {
 		c.reportStoppedLocked(r)
 		asked = c.askLocked()
@@ -256,6 +259,7 @@ func (c *sessionStream) receive(n *clusterpb.SessionNotice) {
 	c.nameChanges = n.GetNameChanges() // before the observer trusts this stream: another leader counts differently
 	c.mu.Unlock()
 	c.observer.Changed(n.GetPaths(), n.GetFiles(), false)
+	c.dropped.End(n.GetEndedDrops())
 	for _, d := range n.GetUnderWay() {
 		if c.interest != nil && c.interest.UnderWay != nil {
 			c.interest.UnderWay(demandOf(d))

@@ -7,7 +7,7 @@ func (f *File) Close() {
 	if f.files.close(f) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.free()
+		f.free(nil)
 	}
 }
 
@@ -19,7 +19,7 @@ func (f *File) Release(ctx context.Context, path string, closing func()) error {
 	err := f.publishLeft(ctx, path)
 	closing()
 	if f.files.close(f) {
-		f.free()
+		f.free(err)
 	}
 	return err
 }
@@ -45,8 +45,8 @@ func (f *File) Mapped() {
 	f.mapped = f.Dirty
 }
 
-// free drops what is not published, unless the file has been opened again.
-func (f *File) free() {
+// free drops what is not published, unless the file has been opened again. cause is why, if that is known.
+func (f *File) free(cause error) {
 	if f.awaitTurn(); f.IsOpen() {
 		return
 	}
@@ -54,6 +54,7 @@ func (f *File) free() {
 	if f.endUpload(nil); f.IsOpen() {
 		return
 	}
+	f.reportDrop(cause)
 	switch f.stage {
 	case removed: // no version has what was written, and programs may still read it
 		return

@@ -92,7 +92,8 @@ func (f *File) publish(ctx context.Context, path string, why occasion) error {
 	return f.publishWith(ctx, path, why, closer{})
 }
 
-func (f *File) publishWith(ctx context.Context, path string, why occasion, by closer) error {
+func (f *File) publishWith(ctx context.Context, path string, why occasion, by closer) (err error) {
+	defer func() { f.reportPublication(path, why, err) }()
 	if f.Dirty {
 		if err := f.identify(ctx); err != nil {
 			return err
@@ -101,7 +102,7 @@ func (f *File) publishWith(ctx context.Context, path string, why occasion, by cl
 	done := f.takeTurn(why == timed)
 	was := f.info.ID
 	f.turn.closer = by
-	err := f.publishInTurn(ctx, path, why)
+	err = f.publishInTurn(ctx, path, why)
 	if done(); err == nil && why <= syncing {
 		err = f.loss()
 	}

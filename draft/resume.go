@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"time"
 
 	"goosefs/client"
@@ -15,6 +16,7 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+	x.ledger().Resume(filepath.Join(dir, ledgerFile))
 	names, err := listData(dir)
 	if err != nil {
 		return err
@@ -31,11 +33,12 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 			go x.fs.Discard(context.Background(), client.Info{ID: left.ID, BlockSize: left.BlockSize, Length: s.Length})
 		}
 		if !known[number] {
-			_ = j.note(entry{File: number, Forgotten: true})
+			x.dropEarlier(number, s, errNotPublished)
 			continue
 		}
 		f, err := x.resume(number, s, names[number])
 		if err != nil {
+			x.dropEarlier(number, s, err)
 			continue
 		}
 		if x.addLocked(f); f.opens > 0 {

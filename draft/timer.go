@@ -91,6 +91,8 @@ func (x *Files) PublishOpen(ctx context.Context, failed func(path string, err er
 			if f.awaitTurn(); !f.Dirty || !f.replaces(f.info) || f.stage == removed {
 				f.rewriting = nil // its program has not closed it
 				err = f.publish(ctx, "", closing)
+			} else {
+				f.reportPublication("", closing, err)
 			}
 			path := f.info.Path
 			if f.mu.Unlock(); err != nil {

@@ -37,6 +37,7 @@ func (m *view) newSession(tree Tree) Tree {
 	interest := client.Interest{Root: m.opts.Root, Directories: m.knownDirectories}
 	if m.changes != nil {
 		m.changes.files.UseSession(m.session)
+		m.session.Dropped().LogTo(m.log)
 		interest.UnderWay = func(d client.Demand) { m.changes.files.SharePages(d) } // an open that follows drops those pages
 	}
 	m.session.Declare(interest)

@@ -282,7 +282,7 @@ func (s *fileSystem) closeWriter(in *gofuse.ReleaseIn) {
 		return f.Release(ctx, path, func() { s.m.kept.carryOut(in.Unique) })
 	})
 	if err != nil {
-		s.m.log.Error("lost what was written to a file after it was closed", "path", n.path(), "err", err)
+		s.m.log.Warn("cannot publish the changes of a file that was closed", "path", n.path(), "err", err)
 		n.forgetWritten()
 	}
 }

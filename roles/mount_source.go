@@ -19,6 +19,7 @@ import (
 	"goosefs/draft"
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/dropped"
 	"goosefs/internal/kernel"
 	"goosefs/raftlog"
 	"goosefs/roles/master"
@@ -68,7 +69,8 @@ func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer,
 	if e, err = s.planInCluster(ctx, e, cfg); err != nil {
 		return err
 	}
-	return s.hold(ctx, e, nil, func() {})
+	held := s.hold(ctx, e, nil, func() {})
+	return errors.Join(held, s.recordDroppedInCluster(cfg))
 }
 
 // probe reads the configuration, and checks that the source can be mounted. It returns the Env for all further steps.
@@ -369,10 +371,17 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 	if record.Unstored != "" {
 		s.say("%s", record.Unstored)
 	}
-	record.Status = ""
-	if record.Pending = record.Pending && err != nil; record.Pending {
-		record.Failure = fmt.Sprintf("%v\nFor the remedy, mount again and run: goosefs status %s", err, s.Point)
+	var lost error
+	if s.Writable && lives.Err() == nil {
+		lost = s.checkDropped(lives, masters, dropped.Query{Path: "/"})
+	}
+	record.Status, record.Pending = "", record.Pending && err != nil
+	switch {
+	case record.Pending:
+		record.Failure = errors.Join(fmt.Errorf("%v\nFor the remedy, mount again and run: goosefs status %s", err, s.Point), lost).Error()
 		err = errors.New(record.Left(s.folder.Dir))
+	case lost != nil:
+		record.Failure, err = lost.Error(), errors.Join(err, lost)
 	}
 	s.save()
 	return errors.Join(held, err)
@@ -459,7 +468,11 @@ func flushSource(ctx context.Context, dir string, say func(format string, args .
 	if warning != "" {
 		say("%s", warning)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	files, err := masters.Dropped(ctx, dropped.Query{Path: "/"})
+	return cmp.Or(err, droppedError(files, "/", ""))
 }
 
 // unstoredWarning says what the source of a mount cannot hold; it is empty if the source has all.

@@ -13,6 +13,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/dropped"
 	"goosefs/internal/pki"
 	"goosefs/roles/internal/job"
 )
@@ -158,7 +159,7 @@ func (h *jobHost) serve(ctx context.Context) error {
 	hurrying, stop := context.WithCancel(ctx)
 	defer stop()
 	go h.hurry(hurrying)
-	h.tasks.Run(ctx, endpoint, h.programVariables(), func() error { return h.flush(ctx, nil) })
+	h.tasks.Run(ctx, endpoint, h.programVariables(), func() error { return errors.Join(h.flush(ctx, nil), h.checkWrites(ctx)) })
 	failure := withdraw()
 	waits := time.AfterFunc(quietFor, func() { h.say("this host's programs have ended; it stays for the other hosts") })
 	if err := h.barrier(ctx, nil); err != nil {
@@ -196,17 +197,29 @@ func (h *jobHost) flush(ctx context.Context, progress func(client.Backlog)) erro
 	return nil
 }
 
+// checkWrites fails if a mount has dropped writes in the job's directory.
+func (h *jobHost) checkWrites(ctx context.Context) error {
+	if !h.Writable {
+		return nil
+	}
+	return h.checkDropped(ctx, h.masters, dropped.Query{Path: h.root})
+}
+
 // store is the last step. It clears the folder's record only if the master's host has said that nothing is pending.
 func (h *jobHost) store(ctx context.Context) error {
 	type outcome struct {
 		Stored  bool
 		Failure string
+		Dropped string // which does not keep the folder's changes pending
 	}
 	var own outcome
 	if h.hasMaster() {
 		err := h.drain(ctx)
 		if own.Stored = err == nil; err != nil {
 			own.Failure = err.Error()
+		}
+		if err := h.checkWrites(ctx); err != nil {
+			own.Dropped = err.Error()
 		}
 	}
 	all, err := job.Exchange(ctx, h.group, own, nil)
@@ -221,11 +234,15 @@ func (h *jobHost) store(ctx context.Context) error {
 	h.save()
 	switch _, _, inCluster := h.Cluster(); {
 	case inCluster:
-		return err
 	case record.Pending:
-		return fmt.Errorf("changes may not have reached %s: %w\nKeep %s: the next run on these hosts goes on with them", h.Shown(), err, h.folder.Dir)
+		err = fmt.Errorf("changes may not have reached %s: %w\nKeep %s: the next run on these hosts goes on with them", h.Shown(), err, h.folder.Dir)
+	default:
+		err = nil
 	}
-	return nil
+	if own.Dropped != "" {
+		err = errors.Join(err, errors.New(own.Dropped))
+	}
+	return err
 }
 
 // drain waits for all pending changes, and warns of what the source cannot hold.

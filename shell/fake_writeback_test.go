@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/dropped"
 
 	"github.com/cockroachdb/datadriven"
 )
@@ -105,6 +106,10 @@ func (f *fakeCluster) Drain(ctx context.Context, p string, patience time.Duratio
 
 func (f *fakeCluster) Unstored(context.Context, string) (client.Unstored, error) {
 	return client.Unstored{}, nil
+}
+
+func (f *fakeCluster) Dropped(context.Context, dropped.Query) (dropped.Files, error) {
+	return nil, nil
 }
 
 func (f *fakeCluster) Resolve(_ context.Context, p string, _ client.Keep) ([]client.LoggedChange, int64, error) {

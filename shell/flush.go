@@ -21,7 +21,8 @@ func flushVerb() verb {
 		name: "flush", args: "[--timeout <time>] [<path>]",
 		summary: "wait until the under file systems have the changes that are pending at and below a path",
 		about: "The default path is /. The changes start at once; later ones are not waited for. The exit code is 0 when all are stored, and 1 " +
-			"if some are parked, if their mount is not writable, if files lie outside all under file systems, or if the time is over. " +
+			"if some are parked, if their mount is not writable, if files lie outside all under file systems, " +
+			"if a mount has dropped writes that it could not publish, or if the time is over. " +
 			"It also counts what is not pending: files that are still being written or were written with MUST_CACHE, and links and " +
 			"attributes that an under file system cannot hold.",
 		examples: []string{"goosefs fs flush", "goosefs fs flush --timeout 10min /data/checkpoints"},
@@ -55,6 +56,9 @@ func runFlush(ctx context.Context, s *session) error {
 	left, err := s.drain(within, c, path, -1)
 	if err != nil && within.Err() != nil && ctx.Err() == nil {
 		return faultf("flush", path, syscall.ETIMEDOUT, "Timed out waiting for %s to be stored%s; it goes on in the background", path, whatIsLeft(left))
+	}
+	if _, stuck := errors.AsType[*client.StuckError](err); err == nil || stuck {
+		err = cmp.Or(err, s.checkNothingDropped(ctx, c, path)) // the files are named in either case
 	}
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"goosefs/client"
+	"goosefs/internal/dropped"
 
 	"github.com/urfave/cli/v2"
 )
@@ -20,7 +21,8 @@ func resolveVerb() verb {
 		about: "A change is parked when another writer has changed the same name in the under file system, when the under file system keeps refusing it, " +
 			"when its bytes are lost, or when it comes from a backup. Both sides stay as they are until --keep decides. " +
 			"--keep goosefs carries the changes out, also over what the under file system has now. --keep store drops them. " +
-			"To keep both versions of a file, copy it to another name with goosefs fs cp, and then use --keep store.",
+			"To keep both versions of a file, copy it to another name with goosefs fs cp, and then use --keep store. " +
+			"Files whose writes a mount has dropped are listed too, and --keep store accepts that loss.",
 		examples: []string{"goosefs fs resolve", "goosefs fs resolve --keep store /data/report.csv"},
 		flags: func() []cli.Flag {
 			return []cli.Flag{&cli.StringFlag{Name: "keep", Usage: "the `side` that wins: goosefs or store"}, jsonFlag()}
@@ -75,12 +77,20 @@ func (s *session) listParked(ctx context.Context, c cluster, path string) error 
 	if err != nil {
 		return err
 	}
+	lost, err := c.Dropped(ctx, dropped.Query{Path: path})
+	if err != nil {
+		return err
+	}
 	parked, count := slices.DeleteFunc(b.Changes, func(c client.LoggedChange) bool { return c.Parked == "" }), b.Total().Parked
 	switch {
 	case s.wantsJSON():
-		return objects(s, parked, jsonOfChange)
-	case count == 0:
+		return objects(s, append(parked, droppedChanges(lost)...), jsonOfChange)
+	case count == 0 && len(lost) == 0:
 		return s.printf("No change of %s is parked\n", s.name(path))
+	case count == 0:
+		return s.printDropped(lost)
+	case len(lost) > 0:
+		s.printDropped(lost)
 	}
 	s.printf("%d change(s) are parked:\n", count)
 	s.printLogged(parked, count)
@@ -98,7 +108,7 @@ func (s *session) printLogged(changes []client.LoggedChange, count int64) {
 		switch {
 		case c.From != "":
 			line = c.Kind + " " + s.name(c.From) + " to " + s.name(c.Path)
-		case c.Kind == "put":
+		case c.Kind == "put", c.Kind == "write":
 			line += " (" + humanSize(c.Bytes) + ")"
 		}
 		switch {

@@ -11,6 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/dropped"
 	"goosefs/internal/hits"
 )
 
@@ -24,7 +25,7 @@ func statusVerb() verb {
 	return verb{
 		name: "status", args: "[--json] [<mount point>]",
 		summary: "show this host's mounts: source, cache, hit ratio, and pending and parked changes",
-		about: "With a path, it shows only the mount that the path is in. The exit code is 1 if a mount needs you: changes are parked or fail, " +
+		about: "With a path, it shows only the mount that the path is in. The exit code is 1 if a mount needs you: changes are parked or fail, writes were dropped, " +
 			"its disk or source has errors, it is dead or does not answer, or it has ended with changes pending. Changes that are only on their way are no problem; " +
 			"goosefs fs flush MOUNTPOINT waits for them.",
 		examples: []string{"goosefs status", "goosefs status --json /mnt/data"},
@@ -45,6 +46,7 @@ type mountStatus struct {
 	Usage    *mountUsage     `json:"cache,omitempty"`
 	Pending  *mountWrites    `json:"pending,omitempty"`
 	Unstored []unstoredFiles `json:"unstored,omitempty"`
+	Dropped  dropped.Files   `json:"dropped,omitempty"`
 	Problem  string          `json:"problem,omitempty"`
 	Remedy   []string        `json:"remedy,omitempty"`
 	Note     string          `json:"note,omitempty"`
@@ -145,7 +147,7 @@ func (s *session) statusOf(ctx context.Context, m HostMount) mountStatus {
 	switch {
 	case m.Cluster:
 		st.Note = "cache and pending changes are the cluster's; see goosefs fsadmin report"
-		st.Unstored = s.unstoredInCluster(ctx)
+		s.askCluster(ctx, m, &st)
 	case m.PID == 0:
 		st.Note = "no process of yours serves it; run goosefs status as the user who mounted it"
 	default:
@@ -156,16 +158,20 @@ func (s *session) statusOf(ctx context.Context, m HostMount) mountStatus {
 	return st
 }
 
-// unstoredInCluster asks the cluster that commands on this host reach. The mount's state does not depend on its answer.
-func (s *session) unstoredInCluster(ctx context.Context) []unstoredFiles {
+// askCluster adds what the cluster knows that commands on this host reach. If that does not answer, the mount's state stays as it is.
+func (s *session) askCluster(ctx context.Context, m HostMount, st *mountStatus) {
 	ctx, cancel := context.WithTimeout(ctx, statusWait/4)
 	defer cancel()
 	c, err := s.cluster()
 	if err != nil {
-		return nil
+		return
 	}
 	lacking, _ := c.Unstored(ctx, "/")
-	return cacheOnlyFiles(lacking)
+	st.Unstored = cacheOnlyFiles(lacking)
+	st.Dropped, _ = c.Dropped(ctx, dropped.Query{Path: "/", Point: m.Point})
+	if len(st.Dropped) > 0 {
+		st.Problem, st.Remedy = st.Dropped.Problem(), []string{droppedRemedy}
+	}
 }
 
 // askMount adds what the process of a mount knows.
@@ -191,6 +197,10 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	if err != nil {
 		return err
 	}
+	lost, err := c.Dropped(ctx, dropped.Query{Path: "/"})
+	if err != nil {
+		return err
+	}
 	for _, example := range []*string{&lacking.CacheOnly.Example, &lacking.Unclosed.Example} {
 		*example = path.Join(m.Point, *example)
 	}
@@ -200,6 +210,7 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	st.addBacklog(m, pending)
 	health, _ := c.Health(ctx, false) // the rest is of use without it
 	st.addSource(health.Faults)
+	st.addDropped(m, lost)
 	for _, f := range health.Faults {
 		if f.Kind == "costly_refresh" && st.Note == "" {
 			st.Note = strings.Replace(f.Problem, " of "+f.Subject, "", 1) + " If changes may show later, mount with --refresh 1h, or --refresh never."
@@ -248,6 +259,15 @@ func usageOfMount(workers []client.Worker, traffic hits.Counts) *mountUsage {
 	return u
 }
 
+// resolveCommand is the command that decides for a side in all of a mount.
+func resolveCommand(m HostMount, side, effect string) string {
+	command, at := "goosefs", shellWord(m.Point)
+	if !m.Mounted {
+		command, at = "GOOSEFS_CONF_DIR="+shellWord(m.Folder)+" goosefs", "/"
+	}
+	return command + " fs resolve --keep " + side + " " + at + "   # " + effect
+}
+
 func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
 	t := b.Total()
 	st.Pending = &mountWrites{Changes: t.Changes, Bytes: t.Bytes, OldestMs: t.Oldest.Milliseconds(), Parked: t.Parked, Failing: t.Failing}
@@ -263,13 +283,7 @@ func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
 		}
 		st.named, st.Pending.Stuck = append(st.named, c), append(st.Pending.Stuck, jsonOfChange(c))
 	}
-	command, at := "goosefs", shellWord(m.Point)
-	if !m.Mounted {
-		command, at = "GOOSEFS_CONF_DIR="+shellWord(m.Folder)+" goosefs", "/"
-	}
-	resolve := func(side, effect string) string {
-		return command + " fs resolve --keep " + side + " " + at + "   # " + effect
-	}
+	resolve := func(side, effect string) string { return resolveCommand(m, side, effect) }
 	switch {
 	case t.Parked > 0 && refusedOnly:
 		st.Problem = "the source refuses changes"
@@ -319,6 +333,9 @@ func (s *session) printStatus(st mountStatus) error {
 	for _, kind := range st.Unstored {
 		line("unstored", "%s", oneLine(kind.Problem))
 		line("", "%s", oneLine(kind.Remedy))
+	}
+	for _, file := range st.Dropped.Lines() {
+		line("dropped", "%s", file)
 	}
 	if st.Note != "" {
 		line("note", "%s", st.Note)

@@ -43,7 +43,7 @@ func forgetNames(co *core.Core, t *core.Term) {
 	sweeper.Run(t.Ctx)
 }
 
-// dispensable returns those entries of a directory that are not cached, not open, and have no setting.
+// dispensable returns those entries of a directory that are not cached, not open, and have no setting and no report of dropped writes.
 func dispensable(ctx context.Context, co *core.Core, mounts *sessions.Table, dir metastore.File, entries []metastore.Inode) []metastore.Inode {
 	if keepsNames(co, dir.Path) {
 		return nil
@@ -55,7 +55,10 @@ func dispensable(ctx context.Context, co *core.Core, mounts *sessions.Table, dir
 	if len(entries) > 0 {
 		mounts.Poll(ctx, "", dir)
 	}
-	return slices.DeleteFunc(entries, func(n metastore.Inode) bool { return mounts.UseOf(n.FileNumber()) != sessions.Unused })
+	reported := mounts.FilesWithDrops()
+	return slices.DeleteFunc(entries, func(n metastore.Inode) bool {
+		return reported[n.FileNumber()] || mounts.UseOf(n.FileNumber()) != sessions.Unused
+	})
 }
 
 // keepsNames reports whether something depends on all entries of a directory: quotas count them, times to live run from their

@@ -26,6 +26,9 @@ func (s *writebackService) Backlog(ctx context.Context, req *clusterpb.BacklogRe
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
+	if req.GetDropped() != nil {
+		return s.listDropped(ctx, req)
+	}
 	err = s.core.WithLog(func(l *writeback.Log) (err error) {
 		report, err = l.Backlog(ctx, req)
 		return err
@@ -33,7 +36,16 @@ func (s *writebackService) Backlog(ctx context.Context, req *clusterpb.BacklogRe
 	return report, err
 }
 
-// Resolve decides the parked changes at and below a path.
+func (s *writebackService) listDropped(ctx context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
+	t, err := s.core.Leads()
+	if err != nil {
+		return nil, err
+	}
+	files, err := droppedWrites{t.Keeper.Table, s.core.Store}.list(ctx, req.GetPath(), req.GetDropped(), req.GetMost() > 0)
+	return &clusterpb.BacklogReport{Dropped: files}, err
+}
+
+// Resolve decides the parked changes at and below a path. To keep the store's side also acknowledges dropped writes.
 func (s *writebackService) Resolve(ctx context.Context, req *clusterpb.ResolveRequest) (reply *clusterpb.ResolveReply, err error) {
 	p, err := metastore.CleanPath("resolve", req.GetPath())
 	if err != nil {
@@ -49,7 +61,14 @@ func (s *writebackService) Resolve(ctx context.Context, req *clusterpb.ResolveRe
 		reply, err = l.Resolve(ctx, p, req.GetKeep())
 		return err
 	})
-	return reply, err
+	if err != nil || req.GetKeep() != clusterpb.ResolveRequest_STORE {
+		return reply, err
+	}
+	t, err := s.core.Leads()
+	if err != nil {
+		return nil, err
+	}
+	return reply, droppedWrites{t.Keeper.Table, s.core.Store}.acknowledge(ctx, p, reply)
 }
 
 // DiscardMount removes a mount together with its pending changes.

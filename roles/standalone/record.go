@@ -31,7 +31,7 @@ type Record struct {
 	Pending  bool   `json:"pending,omitempty"`  // there may be changes that the source has not got
 	Stopping bool   `json:"stopping,omitempty"` // the mount has ended
 	Status   string `json:"status,omitempty"`   // what it waits for then
-	Failure  string `json:"failure,omitempty"`  // why it gave up
+	Failure  string `json:"failure,omitempty"`  // why it gave up; without Pending, which writes it has dropped
 	Unstored string `json:"unstored,omitempty"` // what the source cannot hold
 
 	Pins   map[string]string `json:"pins,omitempty"` // see [Identity]

@@ -18,7 +18,7 @@ import (
 )
 
 // Unmount unmounts any mount of goosefs. Unless flags has MNT_DETACH, it then waits until the process of `goosefs mount` has ended,
-// and fails if changes stay pending. It also waits for a mount that others have unmounted. flags are those of umount2(2).
+// and fails if changes stay pending or writes were dropped. It also waits for a mount that others have unmounted. flags are those of umount2(2).
 // flush waits for the pending changes of the process with a folder; it is called if that one goes on serving the mount elsewhere.
 func Unmount(ctx context.Context, point string, flags int, flush func(dir string) error, say func(format string, args ...any)) error {
 	at, mounted, err := mountinfo.At(point)
@@ -71,6 +71,9 @@ func finish(ctx context.Context, server candidate, flush func(dir string) error,
 		return fmt.Errorf("%s is unmounted, but %s", server.Point, last.Left(server.dir))
 	case last.Unstored != "":
 		say("%s", last.Unstored)
+	}
+	if last.Failure != "" {
+		return fmt.Errorf("%s is unmounted, but %s", server.Point, last.Failure)
 	}
 	return nil
 }

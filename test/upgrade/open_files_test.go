@@ -163,6 +163,10 @@ func TestUpgradeWithOpenFiles(t *testing.T) {
 			if err := files[name].Close(); !errors.Is(err, one.closes) {
 				t.Errorf("the close of %s: %v, want %v", name, err, one.closes)
 			}
+			if one.closes != nil { // or the flush fails for the dropped write
+				_, err := c.run(now, "fs", "resolve", "--keep", "store", "/"+name)
+				must(t, err)
+			}
 		}
 
 		_, err := c.run(now, "fs", "flush")

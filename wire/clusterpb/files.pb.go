@@ -92,8 +92,10 @@ type SessionReport struct {
 	Subscribe      []*Subscription        `protobuf:"bytes,14,rep,name=subscribe,proto3" json:"subscribe,omitempty"`     // the first report has all, as for writing
 	Writing        []int64                `protobuf:"varint,15,rep,packed,name=writing,proto3" json:"writing,omitempty"` // numbers of files for which it wants demands
 	StoppedWriting []int64                `protobuf:"varint,16,rep,packed,name=stopped_writing,json=stoppedWriting,proto3" json:"stopped_writing,omitempty"`
-	Request        uint64                 `protobuf:"varint,17,opt,name=request,proto3" json:"request,omitempty"`   // not 0: it waits for a Confirmation of this report
-	Since          *uint64                `protobuf:"varint,18,opt,name=since,proto3,oneof" json:"since,omitempty"` // a value of name_changes, see Confirmation
+	Request        uint64                 `protobuf:"varint,17,opt,name=request,proto3" json:"request,omitempty"`             // not 0: it waits for a Confirmation of this report
+	Since          *uint64                `protobuf:"varint,18,opt,name=since,proto3,oneof" json:"since,omitempty"`           // a value of name_changes, see Confirmation
+	Dropped        []*DroppedWrite        `protobuf:"bytes,19,rep,name=dropped,proto3" json:"dropped,omitempty"`              // the first report has all
+	Withdrawn      []uint64               `protobuf:"fixed64,20,rep,packed,name=withdrawn,proto3" json:"withdrawn,omitempty"` // ids of those that the mount has forgotten
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -254,6 +256,20 @@ func (x *SessionReport) GetSince() uint64 {
 	return 0
 }
 
+func (x *SessionReport) GetDropped() []*DroppedWrite {
+	if x != nil {
+		return x.Dropped
+	}
+	return nil
+}
+
+func (x *SessionReport) GetWithdrawn() []uint64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return nil
+}
+
 // Subscription asks for the changes of a directory, of the directories above it, and of what its scope says.
 type Subscription struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -372,8 +388,9 @@ type SessionNotice struct {
 	Demands       []*Demand              `protobuf:"bytes,8,rep,name=demands,proto3" json:"demands,omitempty"`
 	Confirms      bool                   `protobuf:"varint,9,opt,name=confirms,proto3" json:"confirms,omitempty"` // the leader answers requests. An older one sends everything to every mount
 	Confirmed     []*Confirmation        `protobuf:"bytes,10,rep,name=confirmed,proto3" json:"confirmed,omitempty"`
-	NameChanges   uint64                 `protobuf:"varint,11,opt,name=name_changes,json=nameChanges,proto3" json:"name_changes,omitempty"` // how many the leader has pushed, to any mount
-	UnderWay      []*Demand              `protobuf:"bytes,12,rep,name=under_way,json=underWay,proto3" json:"under_way,omitempty"`           // of patches that began before the mount registered as a writer; they get no answer
+	NameChanges   uint64                 `protobuf:"varint,11,opt,name=name_changes,json=nameChanges,proto3" json:"name_changes,omitempty"`      // how many the leader has pushed, to any mount
+	UnderWay      []*Demand              `protobuf:"bytes,12,rep,name=under_way,json=underWay,proto3" json:"under_way,omitempty"`                // of patches that began before the mount registered as a writer; they get no answer
+	EndedDrops    []uint64               `protobuf:"fixed64,13,rep,packed,name=ended_drops,json=endedDrops,proto3" json:"ended_drops,omitempty"` // ids of dropped writes that the mount is to forget
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -488,6 +505,13 @@ func (x *SessionNotice) GetNameChanges() uint64 {
 func (x *SessionNotice) GetUnderWay() []*Demand {
 	if x != nil {
 		return x.UnderWay
+	}
+	return nil
+}
+
+func (x *SessionNotice) GetEndedDrops() []uint64 {
+	if x != nil {
+		return x.EndedDrops
 	}
 	return nil
 }
@@ -1679,7 +1703,7 @@ var File_cluster_files_proto protoreflect.FileDescriptor
 
 const file_cluster_files_proto_rawDesc = "" +
 	"\n" +
-	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\x8f\x04\n" +
+	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x17cluster/writeback.proto\x1a\x1dgrpc/file_system_master.proto\"\xe9\x04\n" +
 	"\rSessionReport\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x06R\asession\x12\"\n" +
 	"\facknowledged\x18\x02 \x01(\x04R\facknowledged\x12\x18\n" +
@@ -1699,7 +1723,9 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\awriting\x18\x0f \x03(\x03R\awriting\x12'\n" +
 	"\x0fstopped_writing\x18\x10 \x03(\x03R\x0estoppedWriting\x12\x18\n" +
 	"\arequest\x18\x11 \x01(\x04R\arequest\x12\x19\n" +
-	"\x05since\x18\x12 \x01(\x04H\x00R\x05since\x88\x01\x01B\b\n" +
+	"\x05since\x18\x12 \x01(\x04H\x00R\x05since\x88\x01\x01\x12:\n" +
+	"\adropped\x18\x13 \x03(\v2 .goosefs.cluster.v1.DroppedWriteR\adropped\x12\x1c\n" +
+	"\twithdrawn\x18\x14 \x03(\x06R\twithdrawnB\b\n" +
 	"\x06_since\"\xa4\x01\n" +
 	"\fSubscription\x12\x1c\n" +
 	"\tdirectory\x18\x01 \x01(\fR\tdirectory\x12<\n" +
@@ -1711,7 +1737,7 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x04TREE\x10\x03\"@\n" +
 	"\fConfirmation\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\x04R\arequest\x12\x16\n" +
-	"\x06missed\x18\x02 \x01(\bR\x06missed\"\xac\x03\n" +
+	"\x06missed\x18\x02 \x01(\bR\x06missed\"\xcd\x03\n" +
 	"\rSessionNotice\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x14\n" +
@@ -1725,7 +1751,9 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\tconfirmed\x18\n" +
 	" \x03(\v2 .goosefs.cluster.v1.ConfirmationR\tconfirmed\x12!\n" +
 	"\fname_changes\x18\v \x01(\x04R\vnameChanges\x127\n" +
-	"\tunder_way\x18\f \x03(\v2\x1a.goosefs.cluster.v1.DemandR\bunderWay\"\xc3\x01\n" +
+	"\tunder_way\x18\f \x03(\v2\x1a.goosefs.cluster.v1.DemandR\bunderWay\x12\x1f\n" +
+	"\vended_drops\x18\r \x03(\x06R\n" +
+	"endedDrops\"\xc3\x01\n" +
 	"\x06Demand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\x03R\x04file\x12\x1b\n" +
@@ -1879,46 +1907,48 @@ var file_cluster_files_proto_goTypes = []any{
 	(*EarlyUpload)(nil),       // 17: goosefs.cluster.v1.EarlyUpload
 	(*EarlyPart)(nil),         // 18: goosefs.cluster.v1.EarlyPart
 	(*EarlyLayout)(nil),       // 19: goosefs.cluster.v1.EarlyLayout
-	(*pb.FileInfo)(nil),       // 20: com.qcloud.cos.goosefs.grpc.file.FileInfo
+	(*DroppedWrite)(nil),      // 20: goosefs.cluster.v1.DroppedWrite
+	(*pb.FileInfo)(nil),       // 21: com.qcloud.cos.goosefs.grpc.file.FileInfo
 }
 var file_cluster_files_proto_depIdxs = []int32{
 	2,  // 0: goosefs.cluster.v1.SessionReport.subscribe:type_name -> goosefs.cluster.v1.Subscription
-	0,  // 1: goosefs.cluster.v1.Subscription.scope:type_name -> goosefs.cluster.v1.Subscription.Scope
-	5,  // 2: goosefs.cluster.v1.SessionNotice.demands:type_name -> goosefs.cluster.v1.Demand
-	3,  // 3: goosefs.cluster.v1.SessionNotice.confirmed:type_name -> goosefs.cluster.v1.Confirmation
-	5,  // 4: goosefs.cluster.v1.SessionNotice.under_way:type_name -> goosefs.cluster.v1.Demand
-	20, // 5: goosefs.cluster.v1.FoundFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	8,  // 6: goosefs.cluster.v1.PatchRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	17, // 7: goosefs.cluster.v1.PatchRequest.early:type_name -> goosefs.cluster.v1.EarlyUpload
-	20, // 8: goosefs.cluster.v1.PatchedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	8,  // 9: goosefs.cluster.v1.LinkRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	15, // 10: goosefs.cluster.v1.FileLayout.pieces:type_name -> goosefs.cluster.v1.LayoutPiece
-	16, // 11: goosefs.cluster.v1.FileLayout.parts:type_name -> goosefs.cluster.v1.LayoutPart
-	20, // 12: goosefs.cluster.v1.LayoutPart.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	18, // 13: goosefs.cluster.v1.EarlyUpload.parts:type_name -> goosefs.cluster.v1.EarlyPart
-	1,  // 14: goosefs.cluster.v1.Files.Session:input_type -> goosefs.cluster.v1.SessionReport
-	6,  // 15: goosefs.cluster.v1.Files.Find:input_type -> goosefs.cluster.v1.FindRequest
-	9,  // 16: goosefs.cluster.v1.Files.Patch:input_type -> goosefs.cluster.v1.PatchRequest
-	17, // 17: goosefs.cluster.v1.Files.BeginEarly:input_type -> goosefs.cluster.v1.EarlyUpload
-	17, // 18: goosefs.cluster.v1.Files.SendEarly:input_type -> goosefs.cluster.v1.EarlyUpload
-	17, // 19: goosefs.cluster.v1.Files.AbortEarly:input_type -> goosefs.cluster.v1.EarlyUpload
-	11, // 20: goosefs.cluster.v1.Files.Link:input_type -> goosefs.cluster.v1.LinkRequest
-	13, // 21: goosefs.cluster.v1.Files.Layout:input_type -> goosefs.cluster.v1.LayoutRequest
-	12, // 22: goosefs.cluster.v1.Files.CopyStored:input_type -> goosefs.cluster.v1.CopyStoredRequest
-	4,  // 23: goosefs.cluster.v1.Files.Session:output_type -> goosefs.cluster.v1.SessionNotice
-	7,  // 24: goosefs.cluster.v1.Files.Find:output_type -> goosefs.cluster.v1.FoundFile
-	10, // 25: goosefs.cluster.v1.Files.Patch:output_type -> goosefs.cluster.v1.PatchedFile
-	19, // 26: goosefs.cluster.v1.Files.BeginEarly:output_type -> goosefs.cluster.v1.EarlyLayout
-	17, // 27: goosefs.cluster.v1.Files.SendEarly:output_type -> goosefs.cluster.v1.EarlyUpload
-	17, // 28: goosefs.cluster.v1.Files.AbortEarly:output_type -> goosefs.cluster.v1.EarlyUpload
-	7,  // 29: goosefs.cluster.v1.Files.Link:output_type -> goosefs.cluster.v1.FoundFile
-	14, // 30: goosefs.cluster.v1.Files.Layout:output_type -> goosefs.cluster.v1.FileLayout
-	7,  // 31: goosefs.cluster.v1.Files.CopyStored:output_type -> goosefs.cluster.v1.FoundFile
-	23, // [23:32] is the sub-list for method output_type
-	14, // [14:23] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	20, // 1: goosefs.cluster.v1.SessionReport.dropped:type_name -> goosefs.cluster.v1.DroppedWrite
+	0,  // 2: goosefs.cluster.v1.Subscription.scope:type_name -> goosefs.cluster.v1.Subscription.Scope
+	5,  // 3: goosefs.cluster.v1.SessionNotice.demands:type_name -> goosefs.cluster.v1.Demand
+	3,  // 4: goosefs.cluster.v1.SessionNotice.confirmed:type_name -> goosefs.cluster.v1.Confirmation
+	5,  // 5: goosefs.cluster.v1.SessionNotice.under_way:type_name -> goosefs.cluster.v1.Demand
+	21, // 6: goosefs.cluster.v1.FoundFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	8,  // 7: goosefs.cluster.v1.PatchRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	17, // 8: goosefs.cluster.v1.PatchRequest.early:type_name -> goosefs.cluster.v1.EarlyUpload
+	21, // 9: goosefs.cluster.v1.PatchedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	8,  // 10: goosefs.cluster.v1.LinkRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	15, // 11: goosefs.cluster.v1.FileLayout.pieces:type_name -> goosefs.cluster.v1.LayoutPiece
+	16, // 12: goosefs.cluster.v1.FileLayout.parts:type_name -> goosefs.cluster.v1.LayoutPart
+	21, // 13: goosefs.cluster.v1.LayoutPart.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	18, // 14: goosefs.cluster.v1.EarlyUpload.parts:type_name -> goosefs.cluster.v1.EarlyPart
+	1,  // 15: goosefs.cluster.v1.Files.Session:input_type -> goosefs.cluster.v1.SessionReport
+	6,  // 16: goosefs.cluster.v1.Files.Find:input_type -> goosefs.cluster.v1.FindRequest
+	9,  // 17: goosefs.cluster.v1.Files.Patch:input_type -> goosefs.cluster.v1.PatchRequest
+	17, // 18: goosefs.cluster.v1.Files.BeginEarly:input_type -> goosefs.cluster.v1.EarlyUpload
+	17, // 19: goosefs.cluster.v1.Files.SendEarly:input_type -> goosefs.cluster.v1.EarlyUpload
+	17, // 20: goosefs.cluster.v1.Files.AbortEarly:input_type -> goosefs.cluster.v1.EarlyUpload
+	11, // 21: goosefs.cluster.v1.Files.Link:input_type -> goosefs.cluster.v1.LinkRequest
+	13, // 22: goosefs.cluster.v1.Files.Layout:input_type -> goosefs.cluster.v1.LayoutRequest
+	12, // 23: goosefs.cluster.v1.Files.CopyStored:input_type -> goosefs.cluster.v1.CopyStoredRequest
+	4,  // 24: goosefs.cluster.v1.Files.Session:output_type -> goosefs.cluster.v1.SessionNotice
+	7,  // 25: goosefs.cluster.v1.Files.Find:output_type -> goosefs.cluster.v1.FoundFile
+	10, // 26: goosefs.cluster.v1.Files.Patch:output_type -> goosefs.cluster.v1.PatchedFile
+	19, // 27: goosefs.cluster.v1.Files.BeginEarly:output_type -> goosefs.cluster.v1.EarlyLayout
+	17, // 28: goosefs.cluster.v1.Files.SendEarly:output_type -> goosefs.cluster.v1.EarlyUpload
+	17, // 29: goosefs.cluster.v1.Files.AbortEarly:output_type -> goosefs.cluster.v1.EarlyUpload
+	7,  // 30: goosefs.cluster.v1.Files.Link:output_type -> goosefs.cluster.v1.FoundFile
+	14, // 31: goosefs.cluster.v1.Files.Layout:output_type -> goosefs.cluster.v1.FileLayout
+	7,  // 32: goosefs.cluster.v1.Files.CopyStored:output_type -> goosefs.cluster.v1.FoundFile
+	24, // [24:33] is the sub-list for method output_type
+	15, // [15:24] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_cluster_files_proto_init() }
@@ -1926,6 +1956,7 @@ func file_cluster_files_proto_init() {
 	if File_cluster_files_proto != nil {
 		return
 	}
+	file_cluster_writeback_proto_init()
 	file_cluster_files_proto_msgTypes[0].OneofWrappers = []any{}
 	file_cluster_files_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}

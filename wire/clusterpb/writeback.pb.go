@@ -69,7 +69,7 @@ func (x ResolveRequest_Keep) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ResolveRequest_Keep.Descriptor instead.
 func (ResolveRequest_Keep) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{6, 0}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{8, 0}
 }
 
 type BacklogRequest struct {
@@ -80,6 +80,7 @@ type BacklogRequest struct {
 	Most          int32                  `protobuf:"varint,4,opt,name=most,proto3" json:"most,omitempty"`                            // changes to name, parked and failing ones first
 	Unstored      bool                   `protobuf:"varint,5,opt,name=unstored,proto3" json:"unstored,omitempty"`                    // also tell what under file systems cannot hold
 	NeedsRoom     bool                   `protobuf:"varint,6,opt,name=needs_room,json=needsRoom,proto3" json:"needs_room,omitempty"` // the caches are full: if no bytes are pending, store a file that its writer has not closed yet
+	Dropped       *DroppedQuery          `protobuf:"bytes,7,opt,name=dropped,proto3" json:"dropped,omitempty"`                       // tell of dropped writes instead
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,19 +157,79 @@ func (x *BacklogRequest) GetNeedsRoom() bool {
 	return false
 }
 
+func (x *BacklogRequest) GetDropped() *DroppedQuery {
+	if x != nil {
+		return x.Dropped
+	}
+	return nil
+}
+
+type DroppedQuery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	Point         string                 `protobuf:"bytes,2,opt,name=point,proto3" json:"point,omitempty"` // not empty: only the writes of the mount at this point of that host
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DroppedQuery) Reset() {
+	*x = DroppedQuery{}
+	mi := &file_cluster_writeback_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DroppedQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DroppedQuery) ProtoMessage() {}
+
+func (x *DroppedQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_writeback_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DroppedQuery.ProtoReflect.Descriptor instead.
+func (*DroppedQuery) Descriptor() ([]byte, []int) {
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *DroppedQuery) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *DroppedQuery) GetPoint() string {
+	if x != nil {
+		return x.Point
+	}
+	return ""
+}
+
 type BacklogReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Mounts        []*MountBacklog        `protobuf:"bytes,1,rep,name=mounts,proto3" json:"mounts,omitempty"` // that have pending changes, by path
 	Changes       []*LoggedChange        `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
 	UpTo          uint64                 `protobuf:"varint,3,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
 	Unstored      *Unstored              `protobuf:"bytes,4,opt,name=unstored,proto3" json:"unstored,omitempty"`
+	Dropped       []*DroppedWrite        `protobuf:"bytes,5,rep,name=dropped,proto3" json:"dropped,omitempty"` // one for each file, with bytes, and with path and reason if the request asks for names
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BacklogReport) Reset() {
 	*x = BacklogReport{}
-	mi := &file_cluster_writeback_proto_msgTypes[1]
+	mi := &file_cluster_writeback_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -180,7 +241,7 @@ func (x *BacklogReport) String() string {
 func (*BacklogReport) ProtoMessage() {}
 
 func (x *BacklogReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[1]
+	mi := &file_cluster_writeback_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -193,7 +254,7 @@ func (x *BacklogReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacklogReport.ProtoReflect.Descriptor instead.
 func (*BacklogReport) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{1}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *BacklogReport) GetMounts() []*MountBacklog {
@@ -224,6 +285,98 @@ func (x *BacklogReport) GetUnstored() *Unstored {
 	return nil
 }
 
+func (x *BacklogReport) GetDropped() []*DroppedWrite {
+	if x != nil {
+		return x.Dropped
+	}
+	return nil
+}
+
+// DroppedWrite reports bytes that were written to a mount, and that a close could not publish.
+type DroppedWrite struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	Number        int64                  `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`     // of the file; 0: the masters had none at the path
+	Revision      int64                  `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"` // that lacks the bytes
+	Path          []byte                 `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	Bytes         int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"` // 0: not known
+	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DroppedWrite) Reset() {
+	*x = DroppedWrite{}
+	mi := &file_cluster_writeback_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DroppedWrite) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DroppedWrite) ProtoMessage() {}
+
+func (x *DroppedWrite) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_writeback_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DroppedWrite.ProtoReflect.Descriptor instead.
+func (*DroppedWrite) Descriptor() ([]byte, []int) {
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DroppedWrite) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *DroppedWrite) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *DroppedWrite) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *DroppedWrite) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *DroppedWrite) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *DroppedWrite) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // Unstored counts what only the namespace has.
 type Unstored struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -241,7 +394,7 @@ type Unstored struct {
 
 func (x *Unstored) Reset() {
 	*x = Unstored{}
-	mi := &file_cluster_writeback_proto_msgTypes[2]
+	mi := &file_cluster_writeback_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -253,7 +406,7 @@ func (x *Unstored) String() string {
 func (*Unstored) ProtoMessage() {}
 
 func (x *Unstored) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[2]
+	mi := &file_cluster_writeback_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -266,7 +419,7 @@ func (x *Unstored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unstored.ProtoReflect.Descriptor instead.
 func (*Unstored) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{2}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Unstored) GetLinks() int64 {
@@ -336,7 +489,7 @@ type FileTotal struct {
 
 func (x *FileTotal) Reset() {
 	*x = FileTotal{}
-	mi := &file_cluster_writeback_proto_msgTypes[3]
+	mi := &file_cluster_writeback_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +501,7 @@ func (x *FileTotal) String() string {
 func (*FileTotal) ProtoMessage() {}
 
 func (x *FileTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[3]
+	mi := &file_cluster_writeback_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +514,7 @@ func (x *FileTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileTotal.ProtoReflect.Descriptor instead.
 func (*FileTotal) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{3}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FileTotal) GetFiles() int64 {
@@ -401,7 +554,7 @@ type MountBacklog struct {
 
 func (x *MountBacklog) Reset() {
 	*x = MountBacklog{}
-	mi := &file_cluster_writeback_proto_msgTypes[4]
+	mi := &file_cluster_writeback_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -413,7 +566,7 @@ func (x *MountBacklog) String() string {
 func (*MountBacklog) ProtoMessage() {}
 
 func (x *MountBacklog) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[4]
+	mi := &file_cluster_writeback_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -426,7 +579,7 @@ func (x *MountBacklog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountBacklog.ProtoReflect.Descriptor instead.
 func (*MountBacklog) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{4}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MountBacklog) GetPath() string {
@@ -487,12 +640,12 @@ func (x *MountBacklog) GetStopped() bool {
 
 type LoggedChange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // put, mkdir, move, remove, attributes
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // put, mkdir, move, remove, attributes; write, if it was dropped
 	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"` // in the namespace
 	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"` // of a move
 	Bytes         int64                  `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	AgeMs         int64                  `protobuf:"varint,5,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
-	Parked        string                 `protobuf:"bytes,6,opt,name=parked,proto3" json:"parked,omitempty"` // conflict, refused, restored, lost, unreplaced; empty: it is not
+	Parked        string                 `protobuf:"bytes,6,opt,name=parked,proto3" json:"parked,omitempty"` // conflict, refused, restored, lost, unreplaced, dropped; empty: it is not
 	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"` // why it is parked, or why its last try failed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -500,7 +653,7 @@ type LoggedChange struct {
 
 func (x *LoggedChange) Reset() {
 	*x = LoggedChange{}
-	mi := &file_cluster_writeback_proto_msgTypes[5]
+	mi := &file_cluster_writeback_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -512,7 +665,7 @@ func (x *LoggedChange) String() string {
 func (*LoggedChange) ProtoMessage() {}
 
 func (x *LoggedChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[5]
+	mi := &file_cluster_writeback_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -525,7 +678,7 @@ func (x *LoggedChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoggedChange.ProtoReflect.Descriptor instead.
 func (*LoggedChange) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{5}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LoggedChange) GetKind() string {
@@ -587,7 +740,7 @@ type ResolveRequest struct {
 
 func (x *ResolveRequest) Reset() {
 	*x = ResolveRequest{}
-	mi := &file_cluster_writeback_proto_msgTypes[6]
+	mi := &file_cluster_writeback_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -599,7 +752,7 @@ func (x *ResolveRequest) String() string {
 func (*ResolveRequest) ProtoMessage() {}
 
 func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[6]
+	mi := &file_cluster_writeback_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -612,7 +765,7 @@ func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRequest.ProtoReflect.Descriptor instead.
 func (*ResolveRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{6}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ResolveRequest) GetPath() string {
@@ -639,7 +792,7 @@ type ResolveReply struct {
 
 func (x *ResolveReply) Reset() {
 	*x = ResolveReply{}
-	mi := &file_cluster_writeback_proto_msgTypes[7]
+	mi := &file_cluster_writeback_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -651,7 +804,7 @@ func (x *ResolveReply) String() string {
 func (*ResolveReply) ProtoMessage() {}
 
 func (x *ResolveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[7]
+	mi := &file_cluster_writeback_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -664,7 +817,7 @@ func (x *ResolveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveReply.ProtoReflect.Descriptor instead.
 func (*ResolveReply) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{7}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ResolveReply) GetChanges() []*LoggedChange {
@@ -690,7 +843,7 @@ type DiscardMountRequest struct {
 
 func (x *DiscardMountRequest) Reset() {
 	*x = DiscardMountRequest{}
-	mi := &file_cluster_writeback_proto_msgTypes[8]
+	mi := &file_cluster_writeback_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -702,7 +855,7 @@ func (x *DiscardMountRequest) String() string {
 func (*DiscardMountRequest) ProtoMessage() {}
 
 func (x *DiscardMountRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[8]
+	mi := &file_cluster_writeback_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -715,7 +868,7 @@ func (x *DiscardMountRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardMountRequest.ProtoReflect.Descriptor instead.
 func (*DiscardMountRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{8}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DiscardMountRequest) GetPath() string {
@@ -735,7 +888,7 @@ type DiscardMountReply struct {
 
 func (x *DiscardMountReply) Reset() {
 	*x = DiscardMountReply{}
-	mi := &file_cluster_writeback_proto_msgTypes[9]
+	mi := &file_cluster_writeback_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -747,7 +900,7 @@ func (x *DiscardMountReply) String() string {
 func (*DiscardMountReply) ProtoMessage() {}
 
 func (x *DiscardMountReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[9]
+	mi := &file_cluster_writeback_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -760,7 +913,7 @@ func (x *DiscardMountReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardMountReply.ProtoReflect.Descriptor instead.
 func (*DiscardMountReply) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{9}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DiscardMountReply) GetChanges() int64 {
@@ -781,7 +934,7 @@ var File_cluster_writeback_proto protoreflect.FileDescriptor
 
 const file_cluster_writeback_proto_rawDesc = "" +
 	"\n" +
-	"\x17cluster/writeback.proto\x12\x12goosefs.cluster.v1\"\x9e\x01\n" +
+	"\x17cluster/writeback.proto\x12\x12goosefs.cluster.v1\"\xda\x01\n" +
 	"\x0eBacklogRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05flush\x18\x02 \x01(\bR\x05flush\x12\x13\n" +
@@ -789,12 +942,24 @@ const file_cluster_writeback_proto_rawDesc = "" +
 	"\x04most\x18\x04 \x01(\x05R\x04most\x12\x1a\n" +
 	"\bunstored\x18\x05 \x01(\bR\bunstored\x12\x1d\n" +
 	"\n" +
-	"needs_room\x18\x06 \x01(\bR\tneedsRoom\"\xd4\x01\n" +
+	"needs_room\x18\x06 \x01(\bR\tneedsRoom\x12:\n" +
+	"\adropped\x18\a \x01(\v2 .goosefs.cluster.v1.DroppedQueryR\adropped\"8\n" +
+	"\fDroppedQuery\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
+	"\x05point\x18\x02 \x01(\tR\x05point\"\x90\x02\n" +
 	"\rBacklogReport\x128\n" +
 	"\x06mounts\x18\x01 \x03(\v2 .goosefs.cluster.v1.MountBacklogR\x06mounts\x12:\n" +
 	"\achanges\x18\x02 \x03(\v2 .goosefs.cluster.v1.LoggedChangeR\achanges\x12\x13\n" +
 	"\x05up_to\x18\x03 \x01(\x04R\x04upTo\x128\n" +
-	"\bunstored\x18\x04 \x01(\v2\x1c.goosefs.cluster.v1.UnstoredR\bunstored\"\xc2\x02\n" +
+	"\bunstored\x18\x04 \x01(\v2\x1c.goosefs.cluster.v1.UnstoredR\bunstored\x12:\n" +
+	"\adropped\x18\x05 \x03(\v2 .goosefs.cluster.v1.DroppedWriteR\adropped\"\x94\x01\n" +
+	"\fDroppedWrite\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x03R\x06number\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x03R\brevision\x12\x12\n" +
+	"\x04path\x18\x04 \x01(\fR\x04path\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x16\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xc2\x02\n" +
 	"\bUnstored\x12\x14\n" +
 	"\x05links\x18\x01 \x01(\x03R\x05links\x12\x1a\n" +
 	"\bspecials\x18\x02 \x01(\x03R\bspecials\x12\x1e\n" +
@@ -863,40 +1028,44 @@ func file_cluster_writeback_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_writeback_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_writeback_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_cluster_writeback_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_cluster_writeback_proto_goTypes = []any{
 	(ResolveRequest_Keep)(0),    // 0: goosefs.cluster.v1.ResolveRequest.Keep
 	(*BacklogRequest)(nil),      // 1: goosefs.cluster.v1.BacklogRequest
-	(*BacklogReport)(nil),       // 2: goosefs.cluster.v1.BacklogReport
-	(*Unstored)(nil),            // 3: goosefs.cluster.v1.Unstored
-	(*FileTotal)(nil),           // 4: goosefs.cluster.v1.FileTotal
-	(*MountBacklog)(nil),        // 5: goosefs.cluster.v1.MountBacklog
-	(*LoggedChange)(nil),        // 6: goosefs.cluster.v1.LoggedChange
-	(*ResolveRequest)(nil),      // 7: goosefs.cluster.v1.ResolveRequest
-	(*ResolveReply)(nil),        // 8: goosefs.cluster.v1.ResolveReply
-	(*DiscardMountRequest)(nil), // 9: goosefs.cluster.v1.DiscardMountRequest
-	(*DiscardMountReply)(nil),   // 10: goosefs.cluster.v1.DiscardMountReply
+	(*DroppedQuery)(nil),        // 2: goosefs.cluster.v1.DroppedQuery
+	(*BacklogReport)(nil),       // 3: goosefs.cluster.v1.BacklogReport
+	(*DroppedWrite)(nil),        // 4: goosefs.cluster.v1.DroppedWrite
+	(*Unstored)(nil),            // 5: goosefs.cluster.v1.Unstored
+	(*FileTotal)(nil),           // 6: goosefs.cluster.v1.FileTotal
+	(*MountBacklog)(nil),        // 7: goosefs.cluster.v1.MountBacklog
+	(*LoggedChange)(nil),        // 8: goosefs.cluster.v1.LoggedChange
+	(*ResolveRequest)(nil),      // 9: goosefs.cluster.v1.ResolveRequest
+	(*ResolveReply)(nil),        // 10: goosefs.cluster.v1.ResolveReply
+	(*DiscardMountRequest)(nil), // 11: goosefs.cluster.v1.DiscardMountRequest
+	(*DiscardMountReply)(nil),   // 12: goosefs.cluster.v1.DiscardMountReply
 }
 var file_cluster_writeback_proto_depIdxs = []int32{
-	5,  // 0: goosefs.cluster.v1.BacklogReport.mounts:type_name -> goosefs.cluster.v1.MountBacklog
-	6,  // 1: goosefs.cluster.v1.BacklogReport.changes:type_name -> goosefs.cluster.v1.LoggedChange
-	3,  // 2: goosefs.cluster.v1.BacklogReport.unstored:type_name -> goosefs.cluster.v1.Unstored
-	4,  // 3: goosefs.cluster.v1.Unstored.sourceless:type_name -> goosefs.cluster.v1.FileTotal
-	4,  // 4: goosefs.cluster.v1.Unstored.cache_only:type_name -> goosefs.cluster.v1.FileTotal
-	4,  // 5: goosefs.cluster.v1.Unstored.unclosed:type_name -> goosefs.cluster.v1.FileTotal
-	0,  // 6: goosefs.cluster.v1.ResolveRequest.keep:type_name -> goosefs.cluster.v1.ResolveRequest.Keep
-	6,  // 7: goosefs.cluster.v1.ResolveReply.changes:type_name -> goosefs.cluster.v1.LoggedChange
-	1,  // 8: goosefs.cluster.v1.Writeback.Backlog:input_type -> goosefs.cluster.v1.BacklogRequest
-	7,  // 9: goosefs.cluster.v1.Writeback.Resolve:input_type -> goosefs.cluster.v1.ResolveRequest
-	9,  // 10: goosefs.cluster.v1.Writeback.DiscardMount:input_type -> goosefs.cluster.v1.DiscardMountRequest
-	2,  // 11: goosefs.cluster.v1.Writeback.Backlog:output_type -> goosefs.cluster.v1.BacklogReport
-	8,  // 12: goosefs.cluster.v1.Writeback.Resolve:output_type -> goosefs.cluster.v1.ResolveReply
-	10, // 13: goosefs.cluster.v1.Writeback.DiscardMount:output_type -> goosefs.cluster.v1.DiscardMountReply
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	2,  // 0: goosefs.cluster.v1.BacklogRequest.dropped:type_name -> goosefs.cluster.v1.DroppedQuery
+	7,  // 1: goosefs.cluster.v1.BacklogReport.mounts:type_name -> goosefs.cluster.v1.MountBacklog
+	8,  // 2: goosefs.cluster.v1.BacklogReport.changes:type_name -> goosefs.cluster.v1.LoggedChange
+	5,  // 3: goosefs.cluster.v1.BacklogReport.unstored:type_name -> goosefs.cluster.v1.Unstored
+	4,  // 4: goosefs.cluster.v1.BacklogReport.dropped:type_name -> goosefs.cluster.v1.DroppedWrite
+	6,  // 5: goosefs.cluster.v1.Unstored.sourceless:type_name -> goosefs.cluster.v1.FileTotal
+	6,  // 6: goosefs.cluster.v1.Unstored.cache_only:type_name -> goosefs.cluster.v1.FileTotal
+	6,  // 7: goosefs.cluster.v1.Unstored.unclosed:type_name -> goosefs.cluster.v1.FileTotal
+	0,  // 8: goosefs.cluster.v1.ResolveRequest.keep:type_name -> goosefs.cluster.v1.ResolveRequest.Keep
+	8,  // 9: goosefs.cluster.v1.ResolveReply.changes:type_name -> goosefs.cluster.v1.LoggedChange
+	1,  // 10: goosefs.cluster.v1.Writeback.Backlog:input_type -> goosefs.cluster.v1.BacklogRequest
+	9,  // 11: goosefs.cluster.v1.Writeback.Resolve:input_type -> goosefs.cluster.v1.ResolveRequest
+	11, // 12: goosefs.cluster.v1.Writeback.DiscardMount:input_type -> goosefs.cluster.v1.DiscardMountRequest
+	3,  // 13: goosefs.cluster.v1.Writeback.Backlog:output_type -> goosefs.cluster.v1.BacklogReport
+	10, // 14: goosefs.cluster.v1.Writeback.Resolve:output_type -> goosefs.cluster.v1.ResolveReply
+	12, // 15: goosefs.cluster.v1.Writeback.DiscardMount:output_type -> goosefs.cluster.v1.DiscardMountReply
+	13, // [13:16] is the sub-list for method output_type
+	10, // [10:13] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_cluster_writeback_proto_init() }
@@ -910,7 +1079,7 @@ func file_cluster_writeback_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_writeback_proto_rawDesc), len(file_cluster_writeback_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -160,8 +160,12 @@ func (t *Table) WriterOf(number int64) (possible, present bool) {
 func (t *Table) WrittenFiles(ctx context.Context) []int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.awaitAbsentLocked(ctx)
+	return slices.Concat(slices.Collect(maps.Keys(t.writing)), slices.Collect(maps.Keys(t.creators)))
+}
+
+func (t *Table) awaitAbsentLocked(ctx context.Context) {
 	for _, s := range slices.Collect(maps.Keys(t.absent)) {
 		t.awaitLocked(ctx, s, s.leased, func() bool { return !t.absent[s] })
 	}
-	return slices.Concat(slices.Collect(maps.Keys(t.writing)), slices.Collect(maps.Keys(t.creators)))
 }

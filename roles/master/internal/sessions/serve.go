@@ -81,7 +81,6 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, first *clu
 	}
 	if !first.GetHolds() {
 		s.demands = nil
-		s.wakeLocked()
 	} else if s.demands == nil {
 		s.demands = map[uint64]*demand{}
 	}
@@ -89,7 +88,10 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, first *clu
 	for _, d := range s.demands {
 		n.Demands = append(n.Demands, d.message)
 	}
+	t.resetDropsLocked(id, s)
+	t.noteDropsLocked(id, s, first)
 	t.applyLocked(s, first)
+	s.wakeLocked() // some wait for it to reconnect, or for demands that it will not meet
 	offer(t.closed)
 	return s
 }
@@ -111,6 +113,7 @@ func (t *Table) receive(id uint64, c *stream, r *clusterpb.SessionReport) bool {
 	if s == nil || s.stream != c {
 		return false
 	}
+	t.noteDropsLocked(id, s, r)
 	if r.GetEnd() {
 		t.endLocked(id)
 		return false

@@ -6,6 +6,7 @@
 //	push.go       invalidations, and the wait for their acknowledgements
 //	demand.go     what other writers of a file must publish before a patch
 //	delete.go     who has a file open that is about to be removed; keep.go keeps its bytes
+//	dropped.go    the writes that mounts could not publish
 //	delays.go     mounts that make others wait
 //
 // # Decisions
@@ -86,6 +87,7 @@ type Table struct {
 	clients  index[string]
 	absent   map[*session]bool // inherited, and not reconnected yet
 	open     index[int64]      // by file number
+	drops    []*drop           // oldest first
 
 	audience
 	writers

@@ -1,0 +1,35 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"syscall"
+
+	"goosefs/internal/dropped"
+	"goosefs/wire/clusterpb"
+)
+
+// Dropped lists the files whose written bytes a mount could not publish. Only superusers get names and reasons. Older masters tell of none.
+func (f *FS) Dropped(ctx context.Context, q dropped.Query) (dropped.Files, error) {
+	req := &clusterpb.BacklogRequest{Path: q.Path, Dropped: &clusterpb.DroppedQuery{Host: f.cfg.Host, Point: q.Point}, Most: 1}
+	report, err := f.askBacklog(ctx, req)
+	if errors.Is(err, fs.ErrPermission) {
+		req.Most = 0
+		report, err = f.askBacklog(ctx, req)
+	}
+	if errors.Is(err, syscall.ENOTSUP) {
+		err = nil
+	}
+	return dropped.FilesOf(report.GetDropped()), err
+}
+
+// Dropped is the mount's ledger of the writes that it could not publish. The session takes them to each leader.
+func (s *Session) Dropped() *dropped.Ledger { return s.dropped }
+
+// deliverDropped returns when the leader has the ledger's changes. Without a stream it does not wait: the next first report has them.
+func (s *Session) deliverDropped() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, _ = s.requestLocked(context.Background(), &clusterpb.SessionReport{}) // only a context can make it fail
+}

@@ -216,10 +216,11 @@ mutants:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestMutants$$' ./test/writeback -mutants
 
 # writeback checks the promises about writes against a model, for 5,000 seeds, or SEEDS=500, from FIRST=1 on, and for a fifth as many with
-# early uploads and interrupted workers. unit runs a share.
+# early uploads and interrupted workers, and a tenth as many with files that fit nowhere, which needs root. unit runs a share.
 writeback:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestSeeds$$' ./test/writeback -seeds $(or $(SEEDS),5000) -first $(or $(FIRST),1)
 	$(GO) test -count=1 -timeout 0 -v -run 'TestUploads$$' ./test/writeback -seeds $$((($(or $(SEEDS),5000) + 4) / 5)) -first $(or $(FIRST),1)
+	$(GO) test -count=1 -timeout 0 -v -run 'TestStreams$$' ./test/writeback -seeds $$((($(or $(SEEDS),5000) + 9) / 10)) -first $(or $(FIRST),1)
 
 # writeback-profiles runs that model against the stand-in for each vendor's store, SEEDS times for each.
 writeback-profiles:

@@ -13,12 +13,15 @@ import (
 func (f *FS) BeginEarly(ctx context.Context, path string, number int64, otherwise WriteType) (id uint64, _ uploads.Layout, _ error) {
 	ctx, _ = f.changingAs(ctx, path, f.cfg.Writes, cmp.Or(otherwise, MustCache)) // it adds no name
 	reply, err := clusterpb.NewFilesClient(f.toLeader("upload", path)).BeginEarly(ctx, &clusterpb.EarlyUpload{Number: number})
-	return reply.GetId(), uploads.Layout{First: reply.GetFirst(), Grows: reply.GetGrows(), Parallel: int(reply.GetParallel())}, err
+	layout := uploads.Layout{First: reply.GetFirst(), Grows: reply.GetGrows(), Parallel: int(reply.GetParallel()), Follows: reply.GetFollows()}
+	return reply.GetId(), layout, err
 }
 
-// SendEarly has workers send the parts of such an upload. It soon returns those that have ended, and is called again with the others.
+// SendEarly has workers send the parts of such an upload. It soon returns those that have ended, and is called again with the others. It
+// sets the Status of e.
 func (f *FS) SendEarly(ctx context.Context, path string, e *uploads.Early) (ended []uploads.Part, _ error) {
 	reply, err := clusterpb.NewFilesClient(f.toLeader("upload", path)).SendEarly(ctx, earlyMessage(e))
+	e.Status = uploads.Status{Pinned: reply.GetPinned(), Recalled: reply.GetRecalled()}
 	for _, p := range reply.GetParts() {
 		ended = append(ended, uploads.Part{Index: int(p.GetIndex()), Source: p.GetSource(), Receipt: p.GetReceipt(), Failure: p.GetFailure()})
 	}
@@ -34,7 +37,7 @@ func earlyMessage(e *uploads.Early) *clusterpb.EarlyUpload {
 	if e == nil {
 		return nil
 	}
-	m := &clusterpb.EarlyUpload{Number: e.Number, Id: e.ID, Through: e.Through, WrittenMs: e.Written.UnixMilli()}
+	m := &clusterpb.EarlyUpload{Number: e.Number, Id: e.ID, Through: e.Through, Pinned: e.Pin, WrittenMs: e.Written.UnixMilli()}
 	for _, p := range e.Parts {
 		m.Parts = append(m.Parts, &clusterpb.EarlyPart{Index: int32(p.Index), Source: p.Source, Offset: p.Offset, Size: p.Size, Receipt: p.Receipt})
 	}

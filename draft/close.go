@@ -51,7 +51,7 @@ func (f *File) free(cause error) {
 		return
 	}
 	defer f.takeTurn(false)()
-	if f.endUpload(nil); f.IsOpen() {
+	if f.endTransfer(nil); f.IsOpen() {
 		return
 	}
 	f.reportDrop(cause)
@@ -66,10 +66,10 @@ func (f *File) free(cause error) {
 }
 
 func (f *File) dropChanges() {
-	f.endEarly(errDropped)
+	f.endUpload()
 	data := f.data
 	f.changes, f.rewriting, f.doubt, f.time = changes{}, nil, nil, f.info.Modified
-	f.data, f.held, f.cache, f.piece, f.sent, f.mapped = nil, 0, 0, 0, 0, false
+	f.data, f.held, f.space, f.sent, f.mapped = nil, 0, space{}, 0, false
 	f.dropped, f.outdated = false, false
 	f.mappable.Store(false)
 	f.given.keep(nil)

@@ -80,6 +80,6 @@ func (f *File) copyInTurn(ctx context.Context, from client.Info, off, end int64)
 
 // onlyTruncated reports whether the file is the latest version that is known, or the beginning of that.
 func (f *File) onlyTruncated() bool {
-	return f.stage != removed && len(f.Written) == 0 && f.upload == nil && f.early == nil && f.doubt == nil && f.sent == 0 && f.newer == nil && !f.Behind &&
+	return f.stage != removed && len(f.Written) == 0 && f.transfer == nil && f.upload == nil && f.doubt == nil && f.sent == 0 && f.newer == nil && !f.Behind &&
 		!f.emptying.overtaken && !f.unnumbered && !f.outdated
 }

@@ -224,7 +224,7 @@ func (f *File) announce(ctx context.Context, publish bool) (err error) {
 	p := x.creation(f.info.Path, f.number, *as)
 	p.Directory = as.Directory // which may have been moved since
 	p.Claim, p.Modified = as.Claim, f.time
-	if publish && f.upload == nil && (f.size() == 0 || x.fs.TakesContent(f.size())) {
+	if publish && f.transfer == nil && (f.size() == 0 || x.fs.TakesContent(f.size())) {
 		p := p
 		p.Withholding = f.withholding(closing)
 		if info, err := f.publishNew(ctx, p); err == nil {

@@ -138,7 +138,7 @@ func (x *Files) closeData(files []*os.File, length int64) {
 			file.Close()
 		}
 	}
-	if length <= client.MaxContent || tight(x.opts.Dir) {
+	if length <= client.MaxContent || measureFolder(x.opts.Dir).tight() {
 		closeAll()
 	} else {
 		go closeAll() // the kernel takes a while to free many pages

@@ -8,9 +8,9 @@
 //	rival.go               two hosts that each write all of a file
 //	stage.go, create.go    how far the masters are with a file; a new one may be unannounced
 //	publish.go, patch.go   one publication at a time; apply.go has its conditions, and whole.go is for older clusters
-//	upload.go, spill.go    the way to the workers, and files that fit nowhere
+//	transfer.go, spill.go  the way to the workers, and files that fit nowhere; fillings.go gives back what a dead process has left there
 //	segments.go            the bytes on this host, which its worker adopts; data_file.go names the files
-//	early.go, through.go   the upload to a bucket while a file is written, also past a full cache
+//	upload.go, through.go  the upload to a bucket while a file is written, also past a full cache
 //	room.go                the wait for room in the cache
 //	copy_stored.go         copies that a bucket makes
 //	follow.go              versions that others have published
@@ -42,7 +42,7 @@
 //   - closed or synced, or its mapping is: at once. Every close of a process that has opened or written it counts. A shell closes the file
 //     of COMMAND > FILE once before the command starts, so that file is emptied at once and then grows like a log. The source gets only its end.
 //   - only appended to: every 2 to 3 s. A large file that is written without a pause, and without O_APPEND, waits for its close.
-//     So does one whose upload to a bucket has begun.
+//     So does one whose upload to a bucket has begun, which a new file's does when it has a third of the cache at the latest.
 //   - written in place: also at a shortening, the end of a lock, another host's write, or when its records move.
 //   - emptied to be written anew, as by O_TRUNC: also when another host writes to it. It keeps its old contents until then.
 //   - open when the mount stops: with the writes so far, as on a local disk. One that was emptied keeps its old contents.
@@ -129,8 +129,8 @@
 // A pending patch of a file above 1 MiB depends on the object in the source. If another program replaces or removes that object, the
 // unchanged parts that are not cached are gone. The change is then parked, and --keep goosefs fails.
 //
-// A file may be larger than TMPDIR and the cache. One that is written in order and fills the cache first goes through to its bucket, as one
-// version. Any other is published in pieces before it is closed if TMPDIR is nearly full, or if the cache
+// A file may be larger than TMPDIR and the cache. One that is written in order goes through to its bucket, as one version for each close or
+// fsync. Any other is published in pieces before it is closed if TMPDIR is nearly full, or if the cache
 // is full and the file takes more than a third of it. So is a smaller new file or append, if no wait makes room for it. The old version
 // is gone with the first piece, even if a later write fails. If the cache is full, the source rewrites its object for each piece. A
 // removed file that is still written must fit into TMPDIR. A hard link needs room in the cache for the whole file, unless a bucket copies it.

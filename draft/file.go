@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/draft/internal/upload"
 )
 
 // File is a file that is written, or was: a published version, and the changes that this mount has made to it since. Its methods are for
 // any number of goroutines.
 //
-// Locks are taken in this order: mu, that of the data, that of the set, that of the journal, the checksums, or the shared or cached pages.
+// Locks are taken in this order: mu, that of the upload or the data, that of the set, that of the journal, the checksums, or the shared or cached pages.
 // No call that changes something in the cluster is made with mu held: such calls take a [turn] instead.
 type File struct {
 	files   *Files
@@ -26,7 +27,7 @@ type File struct {
 	opens    int
 
 	mu      sync.RWMutex
-	changed *sync.Cond // with the lock for writing: bytes were written or sent, or a turn or an upload has ended
+	changed *sync.Cond // with the lock for writing: bytes were written or sent, or a turn or a transfer has ended
 	stage   stage
 	turn    *turn  // under way; nil: none
 	doubt   *doubt // see patch.go; nil: none
@@ -48,7 +49,6 @@ type File struct {
 	changes
 	data      *dataFile // what was written; nil: nothing
 	held      int64     // bytes that were written to it
-	looked    int64     // see [File.crowded]
 	sums      checksums // of data
 	time      time.Time // of the last change
 	lastWrite time.Time // the same, whatever time a program has set
@@ -67,11 +67,10 @@ type File struct {
 
 	followers int // reads during which nothing is appended, see read_placed.go
 
-	upload  *upload  // under way; nil: none
-	early   *early   // nil: none has begun since the last version
-	filling *filling // of that one, or of one that a turn makes; nil: none
-	cache   int64    // not 0: the workers have been full since it was opened, and hold so many bytes, see room.go
-	piece   int64    // not 0: the file is larger than the cache, and is published in pieces of so many bytes, see spill.go
+	transfer *transfer      // to the cache, under way; nil: none
+	upload   *upload.Upload // to the bucket; nil: none has begun since the last version
+	fillings fillings
+	space    space
 
 	// For masters that take only whole files, see whole.go.
 	whole bool  // nothing of what others wrote is in it

@@ -28,7 +28,6 @@ type Files struct {
 	session   *client.Session // see [Files.UseSession]; nil: none
 	journal   *journal        // nil: files end with this process
 	refusedAt atomic.Int64    // when the masters last took no patch, Unix nanoseconds
-	releases  atomic.Bool     // a file has released parts, or had
 	shared    sharedPages
 
 	mu struct {

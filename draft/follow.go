@@ -57,6 +57,8 @@ func (f *File) catchUp() {
 // adopt uses a version. foreign says that it has other bytes than programs here have seen.
 func (f *File) adopt(info client.Info, foreign bool) {
 	defer f.countCut(f.size())
+	defer f.showUpload()
+	f.upload.KeepWithin(f.Written)
 	if f.useVersion(info); foreign {
 		f.foreign, f.whole, f.Anew = info.Revision, f.whole && f.replaces(info), f.Anew && f.Cut != nil
 	}

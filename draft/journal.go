@@ -13,14 +13,17 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/draft/internal/upload"
 	"goosefs/internal/extent"
 )
 
 // A process may be killed while files are written. What they are is in a journal, and their bytes in files with names, so that the next
 // process goes on with them, see [Files.Resume]. Both are to outlive a process, not the host: nothing is synced.
 
-// journalMost is how many bytes the journal gets before it is written anew.
-const journalMost = 8 << 20
+const (
+	journalName = "journal"
+	journalMost = 8 << 20 // bytes that it gets before it is written anew
+)
 
 // journal notes each change of a file, after the bytes were written and before anybody is told. Its methods do nothing if it is nil.
 type journal struct {
@@ -45,6 +48,8 @@ type entry struct {
 	Mapped    bool         `json:",omitempty"` // a mapping has written it
 	Unchanged unchanged    `json:",omitempty"` // marks as they are now
 	Time      time.Time    `json:",omitzero"`
+	Fills     *filling     `json:",omitempty"`
+	Freed     int64        `json:",omitempty"` // the id of one
 	Forgotten bool         `json:",omitempty"`
 }
 
@@ -58,10 +63,11 @@ type state struct {
 	Dropped   bool  `json:",omitempty"`
 	Time      time.Time
 	changes
-	Doubt    *doubt    `json:",omitempty"`
-	Appended uint64    `json:",omitempty"`
-	Filling  *filling  `json:",omitempty"`
-	Streamed *streamed `json:",omitempty"`
+	Doubt    *doubt        `json:",omitempty"`
+	Appended uint64        `json:",omitempty"`
+	Fillings fillings      `json:",omitempty"`
+	Filling  *filling      `json:",omitempty"` // release 0.6 and before have noted only one
+	Streamed *upload.Saved `json:",omitempty"`
 
 	// Length is that of the file, and Based how much it has of its version. Older programs noted no other changes than Written: Patches
 	// is false then.
@@ -116,6 +122,10 @@ func (e entry) apply(files map[int64]*state) {
 	case s == nil:
 	case e.Opens != nil:
 		s.Opens = *e.Opens
+	case e.Fills != nil:
+		s.Fillings = append(s.Fillings, *e.Fills)
+	case e.Freed != 0:
+		s.Fillings = s.Fillings.without(e.Freed)
 	case e.Written == nil:
 		s.Unchanged.update(e.Unchanged)
 	default:
@@ -137,7 +147,7 @@ func openJournal(dir string) (*journal, map[int64]*state, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	j := &journal{path: filepath.Join(dir, "journal"), dir: lock}
+	j := &journal{path: filepath.Join(dir, journalName), dir: lock}
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_SH); err != nil {
 		return nil, nil, err
 	}
@@ -148,7 +158,7 @@ func openJournal(dir string) (*journal, map[int64]*state, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	text = text[:bytes.LastIndexByte(text, '\n')+1] // the last line may be half written: nobody was told
+	text = wholeLines(text)
 	files, needed := make(map[int64]*state), int64(0)
 	for _, lines := range linesByFile(text) {
 		if err := replay(lines, files); err != nil {
@@ -159,6 +169,9 @@ func openJournal(dir string) (*journal, map[int64]*state, error) {
 	j.size, j.most = int64(len(text)), max(journalMost, 2*needed)
 	return j, files, j.file.Truncate(j.size)
 }
+
+// wholeLines cuts off a last line that is half written. Nobody was told of that change.
+func wholeLines(text []byte) []byte { return text[:bytes.LastIndexByte(text, '\n')+1] }
 
 // linesByFile are the lines that still count: of each file the last state, what was written since, and how often it is open, if it is. They
 // are told apart by their beginnings, which is many times faster than to decode them.

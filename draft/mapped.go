@@ -86,6 +86,8 @@ func (f *File) cutMapped(length int64) {
 		f.Written = f.Written.Without(s.From, s.To)
 	}
 	f.OnlyMapped = f.OnlyMapped.Cut(length)
+	f.upload.Change(length, noEnd)
 	f.sendAhead(length)
+	f.showUpload()
 	f.noteIfPossible()
 }

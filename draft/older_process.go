@@ -90,6 +90,7 @@ func (f *File) dropOutdated(v client.Info) {
 	defer f.countCut(f.size())
 	f.changes, f.outdated = changes{}, true
 	f.sums.cut(0)
+	f.endUpload()
 	f.sendAhead(0)
 	f.noteIfPossible()
 }

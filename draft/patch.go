@@ -35,12 +35,14 @@ func (f *File) patch(ctx context.Context, path string, why occasion) error {
 		return errors.ErrUnsupported
 	}
 	upTo, short := f.turn.frozen, room.Shortage{}
+	var failing time.Time // since when
 	for try := 1; f.stage != removed && (f.doubt != nil || f.Dirty); try++ {
 		err := f.patchOnce(ctx, upTo, why)
+		failing = cmp.Or(failing, time.Now())
 		switch {
 		case err == nil:
-			try, short = 1, room.Shortage{}
-		case isNoRoom(err) && f.awaitRoom(ctx, &short):
+			try, short, failing = 1, room.Shortage{}, time.Time{}
+		case isNoRoom(err) && f.awaitRoom(ctx, &short), f.awaitBucket(ctx, failing):
 			try--
 		case errors.Is(err, syscall.EIDRM):
 			f.step(lostName)
@@ -86,18 +88,20 @@ func (f *File) patchOnce(ctx context.Context, upTo int64, why occasion) error {
 	if refused(err) || p.Early != nil && errors.Is(err, syscall.EEXIST) { // a conflict of a file that goes through
 		f.doubt = nil
 		f.noteIfPossible()
-		if p.Early != nil && f.earlyRefused(p.Early, err) {
+		if p.Early != nil && f.uploadRefused(p.Early, err) {
 			f.beginPieces()
 			return f.patchOnce(ctx, upTo, why)
 		}
 		if !d.Inline && p.Bytes.Size > 0 {
-			go f.files.fs.Discard(context.Background(), client.Info{ID: p.Bytes.ID, Length: p.Bytes.Size, BlockSize: f.info.BlockSize})
+			go f.unfill(p.Bytes.ID, p.Bytes.Size)
 		}
 	}
 	if err != nil {
 		return err
 	}
+	whole := f.kept(f.info.Length) == 0 || f.space.withheld
 	f.patched(done, d)
+	f.space.withheld = whole && done.Unfinished && p.Withholding != client.NotWithheld
 	if f.closedAt = (time.Time{}); done.Unfinished {
 		f.noteWithholding(p.Withholding, publishedOpen)
 	}
@@ -118,7 +122,7 @@ func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 	if f.orderAgainst(f.latest()); f.emptying.overtaken {
 		return errOvertaken
 	}
-	if f.goesThrough() {
+	for f.upload.GoesThrough() {
 		if err := f.prepareThrough(ctx); err != nil || f.doubt != nil {
 			return err
 		}
@@ -139,7 +143,7 @@ func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 		return err
 	}
 	p.Exact = p.Exact || f.Inherited
-	p.Early = f.takeEarly(f.Written.Common(p.Writes))
+	p.Early = f.takeUpload(f.Written.Common(p.Writes))
 	f.doubt = &doubt{Patch: p, UpTo: upTo, Inline: len(p.Bytes.Content) > 0}
 	f.noteIfPossible()
 	return nil
@@ -182,7 +186,7 @@ func (f *File) applied(ctx context.Context, p client.Patch, why error) (done cli
 func (f *File) patched(done client.Patched, d *doubt) {
 	expected := max(f.kept(f.info.Length), f.Least, f.Written.Within(0, d.UpTo).End())
 	foreign := f.Behind || done.Revision != f.info.Revision+1 || d.Base != f.info.Revision || done.Length != expected
-	f.doubt = nil
+	f.doubt, f.fillings = nil, f.fillings.without(d.Bytes.ID)
 	f.step(eventOf(done))
 	if foreign && f.Tail != nil && f.Written.End() > d.UpTo {
 		f.Behind, f.SentTo, f.Edited = true, d.UpTo, false

@@ -33,9 +33,11 @@ func (f *File) takeTurn(growing bool) (done func()) {
 	if f.turn = (&turn{frozen: noEnd}); growing {
 		f.turn.frozen = f.size()
 	}
+	f.showUpload()
 	return func() {
 		f.turn = nil
 		f.catchUp()
+		f.showUpload()
 		f.changed.Broadcast()
 	}
 }
@@ -154,7 +156,7 @@ func (f *File) publishInTurn(ctx context.Context, path string, why occasion) err
 func (f *File) settle(info client.Info, upTo int64, foreign bool) {
 	defer f.countCut(f.size())
 	emptied := f.Anew && info.Length == 0
-	f.endEarly(errDropped)
+	f.endUpload()
 	f.rewritten(info, upTo)
 	f.changes, f.sent, f.since = f.rest(upTo), 0, time.Now()
 	f.mapped = f.mapped && f.Dirty

@@ -1,10 +1,10 @@
 package draft
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"goosefs/client"
@@ -29,14 +29,19 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for number, s := range files {
-		if left := s.Filling; left != nil { // the bytes are sent anew
-			go x.fs.Discard(context.Background(), client.Info{ID: left.ID, BlockSize: left.BlockSize, Length: s.Length})
-		}
+		unused, inDoubt := s.left()
 		if !known[number] {
+			for _, left := range slices.Concat(unused, inDoubt) {
+				go x.free(left)
+			}
 			x.dropEarlier(number, s, errNotPublished)
 			continue
 		}
 		f, err := x.resume(number, s, names[number])
+		f.fillings = slices.Concat(unused, inDoubt)
+		for _, left := range unused { // when all is set up. The bytes are sent anew
+			defer func() { go f.unfill(left.ID, 0) }()
+		}
 		if err != nil {
 			x.dropEarlier(number, s, err)
 			continue
@@ -117,7 +122,7 @@ func (f *File) noteAs(info client.Info, c changes) error {
 	s := &state{
 		Published: versionOf(info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Dropped: f.dropped, Time: f.time,
 		changes: c, Doubt: f.doubt, Appended: f.appended, Based: c.kept(info.Length), Length: c.length(info.Length), Patches: true,
-		Unannounced: f.made.Load(), Filling: f.filling, Streamed: f.streamed(c), Unnumbered: f.unnumbered, Outdated: f.outdated,
+		Unannounced: f.made.Load(), Fillings: f.fillings, Streamed: f.upload.Save(c.Released), Unnumbered: f.unnumbered, Outdated: f.outdated,
 	}
 	return f.files.journal.note(s.entry(f.number))
 }

@@ -3,6 +3,7 @@ package draft
 import (
 	"context"
 	"errors"
+	"time"
 
 	"goosefs/client"
 	"goosefs/internal/room"
@@ -20,32 +21,44 @@ func isNoRoom(err error) bool {
 
 // awaitRoom is for a patch that has failed with [noRoom]. It says whether another try may help.
 func (f *File) awaitRoom(ctx context.Context, s *room.Shortage) (again bool) {
-	f.measureCache(ctx)
+	f.space.cache = f.measureCache(ctx)
 	smaller, needed := f.beginPieces() || f.shrinkPieces(), f.unsent().Bytes()
-	if f.goesThrough() {
+	if f.upload.GoesThrough() {
 		return true
 	}
-	if f.piece != 0 {
-		needed = min(needed, f.piece)
+	if f.space.piece != 0 {
+		needed = min(needed, f.space.piece)
 	}
-	if f.cache == 0 {
+	if f.space.cache == 0 {
 		return false
 	}
 	f.unlocked(func() { again = s.Await(ctx, f.files.fs, needed, smaller) })
 	return again || s.Idle() && f.resortToPieces()
 }
 
-// measureCache notes how many bytes of files all workers can hold. Without an answer that is none.
-func (f *File) measureCache(ctx context.Context) {
-	var workers []client.Worker
-	f.unlocked(func() { workers, _ = f.files.fs.Workers(ctx) })
-	f.cache = 0
+// workersReport is how long workers take to report to a new leader.
+const workersReport = 5 * time.Second
+
+// measureCache returns how many bytes of files all workers can hold. Without an answer that is none. It gives up the lock meanwhile.
+func (f *File) measureCache(ctx context.Context) (cache int64) {
+	f.unlocked(func() {
+		for began := time.Now(); ; time.Sleep(room.EvictPause) {
+			workers, err := f.files.fs.Workers(ctx)
+			if cache = quotaOf(workers); cache > 0 || err != nil || time.Since(began) > workersReport {
+				return
+			}
+		}
+	})
+	return cache / int64(f.files.fs.DurableCopiesMin())
+}
+
+func quotaOf(workers []client.Worker) (quota int64) {
 	for _, w := range workers {
 		for _, t := range w.Tiers {
 			if w.Live {
-				f.cache += t.Quota
+				quota += t.Quota
 			}
 		}
 	}
-	f.cache /= int64(f.files.fs.DurableCopiesMin())
+	return quota
 }

@@ -7,7 +7,9 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/draft/internal/upload"
 	"goosefs/internal/room"
+	"goosefs/internal/uploads"
 
 	"golang.org/x/sys/unix"
 )
@@ -20,27 +22,64 @@ const (
 	leastPiece = 1 << 20
 )
 
+// space is what a file has found out about the room for it.
+type space struct {
+	cache    int64 // not 0: the workers have no room for it, and hold so many bytes
+	piece    int64 // not 0: it is published in pieces of so many bytes
+	looked   int64 // see [File.mayLook]
+	withheld bool  // the cache has to keep all of its version until it is closed
+}
+
 // makeRoom is called before a write.
 func (f *File) makeRoom() error {
 	if err := f.awaitWorkers(); err != nil {
 		_ = f.announceAlone(context.Background()) // or its publication does
-		if f.measureCache(context.Background()); f.cache == 0 || !f.stored() {
+		f.space.cache = f.measureCache(context.Background())
+		if f.space.cache == 0 || !f.stored() {
 			return err
 		}
-		if f.upload != nil && f.upload.err != nil {
-			f.endUpload(nil) // its bytes wait here, for the close or for a whole piece
+		if f.transfer != nil && f.transfer.err != nil {
+			f.endTransfer(nil) // its bytes wait here, for the close or for a whole piece
 		}
 	}
-	if f.beginPieces(); f.goesThrough() {
+	f.beginPieces()
+	if f.upload.GoesThrough() {
 		return f.makeRoomThrough()
 	}
 	if err := f.lostParts(); err != nil {
 		return err
 	}
-	if (f.piece != 0 && f.unsent().Bytes() >= f.piece || f.crowded()) && f.maySpill() {
+	crowded := f.mayLook() && measureFolder(f.files.opts.Dir).tight()
+	if crowded && f.mayOutgrow() && f.beginThrough(f.outgrownCache()) {
+		f.space.looked = 0
+		return f.makeRoomThrough()
+	}
+	if (f.space.piece != 0 && f.unsent().Bytes() >= f.space.piece || crowded) && f.maySpill() {
 		return f.spill()
 	}
 	return nil
+}
+
+// outgrows reports whether the bytes that a cache of a size would have to keep take much of it.
+func (f *File) outgrows(cache int64) bool {
+	unstored := f.unsent().Bytes()
+	if f.space.withheld {
+		unstored = max(unstored, f.size())
+	}
+	return unstored > cache/3
+}
+
+// mayOutgrow reports whether the file is written in order, perhaps for a bucket, and outgrows the smallest cache that it could go through.
+func (f *File) mayOutgrow() bool {
+	return f.inOrder() && f.space.piece == 0 && f.outgrows(2*uploads.MinPart) && !errors.Is(f.upload.Err(), errors.ErrUnsupported)
+}
+
+// outgrownCache returns the size of the cache if the file outgrows that, and otherwise 0. It gives up the lock meanwhile.
+func (f *File) outgrownCache() int64 {
+	if cache := f.measureCache(context.Background()); f.outgrows(cache) {
+		return cache
+	}
+	return 0
 }
 
 // stored says whether an under file system is to get the file.
@@ -53,32 +92,39 @@ func (f *File) maySpill() bool {
 
 func (f *File) spill() error { return f.publish(context.Background(), "", placing) }
 
-// crowded says whether the folder is nearly full. It looks once for each MiB.
-func (f *File) crowded() bool {
-	if f.held/leastPiece == f.looked || f.data == nil {
+// mayLook reports whether the folder is to be measured: once for each MiB that is written.
+func (f *File) mayLook() bool {
+	if f.held/leastPiece == f.space.looked || f.data == nil {
 		return false
 	}
-	f.looked = f.held / leastPiece
-	return tight(f.files.opts.Dir)
+	f.space.looked = f.held / leastPiece
+	return true
 }
 
-// tight says whether a folder is nearly full.
-func tight(dir string) bool {
+// folder is the room in the folder of the drafts.
+type folder struct{ free, size int64 }
+
+// measureFolder takes a folder that tells no size for an endless one.
+func measureFolder(dir string) folder {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil || st.Blocks == 0 {
-		return false
+		return folder{noEnd, noEnd}
 	}
-	return int64(st.Bavail)*st.Bsize < min(spareRoom, int64(st.Blocks)*st.Bsize/4)
+	return folder{int64(st.Bavail) * st.Bsize, int64(st.Blocks) * st.Bsize}
 }
+
+// tight reports whether the folder is nearly full.
+func (f folder) tight() bool { return f.free < min(spareRoom, f.size/4) }
 
 // beginPieces has a file go through, or else be published in pieces, if the workers have been full and it takes much of their room. A smaller one waits
 // for room instead, and replaces its old version in one step.
 func (f *File) beginPieces() bool {
-	if f.piece != 0 || f.cache == 0 || !f.stored() || f.unsent().Bytes() <= f.cache/3 || f.goesThrough() {
+	if f.space.piece != 0 || f.space.cache == 0 || !f.stored() || !f.outgrows(f.space.cache) || f.upload.GoesThrough() {
 		return false
 	}
-	if !f.beginThrough() {
-		f.piece = max(leastPiece, f.cache/4)
+	if !f.beginThrough(f.space.cache) {
+		f.upload.End(upload.ErrDropped)
+		f.space.piece = max(leastPiece, f.space.cache/4)
 	}
 	return true
 }
@@ -87,25 +133,25 @@ func (f *File) beginPieces() bool {
 // published in pieces from now on. One that changes published bytes is not, so that it fails as a whole.
 func (f *File) resortToPieces() bool {
 	unsent := f.unsent().Bytes()
-	if f.piece != 0 || !f.stored() || unsent <= leastPiece || f.Edited && f.info.Length > 0 {
+	if f.space.piece != 0 || !f.stored() || unsent <= leastPiece || f.Edited && f.info.Length > 0 {
 		return false
 	}
-	f.piece = max(leastPiece, unsent/2)
+	f.space.piece = max(leastPiece, unsent/2)
 	return true
 }
 
 // shrinkPieces is for a piece that the workers have no room for. It says whether there are smaller ones.
 func (f *File) shrinkPieces() bool {
-	if f.piece <= max(leastPiece, f.cache/32) {
+	if f.space.piece <= max(leastPiece, f.space.cache/32) {
 		return false
 	}
-	f.piece /= 2
+	f.space.piece /= 2
 	return true
 }
 
 // nextPiece is up to where the next patch reaches, if the changes reach up to an offset. It waits until the piece before has been stored.
 func (f *File) nextPiece(ctx context.Context, upTo int64) (_ int64, err error) {
-	if f.piece == 0 || f.unsent().Bytes() < leastPiece {
+	if f.space.piece == 0 || f.unsent().Bytes() < leastPiece {
 		return upTo, nil
 	}
 	if at := f.info.Path; f.info.Length > 0 {
@@ -115,10 +161,10 @@ func (f *File) nextPiece(ctx context.Context, upTo int64) (_ int64, err error) {
 		})
 	}
 	if err != nil {
-		f.piece = 0
+		f.space.piece = 0
 		return 0, errors.Join(syscall.ENOSPC, fmt.Errorf("the file is larger than the cache, and the under file system does not take it: %v", err))
 	}
-	return min(upTo, f.pieceEnd(f.piece)), nil
+	return min(upTo, f.pieceEnd(f.space.piece)), nil
 }
 
 // dropData gives back the room of the written bytes below an offset, which are published.

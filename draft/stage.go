@@ -33,7 +33,7 @@ func (s stage) after(e event) stage {
 // step moves the file on. The caller holds its lock, and notes the change in the journal.
 func (f *File) step(e event) {
 	if e == lostName {
-		f.endEarly(errDropped)
+		f.endUpload()
 	}
 	was := f.stage
 	if f.stage = was.after(e); was != unannounced {

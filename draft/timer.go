@@ -49,14 +49,14 @@ func (x *Files) openFiles() []*File {
 
 // isLog says whether the file has only new bytes at its end, which may be published though no program has asked for it.
 func (f *File) isLog() bool {
-	streaming := f.inOneGo() && (f.piece != 0 || time.Since(f.time) < publishAfter)
-	uploading := f.goesThrough() || f.early.active() && f.Tail == nil
+	streaming := f.inOneGo() && (f.space.piece != 0 || time.Since(f.time) < publishAfter)
+	uploading := f.upload.GoesThrough() || f.upload.Active() && f.Tail == nil
 	return f.Dirty && !f.Edited && !uploading && !f.replaces(f.info) && !streaming && f.stage != removed
 }
 
 // inOneGo says whether a large file is being written, which is best published as a whole. Appended records never are, however many come.
 func (f *File) inOneGo() bool {
-	return f.Tail == nil && (f.upload != nil || f.piece != 0 || f.early.active())
+	return f.Tail == nil && (f.transfer != nil || f.space.piece != 0 || f.upload.Active())
 }
 
 // WrittenWhole says whether the file is being written anew, or in one go. Only its writer can say when such a file is worth publishing.
@@ -69,7 +69,8 @@ func (f *File) WrittenWhole() bool {
 func (f *File) publishIfDue(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.isLog() || time.Since(f.since) < publishAfter || f.turn != nil {
+	due := func() bool { return f.isLog() && time.Since(f.since) >= publishAfter && f.turn == nil }
+	if !due() || f.uploadsInstead(ctx) || !due() {
 		return nil
 	}
 	err := f.publish(ctx, "", timed)
@@ -77,6 +78,16 @@ func (f *File) publishIfDue(ctx context.Context) error {
 		f.since = time.Now()
 	}
 	return err
+}
+
+// uploadsInstead begins the upload of a new file that outgrows the cache. Further versions would fill that, and the source would have to
+// take the unfinished file. It reports whether the file waits. It gives up the lock meanwhile.
+func (f *File) uploadsInstead(ctx context.Context) bool {
+	if !f.space.withheld && f.kept(f.info.Length) > 0 || !f.mayOutgrow() {
+		return false
+	}
+	cache := f.measureCache(ctx)
+	return f.outgrows(cache) && f.awaitUpload(cache) != nil
 }
 
 // PublishOpen publishes what was written to the files that are still open, for a mount that ends. A file that is being written anew keeps

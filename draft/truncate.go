@@ -25,7 +25,7 @@ func (f *File) Truncate(length int64) error {
 		return errOutdated
 	}
 	if length == 0 {
-		f.endEarly(errDropped)
+		f.endUpload()
 		f.Anew, f.AnewAt, f.emptying = true, f.latest().Revision, emptying{began: time.Now()}
 		f.whole, f.mapped, f.rewriting, f.Inherited, f.outdated = true, false, &rewriting{}, false, false
 	}
@@ -75,6 +75,7 @@ func (f *File) awaitResizable(length int64) error {
 func (f *File) setLength(length int64) error {
 	was := f.size()
 	f.touch()
+	f.upload.Change(min(length, was), noEnd)
 	f.resize(length, was)
 	f.countCut(was)
 	switch f.catchUp(); {
@@ -87,6 +88,7 @@ func (f *File) setLength(length int64) error {
 	f.given.have = f.given.have.Cut(length)
 	f.sums.cut(length)
 	f.sendAhead(length)
+	f.showUpload()
 	err := f.note()
 	if f.data != nil {
 		err = errors.Join(err, f.data.Truncate(length))

@@ -50,7 +50,7 @@ func (f *File) replace(ctx context.Context, path string, inline bool) error {
 	}
 	p.Replaces, p.Written, p.Content = f.info.ID, client.Info{ID: bytes.ID, Length: bytes.Size}, bytes.Content
 	before, mayReplace := f.sent, f.whole && path != ""
-	f.sent = bytes.ID
+	f.sent, f.fillings = bytes.ID, f.fillings.without(bytes.ID)
 	f.noteIfPossible()
 	var info client.Info
 	f.unlocked(func() {

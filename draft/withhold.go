@@ -27,7 +27,7 @@ func (f *File) FlushCopy(ctx context.Context, path string, last func() bool) err
 // withholding decides about the version that the present turn publishes.
 func (f *File) withholding(why occasion) client.Withholding {
 	switch {
-	case f.Tail != nil, f.piece != 0, f.goesThrough(): // a log, or a file that is larger than the cache
+	case f.Tail != nil, f.space.piece != 0, f.upload.GoesThrough(): // a log, or a file that is larger than the cache
 		return client.NotWithheld
 	case why >= placing:
 		return client.WithheldOpen
@@ -45,6 +45,7 @@ func (f *File) noteWithholding(w client.Withholding, e event) event {
 	if w != client.NotWithheld {
 		return publishedOpen
 	}
+	f.space.withheld = false
 	return e
 }
 

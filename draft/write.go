@@ -73,7 +73,7 @@ func (f *File) wrote(p []byte, e entry) error {
 		return err
 	}
 	f.sendAhead(e.Written.From)
-	f.considerEarly()
+	f.considerUpload()
 	return nil
 }
 
@@ -110,9 +110,7 @@ func (f *File) writeData(p []byte, off int64) error {
 		f.data = f.files.newData(f.number, f.info.BlockSize)
 	}
 	f.held += int64(len(p))
-	if f.early != nil {
-		f.early.change(off, off+int64(len(p)))
-	}
+	f.upload.Change(off, off+int64(len(p)))
 	if _, err := f.data.WriteAt(p, off); err != nil {
 		f.sums.cut(off) // some of it may be written
 		return err

@@ -151,6 +151,7 @@ func Serve(ctx context.Context, tree Tree, c *Connection, o Options) (*Mounted, 
 
 // takeOver learns what other processes told the kernel. The first one finds the root.
 func (m *view) takeOver(ctx context.Context) error {
+	m.freeAbandonedDrafts()
 	m.removeOutdatedDrafts()
 	m.resumeDrafts()
 	for _, node := range m.nodes.nodes() {

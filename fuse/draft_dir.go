@@ -64,6 +64,20 @@ func (m *view) resumeDrafts() {
 	}
 }
 
+// freeAbandonedDrafts gives back the room in the cache that mounts have left which were killed.
+func (m *view) freeAbandonedDrafts() {
+	if m.changes == nil || m.handles.process > 1 {
+		return
+	}
+	dir := cmp.Or(m.opts.DraftDir, os.TempDir())
+	left, _ := os.ReadDir(dir)
+	for _, e := range left {
+		if strings.HasPrefix(e.Name(), draftsPrefix) {
+			m.changes.files.FreeAbandoned(filepath.Join(dir, e.Name()))
+		}
+	}
+}
+
 // removeOutdatedDrafts removes the drafts that earlier processes have left of earlier histories. A driver ends its mounts while no process
 // serves them, so in its folder those of earlier mounts go too.
 func (m *view) removeOutdatedDrafts() {

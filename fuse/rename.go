@@ -78,9 +78,6 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 
 // rename has the masters rename. Of a file they tell what it is now, and push nothing to this mount.
 func (c *changes) rename(ctx context.Context, src, dst string, replace, file bool) (client.Info, error) {
-	if err := c.files.PublishStreamed(ctx, src); err != nil {
-		return client.Info{}, err
-	}
 	switch {
 	case file:
 		info, err := c.fs.RenameFile(ctx, src, dst, replace)

@@ -28,6 +28,7 @@ const (
 	Resume                       // it is no longer parked; Version and Source, if set, are what it may replace and move
 	Overtake                     // a Claim that waits only for the records on its names, if the record still has the identity in Source
 	Abandon                      // the UFS has none of a put: it is no longer claimed, and ends if it is superseded
+	Pin                          // an early upload becomes [Pinned], unless it is displaced
 )
 
 // Step is one step of one record.
@@ -122,6 +123,8 @@ func (a *advancing) step(r *Record, s Step) {
 		a.dropNeedless(r.Seq)
 	case s.Kind == Abandon && ours && r.Kind == Put && r.Held == "":
 		a.abandon(r)
+	case s.Kind == Pin && ours:
+		a.pin(r)
 	case s.Kind == Drop && ours:
 		if r.Kind == Put && r.Park != NotParked {
 			a.parkRemovals(r)

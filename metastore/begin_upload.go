@@ -16,8 +16,12 @@ type BeginUpload struct {
 	Length              int64  // that was filled
 
 	// Early is the number of a file whose next version is uploaded while it is written: see [EarlyParts]. File is 0 then.
-	Early int64
-	Mode  uint32 // that such an upload was begun with
+	Early   int64
+	Mode    uint32 // that such an upload was begun with
+	Follows bool   // see [Binding]
+
+	// Mount is that of an upload that belongs to no file, and is only to be aborted. The Result has the number of its record as Reserved.
+	Mount int64
 }
 
 // Encode is the command as the log holds it.
@@ -28,16 +32,23 @@ func (c BeginUpload) name() string { return "upload" }
 func (c BeginUpload) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_BeginUpload{BeginUpload: &metapb.BeginUpload{
 		File: c.File, Name: c.Name, Token: c.Token, Upload: c.Upload, Receipt: c.Receipt, Length: c.Length, Early: c.Early, Mode: c.Mode,
+		Follows: c.Follows, Mount: c.Mount,
 	}}
 }
 
 func beginUploadOf(h Header, m *metapb.BeginUpload) BeginUpload {
-	return BeginUpload{Header: h, File: m.File, Name: m.Name, Token: m.Token, Upload: m.Upload, Receipt: m.Receipt, Length: m.Length, Early: m.Early, Mode: m.Mode}
+	return BeginUpload{
+		Header: h, File: m.File, Name: m.Name, Token: m.Token, Upload: m.Upload, Receipt: m.Receipt, Length: m.Length, Early: m.Early, Mode: m.Mode,
+		Follows: m.Follows, Mount: m.Mount,
+	}
 }
 
 func (c BeginUpload) apply(t *tree) (*Result, error) {
 	if c.Early != 0 {
 		return c.beginEarly(t)
+	}
+	if c.Mount != 0 {
+		return c.logStray(t)
 	}
 	n, p, named := t.inode(c.File), "", false
 	if n != nil {
@@ -68,4 +79,13 @@ func (c BeginUpload) apply(t *tree) (*Result, error) {
 	r.File, r.Name, r.Token, r.Upload = c.File, c.Name, c.Token, c.Upload
 	t.appendRecord(r)
 	return &Result{Inode: *n, Path: p}, nil
+}
+
+func (c BeginUpload) logStray(t *tree) (*Result, error) {
+	if !t.logging() || t.s.mu.mounts.byID(c.Mount).ID == 0 {
+		return nil, errorf(c.name(), c.Name, syscall.ESTALE, "Mount %d is gone", c.Mount)
+	}
+	r := &Record{Mount: c.Mount, Kind: Upload, Name: c.Name, Token: c.Token, Upload: c.Upload, Time: t.header.Time}
+	t.appendRecord(r)
+	return &Result{Reserved: int64(r.Seq)}, nil
 }

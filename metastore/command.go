@@ -108,10 +108,14 @@ func (h Header) head() Header { return h }
 //	12 the step Overtake; links and attributes in buckets; Advance.Recent; PutObject.Implies and Dir; BeginPart; AddMount.Followed
 //	13 Forget, Inode.Origin, the rights of vanished names, LoadEntries.Retain; ShareFiles; JobOptions.List and Hosts
 //	14 withheld files, followed links, CopyStored
-const Format = 14
+//	15 early uploads that follow their files; RetireID; BeginUpload.Mount
+const Format = 15
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
+	if needsFollows(c) {
+		return FollowsFormat
+	}
 	if needsEarly(c) {
 		return EarlyFormat
 	}
@@ -352,6 +356,8 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.PersistLinks
 	case *metapb.Command_CopyStored:
 		return b.CopyStored
+	case *metapb.Command_RetireId:
+		return b.RetireId
 	case *metapb.Command_SetWithholding:
 		return b.SetWithholding
 	case *metapb.Command_Advance:
@@ -438,6 +444,8 @@ func commandOf(h Header, body proto.Message) command {
 		return OpenLog{Header: h, Files: b.Files, Last: b.Last, Restored: b.Restored}
 	case *metapb.CopyStored:
 		return copyStoredOf(h, b)
+	case *metapb.RetireID:
+		return RetireID{Header: h, ID: b.Id}
 	case *metapb.SetWithholding:
 		return SetWithholding{Header: h, File: b.File, To: Withholding(b.Withholding)}
 	case *metapb.PersistLinks:

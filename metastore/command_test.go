@@ -40,10 +40,11 @@ func everyCommand() []command {
 		PublishFile{h, "/f\xff", 9, 8, 7, 6, 0o600, 5, 4, true, []byte("content"), WithheldOpen},
 		CopyStored{h, 9, 8, 7, 4, "/a", 6, 5},
 		SetWithholding{h, 9, WithheldClosing},
+		RetireID{h, 9},
 		OpenLog{h, []int64{9, 8}, true, true},
 		Advance{h, []Step{{1, Settle, "t", "u", "r", "v\xff", "s", true, true, true, true, Conflict, "why", NamespaceOnly}}, []RecentKey{{1, "d\xff/"}}},
 		PersistLinks{h, []int64{9, 8}},
-		BeginUpload{h, 9, "n\xff", "t", "u", "r", 5, 4, 0o600},
+		BeginUpload{h, 9, "n\xff", "t", "u", "r", 5, 4, 0o600, true, 3},
 		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, true, true, 2, 1, true, WithheldClosing, EarlyParts{3, 2, true, "r"}},
 		Link{h, 9, 8, "/l\xff", 7, 6, []byte("content"), true},
 		Release{h, []int64{9, 8}},
@@ -80,7 +81,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 41 {
+	if len(seen) != 42 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }

@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"cmp"
+	"path"
 	"slices"
 	"syscall"
 )
@@ -12,7 +13,7 @@ const EarlyFormat = 14
 // EarlyParts says that a bucket has got parts of a patch while they were written.
 //
 // Such an early upload is an [Upload] record, so that any leader can abort it. It has no File until a patch attaches it to the version
-// that it makes. The put of that version may complete it, which ends the record. Otherwise the leader aborts it.
+// that it makes. The put of that version may complete it, which ends the record. Otherwise the leader aborts it. [Binding] says what renames do.
 //
 // A bucket takes attributes at the start of an upload. So the object has the Mode of the record, and the bucket's own time. If a program has
 // set anything else by the time of the put, a change of attributes follows.
@@ -40,18 +41,24 @@ func needsEarly(c any) bool {
 
 // beginEarly returns the number of the record as Reserved.
 func (c BeginUpload) beginEarly(t *tree) (*Result, error) {
-	r := t.placeOfEarly(c.Early)
+	r := t.placeOfFile(c.Early)
 	if r == nil || r.Name != c.Name {
 		return nil, errorf(c.name(), c.Name, syscall.ESTALE, "File %d was removed, renamed or linked while it was written", c.Early)
+	}
+	if c.Follows {
+		if held := t.log().records[t.log().of(r.Mount).lastTouching(r.Name, newest)]; held != nil && held.Held != "" {
+			return nil, errorf(c.name(), c.Name, syscall.ESTALE, "File %d is being changed", c.Early) // by a command that has not seen the upload
+		}
+		r.Binding = Follows
 	}
 	r.Early, r.Mode, r.Token, r.Upload = c.Early, c.Mode, c.Token, c.Upload
 	t.appendRecord(r)
 	return &Result{Reserved: int64(r.Seq)}, nil
 }
 
-// placeOfEarly begins a record for the only name of a file; nil if no UFS has such a one.
-func (t *tree) placeOfEarly(number int64) *Record {
-	if names := t.namesOf(number); len(names) == 1 && t.logging() {
+// placeOfFile begins a record for the only name of a file; nil if no UFS has such a one.
+func (t *tree) placeOfFile(number int64) *Record {
+	if names := t.namesOf(number); len(names) == 1 && t.s.mu.state.log.open {
 		if r := t.recordAt(Upload, names[0].path); r.Mount != 0 {
 			return r
 		}
@@ -62,10 +69,10 @@ func (t *tree) placeOfEarly(number int64) *Record {
 // earlyOf returns the early upload that a patch can attach, or nil.
 func (t *tree) earlyOf(c PatchFile) *Record {
 	u := t.log().records[c.Early.Seq]
-	if u == nil || u.Early != c.Number || u.File != 0 || u.Tried || u.Restored || !c.Persist {
+	if u == nil || u.Early != c.Number || u.File != 0 || u.Tried || u.Restored || u.Binding == Displaced || !c.Persist {
 		return nil
 	}
-	if place := t.placeOfEarly(c.Number); place == nil || place.Mount != u.Mount || place.Name != u.Name {
+	if place := t.placeOfFile(c.Number); place == nil || place.Mount != u.Mount || place.Name != u.Name && !u.follows() {
 		return nil
 	}
 	return u
@@ -76,6 +83,7 @@ func (t *tree) attachEarly(c PatchFile, version int64) {
 		attached := *u
 		attached.File, attached.ModTime, attached.KeepsName = version, c.Early.Written, c.Early.KeepsName
 		t.setRecord(&attached)
+		t.putUnderKey(version)
 	}
 }
 
@@ -118,6 +126,9 @@ func (c PatchFile) plan(t *tree) (*Record, error) {
 		return nil, nil
 	}
 	r := t.putRecord(v.path, &Inode{ID: c.ID, Mode: v.inode.Mode, Length: c.Size, BlockSize: c.BlockSize, ModTime: c.ModTime}, t.stored(v.inode))
+	if r.Name != u.Name {
+		r.Name, r.Over = u.Name, Stored{}
+	}
 	r.Token, r.Upload, r.Receipt = u.Token, u.Upload, c.Early.Receipt
 	return r, nil
 }
@@ -129,6 +140,12 @@ type patchStored struct {
 }
 
 func (c patchStored) apply(t *tree) (*Result, error) {
+	u, place := t.log().recordOf(c.ID, Upload), t.placeOfFile(c.Number)
+	renamed := u != nil && u.Binding != ToName && place != nil && place.Name != u.Name
+	var over Stored
+	if renamed {
+		over = t.stored(t.namesOf(c.Number)[0].inode)
+	}
 	c.Early, c.Persist = EarlyParts{}, false
 	result, err := c.PatchFile.apply(t)
 	if err != nil {
@@ -137,7 +154,13 @@ func (c patchStored) apply(t *tree) (*Result, error) {
 	n := result.Inode
 	Entry{}.markArchived(&n)
 	t.update(&n)
+	if renamed {
+		t.logDirs(path.Dir(result.Path))
+	}
 	t.notePersisted(&Record{File: n.ID}, c.settled)
+	if renamed {
+		t.moveFromKey(u, over, c.Client)
+	}
 	result.Inode = *t.inode(n.ID)
 	return result, nil
 }

@@ -54,6 +54,9 @@ func (t *tree) hold(c command) (*Result, error) {
 			return nil, &HeldError{Seq: seq, Wait: t.header.Wait}
 		}
 	}
+	if err := t.guardUploads(c); err != nil {
+		return nil, err
+	}
 	p, ok := c.(planner)
 	if !ok || !t.header.Wait || !t.logging() {
 		return nil, nil
@@ -104,15 +107,16 @@ func (t *tree) disturbs(c command, r *Record) bool {
 			paths = append(paths, p)
 		}
 	}
-	if c, ok := c.(Link); ok && r.IsCopy() { // which gives new bytes to only one name
+	u := t.log().recordOf(r.File, Upload)
+	follows := u != nil && u.Binding != ToName
+	if c, ok := c.(Link); ok && (r.IsCopy() || follows) { // which gives new bytes to only one name
 		paths = append(paths, t.pathsOfFile(PatchFile{Number: c.Number})...)
 	}
 	root := t.s.mu.mounts.byID(r.Mount).Path
 	if d, ok := c.(Delete); ok && r.Doubted && r.Kind == Put && path.Clean(d.Path) == join(root, r.Name) {
 		return false // the writer takes its incomplete file away
 	}
-	for _, name := range r.Names() {
-		held := join(root, name)
+	for _, held := range t.heldPaths(r) {
 		for _, p := range paths {
 			if p = path.Clean(p); inside(p, held) || trees && inside(held, p) {
 				return true
@@ -120,6 +124,17 @@ func (t *tree) disturbs(c command, r *Record) bool {
 		}
 	}
 	return false
+}
+
+// heldPaths are those of the names of a held record, and that of its file if it completes an upload under another key.
+func (t *tree) heldPaths(r *Record) (paths []string) {
+	for _, name := range r.Names() {
+		paths = append(paths, join(t.s.mu.mounts.byID(r.Mount).Path, name))
+	}
+	if u := t.log().recordOf(r.File, Upload); u != nil && u.Binding != ToName {
+		paths = append(paths, t.pathsOfFile(PatchFile{Number: u.Early})...)
+	}
+	return paths
 }
 
 // changedPaths are the paths that a command changes; trees says that it may change what is below them too.
@@ -204,12 +219,17 @@ func (a *advancing) showLanded(r *Record, s Step) {
 
 // dropHeld gives up the command of a held record, unless nobody knows whether the UFS has followed.
 func (a *advancing) dropHeld(r *Record, s Step) {
-	switch {
+	switch u := a.log().recordOf(r.File, Upload); {
 	case s.Unsure:
 		doubted := *r
 		doubted.Doubted = true
 		a.setRecord(&doubted)
 		return
+	case u != nil && u.follows(): // its writer may try again
+		open := *u
+		open.File = 0
+		a.endRecord(r)
+		a.setRecord(&open)
 	case r.Upload != "":
 		a.setRecord(r.unheld())
 	default:

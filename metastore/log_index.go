@@ -63,6 +63,7 @@ type logIndex struct {
 	mounts     map[int64]*mountLog // that have records
 	byFile     map[int64]seqs      // that have the id in File, Over, Source or Multipart
 	held       seqs
+	following  seqs  // early uploads that follow their files, and that no patch has taken
 	smallBytes int64 // of the puts that may have content
 	none       mountLog
 }
@@ -118,7 +119,7 @@ func (r *Record) indexed() Record {
 	return Record{
 		Kind: r.Kind, Name: r.Name, From: r.From, File: r.File, Over: Stored{File: r.Over.File}, Source: Stored{File: r.Source.File},
 		Dir: r.Dir, Length: r.Length, Link: r.Link, Client: r.Client, Copied: r.Copied, Renamed: r.Renamed, Held: r.Held, Doubted: r.Doubted,
-		Multipart: r.Multipart,
+		Multipart: r.Multipart, Binding: r.Binding,
 	}
 }
 
@@ -138,6 +139,9 @@ func (l *logIndex) index(r *Record, add bool) {
 	m.parked[r.Park] += int(sign)
 	if r.Held != "" {
 		l.held = change(l.held, r.Seq)
+	}
+	if (r.Binding == Follows || r.Binding == Pinned) && r.File == 0 {
+		l.following = change(l.following, r.Seq)
 	}
 	for _, id := range []int64{r.File, r.Over.File, r.Source.File, r.Multipart} {
 		if id != 0 {

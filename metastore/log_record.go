@@ -74,6 +74,8 @@ type Record struct {
 	Multipart         int64  // the upload of which File is a part, or which this put completes; see [BeginPart]
 	Early             int64  // the number of the file, if this is an early upload; see [EarlyParts]
 	KeepsName         bool   // likewise
+	// Binding is that of an early upload. Its From is the highest directory above Name that has been moved or removed.
+	Binding Binding
 
 	Client string
 	Time   int64 // of the oldest change that is merged in it
@@ -158,7 +160,7 @@ func encodeRecord(r *Record) []byte {
 		Client: r.Client, Time: r.Time, Copies: r.Copies, Copied: r.Copied, Unchecked: r.Unchecked,
 		Older: r.Older, Newest: r.Newest, Placed: r.Placed, Token: r.Token, Tried: r.Tried, Upload: r.Upload, Receipt: r.Receipt,
 		Held: []byte(r.Held), Park: uint32(r.Park), Reason: r.Reason, Restored: r.Restored, Renamed: r.Renamed, Doubted: r.Doubted,
-		Patched: r.Patched, Multipart: r.Multipart, Early: r.Early, KeepsName: r.KeepsName,
+		Patched: r.Patched, Multipart: r.Multipart, Early: r.Early, KeepsName: r.KeepsName, Binding: uint32(r.Binding),
 	}
 	if r.OpID != (OpID{}) {
 		m.OpId = r.OpID[:]
@@ -176,7 +178,7 @@ func decodeRecord(seq uint64, raw []byte) *Record {
 		Client: m.Client, Time: m.Time, Copies: m.Copies, Copied: m.Copied, Unchecked: m.Unchecked,
 		Older: m.Older, Newest: m.Newest, Placed: m.Placed, Token: m.Token, Tried: m.Tried, Upload: m.Upload, Receipt: m.Receipt,
 		Held: string(m.Held), Park: Park(m.Park), Reason: m.Reason, Restored: m.Restored, Renamed: m.Renamed, Doubted: m.Doubted,
-		Patched: m.Patched, Multipart: m.Multipart, Early: m.Early, KeepsName: m.KeepsName,
+		Patched: m.Patched, Multipart: m.Multipart, Early: m.Early, KeepsName: m.KeepsName, Binding: Binding(m.Binding),
 	}
 	copy(r.OpID[:], m.OpId)
 	return r

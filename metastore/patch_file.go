@@ -91,7 +91,7 @@ func (c PatchFile) apply(t *tree) (*Result, error) {
 		return nil, err
 	}
 	if c.Early.Receipt != "" { // it could not be held
-		return nil, errorf(c.name(), versions[0].path, syscall.ENOSPC, "%s is larger than the cache, and has been renamed or linked, or has lost its upload", versions[0].path)
+		return nil, errorf(c.name(), versions[0].path, syscall.ENOSPC, "%s is larger than the cache, and has lost its upload", versions[0].path)
 	}
 	if c.ID != 0 {
 		t.useReserved(c.ID)

@@ -43,6 +43,30 @@ func (c ReserveIDs) apply(t *tree) (*Result, error) {
 	return result, nil
 }
 
+// RetireID ends the reservation of an id whose bytes are not to be published. So a worker that is away drops them when it returns. It does
+// nothing to any other id.
+type RetireID struct {
+	Header
+	ID int64
+}
+
+// Encode is the command as the log holds it.
+func (c RetireID) Encode() []byte { return encode(c) }
+
+func (c RetireID) name() string { return "retire" }
+
+func (c RetireID) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_RetireId{RetireId: &metapb.RetireID{Id: c.ID}}
+}
+
+func (c RetireID) apply(t *tree) (*Result, error) {
+	if t.isReserved(c.ID) {
+		t.useReserved(c.ID)
+		t.reaped = append(t.reaped, c.ID)
+	}
+	return &Result{}, nil
+}
+
 // NextReserved is the id that comes after a reserved one.
 func NextReserved(id int64) int64 { return id + 1<<containerShift }
 

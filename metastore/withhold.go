@@ -105,6 +105,7 @@ func (t *tree) endWithholding(old *Inode) *Inode {
 	} else if p, named := t.pathOf(&n); named {
 		t.logPut(p, &n, over)
 	}
+	t.putUnderKey(n.ID)
 	return t.inode(n.ID)
 }
 

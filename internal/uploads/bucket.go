@@ -1,17 +1,22 @@
 // Package uploads is what mounts, the leader, workers and buckets share about bringing the bytes of a file into a bucket.
 //
-// The leader decides what may become visible, and workers have the bytes. A [Bucket] lets each do its half of a request.
+// The leader decides what may become visible, and workers have the bytes. A [Bucket] lets each do its half of a request. A file takes one
+// request, or an upload: a list of numbered parts, each of which is sent, or is copied by the store from an object that it has.
 package uploads
 
 import (
 	"context"
 	"errors"
+	"syscall"
 
 	"goosefs/ufs"
 )
 
 // Bucket is an ability of a [ufs.Changer].
 type Bucket interface {
+	// CheckPut reports how a file can be stored by one request. It may wait for the test of another caller.
+	CheckPut(ctx context.Context, d ufs.Draft) PutCheck
+
 	// PutVia is PutFile for bytes that another process has. That process gets one request, and only if the store has proved to check
 	// its condition. So it cannot replace a later version, however late it sends it.
 	PutVia(ctx context.Context, d ufs.Draft, h Holder) (ufs.Info, error)
@@ -19,25 +24,56 @@ type Bucket interface {
 	// SendPut makes the request of [Holder.Send]. The receipt has the store's answer, also if that is a failure.
 	SendPut(ctx context.Context, request []byte, read Read) (receipt string, err error)
 
-	// LayoutOf returns the parts of an upload that was begun without a length.
+	// LayoutOf returns the parts of an upload.
 	LayoutOf(upload string) (Layout, error)
 
-	// SendPart sends the part of such an upload that has an index, from 0, in place of any before.
+	// SendPart sends the part of an upload that has an index, from 0, in place of any before.
 	SendPart(ctx context.Context, upload string, index int, size int64, read Read) (receipt string, err error)
+
+	// CopierOf returns what makes parts of an upload from an object. ESTALE or ENOENT says that the name has not that version.
+	CopierOf(ctx context.Context, upload string, from ufs.Object) (Copier, error)
 
 	// Join makes the receipt for Complete of those of all parts of a file. It makes no request.
 	Join(upload string, length int64, receipts []string) (receipt string, err error)
 }
 
-// ErrNotSent is the error of a [Bucket.PutVia] that has changed nothing. The caller uses PutFile or an upload instead.
+// Conditions is what is known of whether a store checks the version that a request replaces.
+type Conditions uint8
+
+// The states of that knowledge.
+const (
+	Unchecked Conditions = iota // it does not, or the file needs more than one request
+	Untested                    // the caller has the turn to find out
+	Checked
+)
+
+// PutCheck is the result of [Bucket.CheckPut].
+type PutCheck struct {
+	Conditions Conditions
+	// Test is PutFile that also tests the condition. It is nil unless that is Untested.
+	Test func(ctx context.Context, content []byte) (ufs.Info, error)
+	// End gives up the turn to test. It must be called, and may be called again.
+	End func()
+}
+
+// ErrNotSent is the error of a [Bucket.PutVia] that has changed nothing, because the object under the name is unusual or unexpected.
 var ErrNotSent = errors.New("the file cannot be stored by one request of a worker")
+
+// Missing is the errno by which a worker says that the store does not know an upload.
+const Missing = syscall.EIDRM
 
 // Holder is the process that has the bytes of a file.
 type Holder interface {
 	// Send has it call [Bucket.SendPut].
 	Send(request []byte) (receipt string, err error)
-	// Content fetches the bytes.
-	Content() ([]byte, error)
+}
+
+// Copier has a store copy ranges of one version of an object. It is for any number of goroutines.
+type Copier interface {
+	// Copy is [Bucket.SendPart] for the bytes at an offset. [errors.ErrUnsupported] says that they have to be sent.
+	Copy(ctx context.Context, index int, off, size int64) (receipt string, err error)
+	// Confirm is called after the last copy. Unless it returns nil, the parts may have the bytes of another version.
+	Confirm(ctx context.Context) error
 }
 
 // Read fills p with all bytes of a request. It is called when the link is about to have room for them.
@@ -56,3 +92,21 @@ func Awaited(ctx context.Context) context.Context { return context.WithValue(ctx
 
 // IsAwaited reports whether a context is of [Awaited].
 func IsAwaited(ctx context.Context) bool { return ctx.Value(awaitedKey{}) != nil }
+
+// Observer hears of an upload that a bucket begins by itself, to copy an object, before that has a part. upload is as for [ufs.Changer.Cancel].
+type Observer func(name, upload string) (end func(completed bool))
+
+type observerKey struct{}
+
+// WithObserver returns a context whose calls report such uploads.
+func WithObserver(ctx context.Context, o Observer) context.Context {
+	return context.WithValue(ctx, observerKey{}, o)
+}
+
+// Observe reports such an upload to the observer of a context, if it has one.
+func Observe(ctx context.Context, name, upload string) (end func(completed bool)) {
+	if o, found := ctx.Value(observerKey{}).(Observer); found {
+		return o(name, upload)
+	}
+	return func(bool) {}
+}

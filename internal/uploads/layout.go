@@ -10,11 +10,17 @@ const (
 	partsPerSize = 1000
 )
 
-// Layout cuts a file of unknown length into parts.
+// Layout cuts a file into parts.
 type Layout struct {
 	First    int64 // bytes of the first part
 	Grows    bool  // parts double with each thousand
 	Parallel int   // the user's limit on the parts in flight; 0: none
+
+	// Shortest and LongestCopy bound the parts of [Layout.Cut]. They are 0 if the parts have to be the regular ones.
+	Shortest, LongestCopy int64 `json:"-"`
+
+	// Follows says that the upload is not bound to the file's name, that it can be pinned, and that the file's version can be a source.
+	Follows bool `json:",omitempty"`
 }
 
 // Size returns the bytes of a whole part.

@@ -515,6 +515,7 @@ type Command struct {
 	//	*Command_Forget
 	//	*Command_ShareFiles
 	//	*Command_SetWithholding
+	//	*Command_RetireId
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -989,6 +990,15 @@ func (x *Command) GetSetWithholding() *SetWithholding {
 	return nil
 }
 
+func (x *Command) GetRetireId() *RetireID {
+	if x != nil {
+		if x, ok := x.Body.(*Command_RetireId); ok {
+			return x.RetireId
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -1157,6 +1167,10 @@ type Command_SetWithholding struct {
 	SetWithholding *SetWithholding `protobuf:"bytes,81,opt,name=set_withholding,json=setWithholding,oneof"`
 }
 
+type Command_RetireId struct {
+	RetireId *RetireID `protobuf:"bytes,82,opt,name=retire_id,json=retireId,oneof"`
+}
+
 func (*Command_CreateFile) isCommand_Body() {}
 
 func (*Command_CompleteFile) isCommand_Body() {}
@@ -1238,6 +1252,8 @@ func (*Command_Forget) isCommand_Body() {}
 func (*Command_ShareFiles) isCommand_Body() {}
 
 func (*Command_SetWithholding) isCommand_Body() {}
+
+func (*Command_RetireId) isCommand_Body() {}
 
 type CreateFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2901,6 +2917,8 @@ type BeginUpload struct {
 	Length        int64                  `protobuf:"varint,6,opt,name=length" json:"length,omitempty"`
 	Early         int64                  `protobuf:"varint,7,opt,name=early" json:"early,omitempty"`
 	Mode          uint32                 `protobuf:"varint,8,opt,name=mode" json:"mode,omitempty"`
+	Follows       bool                   `protobuf:"varint,9,opt,name=follows" json:"follows,omitempty"`
+	Mount         int64                  `protobuf:"varint,10,opt,name=mount" json:"mount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2991,6 +3009,20 @@ func (x *BeginUpload) GetMode() uint32 {
 	return 0
 }
 
+func (x *BeginUpload) GetFollows() bool {
+	if x != nil {
+		return x.Follows
+	}
+	return false
+}
+
+func (x *BeginUpload) GetMount() int64 {
+	if x != nil {
+		return x.Mount
+	}
+	return 0
+}
+
 // LogRecord is a record of the write-back log. Its key is its number. The type Record says what the fields mean.
 type LogRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3033,6 +3065,7 @@ type LogRecord struct {
 	Multipart     int64                  `protobuf:"varint,60,opt,name=multipart" json:"multipart,omitempty"`
 	Early         int64                  `protobuf:"varint,70,opt,name=early" json:"early,omitempty"`
 	KeepsName     bool                   `protobuf:"varint,71,opt,name=keeps_name,json=keepsName" json:"keeps_name,omitempty"`
+	Binding       uint32                 `protobuf:"varint,72,opt,name=binding" json:"binding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3340,6 +3373,13 @@ func (x *LogRecord) GetKeepsName() bool {
 	return false
 }
 
+func (x *LogRecord) GetBinding() uint32 {
+	if x != nil {
+		return x.Binding
+	}
+	return 0
+}
+
 type ReserveIDs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3592,6 +3632,50 @@ func (x *CopyStored) GetBlockSize() int64 {
 	return 0
 }
 
+type RetireID struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            int64                  `protobuf:"varint,1,opt,name=id" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetireID) Reset() {
+	*x = RetireID{}
+	mi := &file_metastore_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetireID) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetireID) ProtoMessage() {}
+
+func (x *RetireID) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetireID.ProtoReflect.Descriptor instead.
+func (*RetireID) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *RetireID) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
 type SetWithholding struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	File          int64                  `protobuf:"varint,1,opt,name=file" json:"file,omitempty"` // id
@@ -3602,7 +3686,7 @@ type SetWithholding struct {
 
 func (x *SetWithholding) Reset() {
 	*x = SetWithholding{}
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3614,7 +3698,7 @@ func (x *SetWithholding) String() string {
 func (*SetWithholding) ProtoMessage() {}
 
 func (x *SetWithholding) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3627,7 +3711,7 @@ func (x *SetWithholding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWithholding.ProtoReflect.Descriptor instead.
 func (*SetWithholding) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{27}
+	return file_metastore_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetWithholding) GetFile() int64 {
@@ -3671,7 +3755,7 @@ type PatchFile struct {
 
 func (x *PatchFile) Reset() {
 	*x = PatchFile{}
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3683,7 +3767,7 @@ func (x *PatchFile) String() string {
 func (*PatchFile) ProtoMessage() {}
 
 func (x *PatchFile) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3696,7 +3780,7 @@ func (x *PatchFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchFile.ProtoReflect.Descriptor instead.
 func (*PatchFile) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{28}
+	return file_metastore_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PatchFile) GetNumber() int64 {
@@ -3844,7 +3928,7 @@ type EarlyParts struct {
 
 func (x *EarlyParts) Reset() {
 	*x = EarlyParts{}
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3856,7 +3940,7 @@ func (x *EarlyParts) String() string {
 func (*EarlyParts) ProtoMessage() {}
 
 func (x *EarlyParts) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3869,7 +3953,7 @@ func (x *EarlyParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlyParts.ProtoReflect.Descriptor instead.
 func (*EarlyParts) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{29}
+	return file_metastore_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *EarlyParts) GetSeq() uint64 {
@@ -3915,7 +3999,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3927,7 +4011,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3940,7 +4024,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{30}
+	return file_metastore_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Link) GetNumber() int64 {
@@ -4016,7 +4100,7 @@ type PutObject struct {
 
 func (x *PutObject) Reset() {
 	*x = PutObject{}
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4028,7 +4112,7 @@ func (x *PutObject) String() string {
 func (*PutObject) ProtoMessage() {}
 
 func (x *PutObject) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4041,7 +4125,7 @@ func (x *PutObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObject.ProtoReflect.Descriptor instead.
 func (*PutObject) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{31}
+	return file_metastore_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutObject) GetPath() string {
@@ -4166,7 +4250,7 @@ type StartMultipart struct {
 
 func (x *StartMultipart) Reset() {
 	*x = StartMultipart{}
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4178,7 +4262,7 @@ func (x *StartMultipart) String() string {
 func (*StartMultipart) ProtoMessage() {}
 
 func (x *StartMultipart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4191,7 +4275,7 @@ func (x *StartMultipart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMultipart.ProtoReflect.Descriptor instead.
 func (*StartMultipart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{32}
+	return file_metastore_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StartMultipart) GetPath() string {
@@ -4221,7 +4305,7 @@ type BeginPart struct {
 
 func (x *BeginPart) Reset() {
 	*x = BeginPart{}
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4233,7 +4317,7 @@ func (x *BeginPart) String() string {
 func (*BeginPart) ProtoMessage() {}
 
 func (x *BeginPart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4246,7 +4330,7 @@ func (x *BeginPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginPart.ProtoReflect.Descriptor instead.
 func (*BeginPart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{33}
+	return file_metastore_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BeginPart) GetPath() string {
@@ -4295,7 +4379,7 @@ type AddPart struct {
 
 func (x *AddPart) Reset() {
 	*x = AddPart{}
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4307,7 +4391,7 @@ func (x *AddPart) String() string {
 func (*AddPart) ProtoMessage() {}
 
 func (x *AddPart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4320,7 +4404,7 @@ func (x *AddPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPart.ProtoReflect.Descriptor instead.
 func (*AddPart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{34}
+	return file_metastore_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AddPart) GetPath() string {
@@ -4355,7 +4439,7 @@ type AbortMultipart struct {
 
 func (x *AbortMultipart) Reset() {
 	*x = AbortMultipart{}
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4367,7 +4451,7 @@ func (x *AbortMultipart) String() string {
 func (*AbortMultipart) ProtoMessage() {}
 
 func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4380,7 +4464,7 @@ func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortMultipart.ProtoReflect.Descriptor instead.
 func (*AbortMultipart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{35}
+	return file_metastore_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AbortMultipart) GetPath() string {
@@ -4417,7 +4501,7 @@ type MultipartRecord struct {
 
 func (x *MultipartRecord) Reset() {
 	*x = MultipartRecord{}
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4429,7 +4513,7 @@ func (x *MultipartRecord) String() string {
 func (*MultipartRecord) ProtoMessage() {}
 
 func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4442,7 +4526,7 @@ func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultipartRecord.ProtoReflect.Descriptor instead.
 func (*MultipartRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{36}
+	return file_metastore_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MultipartRecord) GetOwner() string {
@@ -4488,7 +4572,7 @@ type PartRecord struct {
 
 func (x *PartRecord) Reset() {
 	*x = PartRecord{}
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4500,7 +4584,7 @@ func (x *PartRecord) String() string {
 func (*PartRecord) ProtoMessage() {}
 
 func (x *PartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4513,7 +4597,7 @@ func (x *PartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRecord.ProtoReflect.Descriptor instead.
 func (*PartRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{37}
+	return file_metastore_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PartRecord) GetNumber() int32 {
@@ -4567,7 +4651,7 @@ type AddAccessKey struct {
 
 func (x *AddAccessKey) Reset() {
 	*x = AddAccessKey{}
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4579,7 +4663,7 @@ func (x *AddAccessKey) String() string {
 func (*AddAccessKey) ProtoMessage() {}
 
 func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4592,7 +4676,7 @@ func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAccessKey.ProtoReflect.Descriptor instead.
 func (*AddAccessKey) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{38}
+	return file_metastore_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AddAccessKey) GetKey() *AccessKeyRecord {
@@ -4611,7 +4695,7 @@ type RemoveAccessKey struct {
 
 func (x *RemoveAccessKey) Reset() {
 	*x = RemoveAccessKey{}
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4623,7 +4707,7 @@ func (x *RemoveAccessKey) String() string {
 func (*RemoveAccessKey) ProtoMessage() {}
 
 func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4636,7 +4720,7 @@ func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAccessKey.ProtoReflect.Descriptor instead.
 func (*RemoveAccessKey) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{39}
+	return file_metastore_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemoveAccessKey) GetId() string {
@@ -4658,7 +4742,7 @@ type AccessKeyRecord struct {
 
 func (x *AccessKeyRecord) Reset() {
 	*x = AccessKeyRecord{}
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4670,7 +4754,7 @@ func (x *AccessKeyRecord) String() string {
 func (*AccessKeyRecord) ProtoMessage() {}
 
 func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4683,7 +4767,7 @@ func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyRecord.ProtoReflect.Descriptor instead.
 func (*AccessKeyRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{40}
+	return file_metastore_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AccessKeyRecord) GetId() string {
@@ -4725,7 +4809,7 @@ type ShareFiles struct {
 
 func (x *ShareFiles) Reset() {
 	*x = ShareFiles{}
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4737,7 +4821,7 @@ func (x *ShareFiles) String() string {
 func (*ShareFiles) ProtoMessage() {}
 
 func (x *ShareFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4750,7 +4834,7 @@ func (x *ShareFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareFiles.ProtoReflect.Descriptor instead.
 func (*ShareFiles) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{41}
+	return file_metastore_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ShareFiles) GetDir() string {
@@ -4784,7 +4868,7 @@ type SharedFile struct {
 
 func (x *SharedFile) Reset() {
 	*x = SharedFile{}
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4796,7 +4880,7 @@ func (x *SharedFile) String() string {
 func (*SharedFile) ProtoMessage() {}
 
 func (x *SharedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4809,7 +4893,7 @@ func (x *SharedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedFile.ProtoReflect.Descriptor instead.
 func (*SharedFile) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{42}
+	return file_metastore_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SharedFile) GetName() string {
@@ -4836,7 +4920,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4848,7 +4932,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4861,7 +4945,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{43}
+	return file_metastore_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Forget) GetDir() int64 {
@@ -4887,7 +4971,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4899,7 +4983,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4912,7 +4996,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{44}
+	return file_metastore_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Release) GetFiles() []int64 {
@@ -4931,7 +5015,7 @@ type SetSessions struct {
 
 func (x *SetSessions) Reset() {
 	*x = SetSessions{}
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4943,7 +5027,7 @@ func (x *SetSessions) String() string {
 func (*SetSessions) ProtoMessage() {}
 
 func (x *SetSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4956,7 +5040,7 @@ func (x *SetSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSessions.ProtoReflect.Descriptor instead.
 func (*SetSessions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{45}
+	return file_metastore_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetSessions) GetIds() []uint64 {
@@ -4978,7 +5062,7 @@ type ListRecord struct {
 
 func (x *ListRecord) Reset() {
 	*x = ListRecord{}
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4990,7 +5074,7 @@ func (x *ListRecord) String() string {
 func (*ListRecord) ProtoMessage() {}
 
 func (x *ListRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5003,7 +5087,7 @@ func (x *ListRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRecord.ProtoReflect.Descriptor instead.
 func (*ListRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{46}
+	return file_metastore_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListRecord) GetParts() []int64 {
@@ -5041,7 +5125,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5053,7 +5137,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5066,7 +5150,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{47}
+	return file_metastore_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SourceRecord) GetNumber() int64 {
@@ -5125,7 +5209,7 @@ type JobOptions struct {
 
 func (x *JobOptions) Reset() {
 	*x = JobOptions{}
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5137,7 +5221,7 @@ func (x *JobOptions) String() string {
 func (*JobOptions) ProtoMessage() {}
 
 func (x *JobOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5150,7 +5234,7 @@ func (x *JobOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOptions.ProtoReflect.Descriptor instead.
 func (*JobOptions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{48}
+	return file_metastore_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *JobOptions) GetReplicas() int32 {
@@ -5260,7 +5344,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5272,7 +5356,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5285,7 +5369,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{49}
+	return file_metastore_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JobProgress) GetCursor() string {
@@ -5347,7 +5431,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5359,7 +5443,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5372,7 +5456,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{50}
+	return file_metastore_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -5411,7 +5495,7 @@ type SetNamespace struct {
 
 func (x *SetNamespace) Reset() {
 	*x = SetNamespace{}
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5423,7 +5507,7 @@ func (x *SetNamespace) String() string {
 func (*SetNamespace) ProtoMessage() {}
 
 func (x *SetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5436,7 +5520,7 @@ func (x *SetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNamespace.ProtoReflect.Descriptor instead.
 func (*SetNamespace) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{51}
+	return file_metastore_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetNamespace) GetName() string {
@@ -5553,7 +5637,7 @@ type LoadEntries struct {
 
 func (x *LoadEntries) Reset() {
 	*x = LoadEntries{}
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5565,7 +5649,7 @@ func (x *LoadEntries) String() string {
 func (*LoadEntries) ProtoMessage() {}
 
 func (x *LoadEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5578,7 +5662,7 @@ func (x *LoadEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadEntries.ProtoReflect.Descriptor instead.
 func (*LoadEntries) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{52}
+	return file_metastore_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LoadEntries) GetDir() string {
@@ -5658,7 +5742,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5670,7 +5754,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5683,7 +5767,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{53}
+	return file_metastore_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Entry) GetName() string {
@@ -5790,7 +5874,7 @@ type EntryAttributes struct {
 
 func (x *EntryAttributes) Reset() {
 	*x = EntryAttributes{}
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5802,7 +5886,7 @@ func (x *EntryAttributes) String() string {
 func (*EntryAttributes) ProtoMessage() {}
 
 func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5815,7 +5899,7 @@ func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryAttributes.ProtoReflect.Descriptor instead.
 func (*EntryAttributes) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{54}
+	return file_metastore_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *EntryAttributes) GetMode() uint32 {
@@ -5863,7 +5947,7 @@ type Gone struct {
 
 func (x *Gone) Reset() {
 	*x = Gone{}
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5875,7 +5959,7 @@ func (x *Gone) String() string {
 func (*Gone) ProtoMessage() {}
 
 func (x *Gone) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5888,7 +5972,7 @@ func (x *Gone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gone.ProtoReflect.Descriptor instead.
 func (*Gone) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{55}
+	return file_metastore_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Gone) GetName() string {
@@ -5913,7 +5997,7 @@ type Reap struct {
 
 func (x *Reap) Reset() {
 	*x = Reap{}
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5925,7 +6009,7 @@ func (x *Reap) String() string {
 func (*Reap) ProtoMessage() {}
 
 func (x *Reap) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5938,7 +6022,7 @@ func (x *Reap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reap.ProtoReflect.Descriptor instead.
 func (*Reap) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{56}
+	return file_metastore_proto_rawDescGZIP(), []int{57}
 }
 
 type CreateSymlink struct {
@@ -5953,7 +6037,7 @@ type CreateSymlink struct {
 
 func (x *CreateSymlink) Reset() {
 	*x = CreateSymlink{}
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5965,7 +6049,7 @@ func (x *CreateSymlink) String() string {
 func (*CreateSymlink) ProtoMessage() {}
 
 func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5978,7 +6062,7 @@ func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlink.ProtoReflect.Descriptor instead.
 func (*CreateSymlink) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{57}
+	return file_metastore_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CreateSymlink) GetPath() string {
@@ -6022,7 +6106,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6034,7 +6118,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6047,7 +6131,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{58}
+	return file_metastore_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SetACL) GetPath() string {
@@ -6097,7 +6181,7 @@ type ACLEntry struct {
 
 func (x *ACLEntry) Reset() {
 	*x = ACLEntry{}
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6109,7 +6193,7 @@ func (x *ACLEntry) String() string {
 func (*ACLEntry) ProtoMessage() {}
 
 func (x *ACLEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6122,7 +6206,7 @@ func (x *ACLEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLEntry.ProtoReflect.Descriptor instead.
 func (*ACLEntry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{59}
+	return file_metastore_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ACLEntry) GetKind() ACLKind {
@@ -6163,7 +6247,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6175,7 +6259,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6188,7 +6272,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{60}
+	return file_metastore_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Pair) GetName() string {
@@ -6254,7 +6338,7 @@ type InodeRecord struct {
 
 func (x *InodeRecord) Reset() {
 	*x = InodeRecord{}
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6266,7 +6350,7 @@ func (x *InodeRecord) String() string {
 func (*InodeRecord) ProtoMessage() {}
 
 func (x *InodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6279,7 +6363,7 @@ func (x *InodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InodeRecord.ProtoReflect.Descriptor instead.
 func (*InodeRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{61}
+	return file_metastore_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *InodeRecord) GetContainer() int64 {
@@ -6566,7 +6650,7 @@ type ReservedRecord struct {
 
 func (x *ReservedRecord) Reset() {
 	*x = ReservedRecord{}
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6578,7 +6662,7 @@ func (x *ReservedRecord) String() string {
 func (*ReservedRecord) ProtoMessage() {}
 
 func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6591,7 +6675,7 @@ func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReservedRecord.ProtoReflect.Descriptor instead.
 func (*ReservedRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{62}
+	return file_metastore_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReservedRecord) GetTime() int64 {
@@ -6630,7 +6714,7 @@ type MountRecord struct {
 
 func (x *MountRecord) Reset() {
 	*x = MountRecord{}
-	mi := &file_metastore_proto_msgTypes[63]
+	mi := &file_metastore_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6642,7 +6726,7 @@ func (x *MountRecord) String() string {
 func (*MountRecord) ProtoMessage() {}
 
 func (x *MountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[63]
+	mi := &file_metastore_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6655,7 +6739,7 @@ func (x *MountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountRecord.ProtoReflect.Descriptor instead.
 func (*MountRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{63}
+	return file_metastore_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MountRecord) GetId() int64 {
@@ -6769,7 +6853,7 @@ type Intent struct {
 
 func (x *Intent) Reset() {
 	*x = Intent{}
-	mi := &file_metastore_proto_msgTypes[64]
+	mi := &file_metastore_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6781,7 +6865,7 @@ func (x *Intent) String() string {
 func (*Intent) ProtoMessage() {}
 
 func (x *Intent) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[64]
+	mi := &file_metastore_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6794,7 +6878,7 @@ func (x *Intent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Intent.ProtoReflect.Descriptor instead.
 func (*Intent) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{64}
+	return file_metastore_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Intent) GetFrom() string {
@@ -6843,7 +6927,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_metastore_proto_msgTypes[65]
+	mi := &file_metastore_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6855,7 +6939,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[65]
+	mi := &file_metastore_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6868,7 +6952,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{65}
+	return file_metastore_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *JobRecord) GetId() int64 {
@@ -6953,7 +7037,7 @@ type OpRecord struct {
 
 func (x *OpRecord) Reset() {
 	*x = OpRecord{}
-	mi := &file_metastore_proto_msgTypes[66]
+	mi := &file_metastore_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6965,7 +7049,7 @@ func (x *OpRecord) String() string {
 func (*OpRecord) ProtoMessage() {}
 
 func (x *OpRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[66]
+	mi := &file_metastore_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6978,7 +7062,7 @@ func (x *OpRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpRecord.ProtoReflect.Descriptor instead.
 func (*OpRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{66}
+	return file_metastore_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *OpRecord) GetKind() string {
@@ -7020,7 +7104,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_metastore_proto_msgTypes[67]
+	mi := &file_metastore_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7032,7 +7116,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[67]
+	mi := &file_metastore_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7045,7 +7129,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{67}
+	return file_metastore_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ResultRecord) GetParentId() int64 {
@@ -7130,7 +7214,7 @@ type ErrorRecord struct {
 
 func (x *ErrorRecord) Reset() {
 	*x = ErrorRecord{}
-	mi := &file_metastore_proto_msgTypes[68]
+	mi := &file_metastore_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7142,7 +7226,7 @@ func (x *ErrorRecord) String() string {
 func (*ErrorRecord) ProtoMessage() {}
 
 func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[68]
+	mi := &file_metastore_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7155,7 +7239,7 @@ func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorRecord.ProtoReflect.Descriptor instead.
 func (*ErrorRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{68}
+	return file_metastore_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ErrorRecord) GetOp() string {
@@ -7218,7 +7302,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_metastore_proto_msgTypes[69]
+	mi := &file_metastore_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7230,7 +7314,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[69]
+	mi := &file_metastore_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7243,7 +7327,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{69}
+	return file_metastore_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *State) GetFormat() uint32 {
@@ -7404,7 +7488,7 @@ var File_metastore_proto protoreflect.FileDescriptor
 
 const file_metastore_proto_rawDesc = "" +
 	"\n" +
-	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xf2\x16\n" +
+	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xae\x17\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\fR\x04opId\x12\x17\n" +
@@ -7465,7 +7549,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\x06forget\x18F \x01(\v2\x19.goosefs.metastore.ForgetH\x00R\x06forget\x12@\n" +
 	"\vshare_files\x18P \x01(\v2\x1d.goosefs.metastore.ShareFilesH\x00R\n" +
 	"shareFiles\x12L\n" +
-	"\x0fset_withholding\x18Q \x01(\v2!.goosefs.metastore.SetWithholdingH\x00R\x0esetWithholdingB\x06\n" +
+	"\x0fset_withholding\x18Q \x01(\v2!.goosefs.metastore.SetWithholdingH\x00R\x0esetWithholding\x12:\n" +
+	"\tretire_id\x18R \x01(\v2\x1b.goosefs.metastore.RetireIDH\x00R\bretireIdB\x06\n" +
 	"\x04body\"\xc4\x01\n" +
 	"\n" +
 	"CreateFile\x12\x12\n" +
@@ -7609,7 +7694,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x06reason\x18\r \x01(\tR\x06reason\x12\x1c\n" +
 	"\tdescribed\x18\x0e \x01(\x03R\tdescribed\"$\n" +
 	"\fPersistLinks\x12\x14\n" +
-	"\x05links\x18\x01 \x03(\x03R\x05links\"\xbf\x01\n" +
+	"\x05links\x18\x01 \x03(\x03R\x05links\"\xef\x01\n" +
 	"\vBeginUpload\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x03R\x04file\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -7618,7 +7703,10 @@ const file_metastore_proto_rawDesc = "" +
 	"\areceipt\x18\x05 \x01(\tR\areceipt\x12\x16\n" +
 	"\x06length\x18\x06 \x01(\x03R\x06length\x12\x14\n" +
 	"\x05early\x18\a \x01(\x03R\x05early\x12\x12\n" +
-	"\x04mode\x18\b \x01(\rR\x04mode\"\xd0\a\n" +
+	"\x04mode\x18\b \x01(\rR\x04mode\x12\x18\n" +
+	"\afollows\x18\t \x01(\bR\afollows\x12\x14\n" +
+	"\x05mount\x18\n" +
+	" \x01(\x03R\x05mount\"\xea\a\n" +
 	"\tLogRecord\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
@@ -7662,7 +7750,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\tmultipart\x18< \x01(\x03R\tmultipart\x12\x14\n" +
 	"\x05early\x18F \x01(\x03R\x05early\x12\x1d\n" +
 	"\n" +
-	"keeps_name\x18G \x01(\bR\tkeepsName\"\f\n" +
+	"keeps_name\x18G \x01(\bR\tkeepsName\x12\x18\n" +
+	"\abinding\x18H \x01(\rR\abinding\"\f\n" +
 	"\n" +
 	"ReserveIDs\"\xa6\x02\n" +
 	"\vPublishFile\x12\x12\n" +
@@ -7688,7 +7777,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\breplaces\x18\x05 \x01(\x03R\breplaces\x12\x19\n" +
 	"\bmod_time\x18\x06 \x01(\x03R\amodTime\x12\x1d\n" +
 	"\n" +
-	"block_size\x18\a \x01(\x03R\tblockSize\"F\n" +
+	"block_size\x18\a \x01(\x03R\tblockSize\"\x1a\n" +
+	"\bRetireID\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\"F\n" +
 	"\x0eSetWithholding\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x03R\x04file\x12 \n" +
 	"\vwithholding\x18\x02 \x01(\rR\vwithholding\"\x87\x04\n" +
@@ -8128,7 +8219,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -8165,49 +8256,50 @@ var file_metastore_proto_goTypes = []any{
 	(*ReserveIDs)(nil),      // 32: goosefs.metastore.ReserveIDs
 	(*PublishFile)(nil),     // 33: goosefs.metastore.PublishFile
 	(*CopyStored)(nil),      // 34: goosefs.metastore.CopyStored
-	(*SetWithholding)(nil),  // 35: goosefs.metastore.SetWithholding
-	(*PatchFile)(nil),       // 36: goosefs.metastore.PatchFile
-	(*EarlyParts)(nil),      // 37: goosefs.metastore.EarlyParts
-	(*Link)(nil),            // 38: goosefs.metastore.Link
-	(*PutObject)(nil),       // 39: goosefs.metastore.PutObject
-	(*StartMultipart)(nil),  // 40: goosefs.metastore.StartMultipart
-	(*BeginPart)(nil),       // 41: goosefs.metastore.BeginPart
-	(*AddPart)(nil),         // 42: goosefs.metastore.AddPart
-	(*AbortMultipart)(nil),  // 43: goosefs.metastore.AbortMultipart
-	(*MultipartRecord)(nil), // 44: goosefs.metastore.MultipartRecord
-	(*PartRecord)(nil),      // 45: goosefs.metastore.PartRecord
-	(*AddAccessKey)(nil),    // 46: goosefs.metastore.AddAccessKey
-	(*RemoveAccessKey)(nil), // 47: goosefs.metastore.RemoveAccessKey
-	(*AccessKeyRecord)(nil), // 48: goosefs.metastore.AccessKeyRecord
-	(*ShareFiles)(nil),      // 49: goosefs.metastore.ShareFiles
-	(*SharedFile)(nil),      // 50: goosefs.metastore.SharedFile
-	(*Forget)(nil),          // 51: goosefs.metastore.Forget
-	(*Release)(nil),         // 52: goosefs.metastore.Release
-	(*SetSessions)(nil),     // 53: goosefs.metastore.SetSessions
-	(*ListRecord)(nil),      // 54: goosefs.metastore.ListRecord
-	(*SourceRecord)(nil),    // 55: goosefs.metastore.SourceRecord
-	(*JobOptions)(nil),      // 56: goosefs.metastore.JobOptions
-	(*JobProgress)(nil),     // 57: goosefs.metastore.JobProgress
-	(*JobFailure)(nil),      // 58: goosefs.metastore.JobFailure
-	(*SetNamespace)(nil),    // 59: goosefs.metastore.SetNamespace
-	(*LoadEntries)(nil),     // 60: goosefs.metastore.LoadEntries
-	(*Entry)(nil),           // 61: goosefs.metastore.Entry
-	(*EntryAttributes)(nil), // 62: goosefs.metastore.EntryAttributes
-	(*Gone)(nil),            // 63: goosefs.metastore.Gone
-	(*Reap)(nil),            // 64: goosefs.metastore.Reap
-	(*CreateSymlink)(nil),   // 65: goosefs.metastore.CreateSymlink
-	(*SetACL)(nil),          // 66: goosefs.metastore.SetACL
-	(*ACLEntry)(nil),        // 67: goosefs.metastore.ACLEntry
-	(*Pair)(nil),            // 68: goosefs.metastore.Pair
-	(*InodeRecord)(nil),     // 69: goosefs.metastore.InodeRecord
-	(*ReservedRecord)(nil),  // 70: goosefs.metastore.ReservedRecord
-	(*MountRecord)(nil),     // 71: goosefs.metastore.MountRecord
-	(*Intent)(nil),          // 72: goosefs.metastore.Intent
-	(*JobRecord)(nil),       // 73: goosefs.metastore.JobRecord
-	(*OpRecord)(nil),        // 74: goosefs.metastore.OpRecord
-	(*ResultRecord)(nil),    // 75: goosefs.metastore.ResultRecord
-	(*ErrorRecord)(nil),     // 76: goosefs.metastore.ErrorRecord
-	(*State)(nil),           // 77: goosefs.metastore.State
+	(*RetireID)(nil),        // 35: goosefs.metastore.RetireID
+	(*SetWithholding)(nil),  // 36: goosefs.metastore.SetWithholding
+	(*PatchFile)(nil),       // 37: goosefs.metastore.PatchFile
+	(*EarlyParts)(nil),      // 38: goosefs.metastore.EarlyParts
+	(*Link)(nil),            // 39: goosefs.metastore.Link
+	(*PutObject)(nil),       // 40: goosefs.metastore.PutObject
+	(*StartMultipart)(nil),  // 41: goosefs.metastore.StartMultipart
+	(*BeginPart)(nil),       // 42: goosefs.metastore.BeginPart
+	(*AddPart)(nil),         // 43: goosefs.metastore.AddPart
+	(*AbortMultipart)(nil),  // 44: goosefs.metastore.AbortMultipart
+	(*MultipartRecord)(nil), // 45: goosefs.metastore.MultipartRecord
+	(*PartRecord)(nil),      // 46: goosefs.metastore.PartRecord
+	(*AddAccessKey)(nil),    // 47: goosefs.metastore.AddAccessKey
+	(*RemoveAccessKey)(nil), // 48: goosefs.metastore.RemoveAccessKey
+	(*AccessKeyRecord)(nil), // 49: goosefs.metastore.AccessKeyRecord
+	(*ShareFiles)(nil),      // 50: goosefs.metastore.ShareFiles
+	(*SharedFile)(nil),      // 51: goosefs.metastore.SharedFile
+	(*Forget)(nil),          // 52: goosefs.metastore.Forget
+	(*Release)(nil),         // 53: goosefs.metastore.Release
+	(*SetSessions)(nil),     // 54: goosefs.metastore.SetSessions
+	(*ListRecord)(nil),      // 55: goosefs.metastore.ListRecord
+	(*SourceRecord)(nil),    // 56: goosefs.metastore.SourceRecord
+	(*JobOptions)(nil),      // 57: goosefs.metastore.JobOptions
+	(*JobProgress)(nil),     // 58: goosefs.metastore.JobProgress
+	(*JobFailure)(nil),      // 59: goosefs.metastore.JobFailure
+	(*SetNamespace)(nil),    // 60: goosefs.metastore.SetNamespace
+	(*LoadEntries)(nil),     // 61: goosefs.metastore.LoadEntries
+	(*Entry)(nil),           // 62: goosefs.metastore.Entry
+	(*EntryAttributes)(nil), // 63: goosefs.metastore.EntryAttributes
+	(*Gone)(nil),            // 64: goosefs.metastore.Gone
+	(*Reap)(nil),            // 65: goosefs.metastore.Reap
+	(*CreateSymlink)(nil),   // 66: goosefs.metastore.CreateSymlink
+	(*SetACL)(nil),          // 67: goosefs.metastore.SetACL
+	(*ACLEntry)(nil),        // 68: goosefs.metastore.ACLEntry
+	(*Pair)(nil),            // 69: goosefs.metastore.Pair
+	(*InodeRecord)(nil),     // 70: goosefs.metastore.InodeRecord
+	(*ReservedRecord)(nil),  // 71: goosefs.metastore.ReservedRecord
+	(*MountRecord)(nil),     // 72: goosefs.metastore.MountRecord
+	(*Intent)(nil),          // 73: goosefs.metastore.Intent
+	(*JobRecord)(nil),       // 74: goosefs.metastore.JobRecord
+	(*OpRecord)(nil),        // 75: goosefs.metastore.OpRecord
+	(*ResultRecord)(nil),    // 76: goosefs.metastore.ResultRecord
+	(*ErrorRecord)(nil),     // 77: goosefs.metastore.ErrorRecord
+	(*State)(nil),           // 78: goosefs.metastore.State
 }
 var file_metastore_proto_depIdxs = []int32{
 	9,  // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
@@ -8219,10 +8311,10 @@ var file_metastore_proto_depIdxs = []int32{
 	15, // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
 	16, // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
 	17, // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	60, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	64, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	65, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	66, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	61, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	65, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	66, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	67, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
 	20, // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
 	21, // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
 	22, // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
@@ -8230,84 +8322,85 @@ var file_metastore_proto_depIdxs = []int32{
 	24, // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
 	32, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
 	33, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	59, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	60, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
 	25, // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
 	26, // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
 	30, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
-	36, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
-	38, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
-	52, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
-	53, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
+	37, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
+	39, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
+	53, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
+	54, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
 	18, // 28: goosefs.metastore.Command.replace_secrets:type_name -> goosefs.metastore.ReplaceSecrets
-	39, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
-	40, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
-	42, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
-	43, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
-	46, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
-	47, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
+	40, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
+	41, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
+	43, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
+	44, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
+	47, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
+	48, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
 	29, // 35: goosefs.metastore.Command.persist_links:type_name -> goosefs.metastore.PersistLinks
 	34, // 36: goosefs.metastore.Command.copy_stored:type_name -> goosefs.metastore.CopyStored
-	41, // 37: goosefs.metastore.Command.begin_part:type_name -> goosefs.metastore.BeginPart
-	51, // 38: goosefs.metastore.Command.forget:type_name -> goosefs.metastore.Forget
-	49, // 39: goosefs.metastore.Command.share_files:type_name -> goosefs.metastore.ShareFiles
-	35, // 40: goosefs.metastore.Command.set_withholding:type_name -> goosefs.metastore.SetWithholding
-	4,  // 41: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
-	4,  // 42: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	68, // 43: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	68, // 44: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
-	5,  // 45: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 46: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	68, // 47: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
-	19, // 48: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
-	48, // 49: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
-	68, // 50: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
-	0,  // 51: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	56, // 52: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	57, // 53: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
-	1,  // 54: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
-	28, // 55: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
-	27, // 56: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
-	37, // 57: goosefs.metastore.PatchFile.early:type_name -> goosefs.metastore.EarlyParts
-	45, // 58: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
-	48, // 59: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
-	50, // 60: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
-	69, // 61: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
-	5,  // 62: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,  // 63: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	58, // 64: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	68, // 65: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,  // 66: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 67: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 68: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	61, // 69: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	63, // 70: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	62, // 71: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
-	68, // 72: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
-	2,  // 73: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	67, // 74: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,  // 75: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,  // 76: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	68, // 77: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	67, // 78: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	67, // 79: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	68, // 80: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,  // 81: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 82: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 83: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	72, // 84: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,  // 85: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	56, // 86: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,  // 87: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	57, // 88: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	75, // 89: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	76, // 90: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	69, // 91: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	71, // 92: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	93, // [93:93] is the sub-list for method output_type
-	93, // [93:93] is the sub-list for method input_type
-	93, // [93:93] is the sub-list for extension type_name
-	93, // [93:93] is the sub-list for extension extendee
-	0,  // [0:93] is the sub-list for field type_name
+	42, // 37: goosefs.metastore.Command.begin_part:type_name -> goosefs.metastore.BeginPart
+	52, // 38: goosefs.metastore.Command.forget:type_name -> goosefs.metastore.Forget
+	50, // 39: goosefs.metastore.Command.share_files:type_name -> goosefs.metastore.ShareFiles
+	36, // 40: goosefs.metastore.Command.set_withholding:type_name -> goosefs.metastore.SetWithholding
+	35, // 41: goosefs.metastore.Command.retire_id:type_name -> goosefs.metastore.RetireID
+	4,  // 42: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
+	4,  // 43: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
+	69, // 44: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	69, // 45: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	5,  // 46: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 47: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	69, // 48: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	19, // 49: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
+	49, // 50: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
+	69, // 51: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
+	0,  // 52: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
+	57, // 53: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	58, // 54: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	1,  // 55: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
+	28, // 56: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
+	27, // 57: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
+	38, // 58: goosefs.metastore.PatchFile.early:type_name -> goosefs.metastore.EarlyParts
+	46, // 59: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
+	49, // 60: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
+	51, // 61: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
+	70, // 62: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
+	5,  // 63: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,  // 64: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	59, // 65: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	69, // 66: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,  // 67: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 68: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 69: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	62, // 70: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	64, // 71: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	63, // 72: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
+	69, // 73: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
+	2,  // 74: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	68, // 75: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,  // 76: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,  // 77: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	69, // 78: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	68, // 79: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	68, // 80: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	69, // 81: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,  // 82: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 83: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 84: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	73, // 85: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,  // 86: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	57, // 87: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,  // 88: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	58, // 89: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	76, // 90: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	77, // 91: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	70, // 92: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	72, // 93: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	94, // [94:94] is the sub-list for method output_type
+	94, // [94:94] is the sub-list for method input_type
+	94, // [94:94] is the sub-list for extension type_name
+	94, // [94:94] is the sub-list for extension extendee
+	0,  // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -8357,6 +8450,7 @@ func file_metastore_proto_init() {
 		(*Command_Forget)(nil),
 		(*Command_ShareFiles)(nil),
 		(*Command_SetWithholding)(nil),
+		(*Command_RetireId)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -8364,7 +8458,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   70,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -9,6 +9,7 @@ import (
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -38,19 +39,20 @@ func (s *filesService) BeginEarly(ctx context.Context, req *clusterpb.EarlyUploa
 	return begun, s.core.Rights.Conceal(ctx, err)
 }
 
-// SendEarly has workers send parts of such an upload. They are bytes that the caller has written, and has not published.
+// SendEarly has workers send parts of such an upload. They are bytes that the caller has written and has not published, or those of the
+// file itself.
 func (s *filesService) SendEarly(ctx context.Context, req *clusterpb.EarlyUpload) (ended *clusterpb.EarlyUpload, err error) {
 	f, err := s.writable(ctx, "upload", req.GetNumber())
 	if err != nil {
 		return nil, err
 	}
-	allowed := map[int64]bool{}
+	allowed := map[int64]bool{f.ID: true}
 	for _, p := range req.GetParts() {
 		if allowed[p.GetSource()] {
 			continue
 		}
-		if !s.core.Store.Reserved(p.GetSource()) {
-			return nil, fserr.New("upload", f.Path, syscall.EINVAL, "File id %d is not reserved", p.GetSource())
+		if !s.core.Store.Reserved(p.GetSource()) { // no part is made of it. It may be an earlier version
+			continue
 		}
 		if err := s.core.Rights.AllowFound(ctx, f.Path, &clusterpb.PublishRequest{Path: f.Path, Over: clusterpb.PublishRequest_THIS_FILE, Id: p.GetSource()}); err != nil {
 			return nil, err
@@ -58,7 +60,7 @@ func (s *filesService) SendEarly(ctx context.Context, req *clusterpb.EarlyUpload
 		allowed[p.GetSource()] = true
 	}
 	err = s.core.WithLog(func(l *writeback.Log) (err error) {
-		ended, err = l.SendEarly(ctx, req, core.RoundBlockSize(0, s.core.Options.BlockSize))
+		ended, err = l.SendEarly(ctx, req, f, core.RoundBlockSize(0, s.core.Options.BlockSize))
 		return err
 	})
 	return ended, err
@@ -73,7 +75,7 @@ func (s *filesService) AbortEarly(ctx context.Context, req *clusterpb.EarlyUploa
 }
 
 // sealEarly gives a patch the early upload that its request names, if any.
-func (s *filesService) sealEarly(c *metastore.PatchFile, early *clusterpb.EarlyUpload) error {
+func (s *filesService) sealEarly(ctx context.Context, c *metastore.PatchFile, f metastore.File, early *clusterpb.EarlyUpload) error {
 	if early == nil {
 		return nil
 	}
@@ -82,7 +84,10 @@ func (s *filesService) sealEarly(c *metastore.PatchFile, early *clusterpb.EarlyU
 	}
 	return s.core.WithLog(func(l *writeback.Log) (err error) {
 		c.Early, err = l.SealEarly(early, c.Size)
-		return err
+		if err != nil || !early.GetThrough() || s.core.Store.RecordOf(f.ID, metastore.Put) == nil {
+			return err
+		}
+		return l.SetWithholding(ctx, &f.Inode, metastore.WithheldOpen, wire.ClientOf(ctx)) // a place that a close has kept would never start
 	})
 }
 
@@ -100,4 +105,12 @@ func (s *filesService) applyPatch(ctx context.Context, c metastore.PatchFile, at
 		return result, err
 	}
 	return s.core.Change(ctx, change) // a repeated operation gets the result of the first
+}
+
+// awaitStored returns when the under file system has the version of a patch under its name. An upload may have had another.
+func (s *filesService) awaitStored(ctx context.Context, patched *metastore.Result, uploaded bool) error {
+	if err := s.core.AwaitFile(ctx, patched.Inode.ID, patched.Path); err != nil || !uploaded {
+		return err
+	}
+	return s.core.Rights.Conceal(ctx, s.core.WithLog(func(l *writeback.Log) error { return l.AwaitMove(ctx, patched.Inode.ID) }))
 }

@@ -35,7 +35,7 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 	if makesBase {
 		_ = s.core.WithLog(func(l *writeback.Log) error { l.AwaitPatch(c.Number); return nil }) // or the change fails too
 	}
-	if err := s.sealEarly(&c, req.GetEarly()); err != nil {
+	if err := s.sealEarly(ctx, &c, f, req.GetEarly()); err != nil {
 		return nil, err
 	}
 	result, err := s.applyPatch(wire.WithQuiet(ctx, req.GetQuiet()), c, f.Path)
@@ -53,16 +53,17 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 		t.Rivals.Record(s.core.Log, f, n)
 	}
 	switch {
-	case !c.Persist, c.Early.Receipt != "":
+	case !c.Persist:
 	case n.Withheld:
 		reply.Unfinished = true
 	case core.WritesThrough(kind) && !req.GetUnasked():
-		if err := s.core.AwaitFile(ctx, n.ID, result.Path); err != nil {
+		if err := s.awaitStored(ctx, result, req.GetEarly() != nil); err != nil {
 			if _, failed := errors.AsType[*metastore.Error](err); !failed {
 				return nil, err
 			}
 			reply.Unstored, reply.UnstoredErrno = err.Error(), int32(fserr.Errno(err))
 		}
+	case c.Early.Receipt != "":
 	case req.GetUnasked() || req.GetOpen() && n.Patched && n.Length > metastore.OwnBytes:
 		reply.Unfinished = true
 		_ = s.core.WithLog(func(l *writeback.Log) error { l.Open(n.ID); return nil }) // another leader does not wait

@@ -18,6 +18,9 @@ func (s *fileService) RemoveBlocks(ctx context.Context, req *pb.RemoveBlocksPReq
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
+	if err := s.retire(ctx, req.GetBlockIds()); err != nil { // first, so that nobody publishes them after the following checks
+		return nil, err
+	}
 	for _, block := range req.GetBlockIds() {
 		if block <= 0 {
 			return nil, fserr.Path("remove", fmt.Sprint("block ", block), syscall.EINVAL)
@@ -41,4 +44,16 @@ func (s *fileService) RemoveBlocks(ctx context.Context, req *pb.RemoveBlocksPReq
 	}
 	err := s.core.Workers.RunOnAll(ctx, &clusterpb.WorkerOrders{FreeBlocks: req.GetBlockIds()})
 	return &pb.RemoveBlocksPResponse{}, err
+}
+
+// retire ends the reservations of the ids of some blocks. Otherwise a worker that is away would keep its share for a day.
+func (s *fileService) retire(ctx context.Context, blocks []int64) error {
+	for _, block := range blocks {
+		if id := wire.FileID(block); block > 0 && s.core.Store.Reserved(id) && s.core.TryFormat(ctx, metastore.FollowsFormat) {
+			if _, err := s.core.ProposeReserved(ctx, metastore.RetireID{Header: s.core.Header(), ID: id}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

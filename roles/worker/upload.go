@@ -106,12 +106,13 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 	case order.GetPut() != nil:
 		told.Receipt, err = sendPut(ctx, bucket, order, from, w.masters.ConfirmPut)
 	default:
-		told.Receipts, err = sendParts(ctx, bucket, src, order, from)
+		told.Receipts, err = w.makeParts(ctx, bucket, src, order, from)
 	}
 	return err
 }
 
-// fill sends all bytes of an upload: those of a file, or of parts that wait in hidden files.
+// fill sends all bytes of an upload as one stream: those of a file, or of parts that wait in hidden files. It is for stores that take no
+// numbered parts, and for leaders of release 0.6 and before.
 func (w *Worker) fill(ctx context.Context, src *source, from *pendingFile, parts []string, told *clusterpb.PersistedRequest) error {
 	release, err := w.uploads.memory.Acquire(ctx, uploadMemory(from.info.Length))
 	if err != nil {

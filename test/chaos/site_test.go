@@ -30,18 +30,23 @@ type site struct {
 	point            string
 	folder           *disk
 	s3               *s3test.Gateway
+	store            *restartable // runs s3
+	tight            bool         // the cache and the mount's folder for drafts are smaller than a huge file
 	bucket           string
 	stores           map[string]string // folders with what each store has, by the name of its mount
 	fs               *client.FS
 }
 
-func newSite(t *testing.T) *site {
+func newSite(t *testing.T, tight bool) *site {
 	p := executable(t)
 	_, err := exec.LookPath("mkfs.ext4")
 	program.Need(t, err)
 	dir, err := os.MkdirTemp("", "goosefs-chaos-writes-")
 	must(t, err)
-	s := &site{point: filepath.Join(dir, "mnt")}
+	s, quota := &site{point: filepath.Join(dir, "mnt"), tight: tight}, "200MB"
+	if tight {
+		quota = "40MB"
+	}
 	t.Cleanup(func() { s.close(t, dir) })
 	names := map[string]string{}
 	for i, name := range []string{"m0", "m1", "m2", "w0", "w1", "s3"} {
@@ -65,16 +70,24 @@ func newSite(t *testing.T) *site {
 	}
 	for _, name := range []string{"w0", "w1"} {
 		const tier = "-Dgoosefs.worker.tieredstore.level0."
-		s.workers = append(s.workers, add("worker", name, device, tier+"alias=SSD", tier+"dirs.quota=200MB", tier+"dirs.path="+filepath.Join(dir, name, "cache"),
+		s.workers = append(s.workers, add("worker", name, device, tier+"alias=SSD", tier+"dirs.quota="+quota, tier+"dirs.path="+filepath.Join(dir, name, "cache"),
 			"-Dgoosefs.worker.data.server.domain.socket.address="+filepath.Join(dir, name+".socket"), "-Dgoosefs.locality.node="+name))
 	}
-	s.mount = add("fuse", "fuse", folder, "-Dgoosefs.locality.node=w0", "-o", "rw", s.point)
+	s.mount = add("fuse", "fuse", memory, "-Dgoosefs.locality.node=w0", "-Dgoosefs.fuse.drafts.folder="+filepath.Join(dir, "fuse"), "-o", "rw", s.point)
+	if tight {
+		must(t, unix.Mount("", s.mount.disk.dir, "", unix.MS_REMOUNT, "size=80m"))
+	}
 	s.folder, err = newDisk(device, filepath.Join(dir, "folder"))
 	must(t, err)
 	s.stores = map[string]string{"folder": filepath.Join(s.folder.dir, "data")}
 	must(t, errors.Join(os.Mkdir(s.point, 0o755), os.Mkdir(s.stores["folder"], 0o755), os.Mkdir(filepath.Join(dir, "s3"), 0o755)))
 	unix.Sync()
-	s.s3 = s3test.StartOn(t, filepath.Join(dir, "s3"), names["s3"]+":19000", "owner", "owners-secret")
+	s.store = &restartable{TB: t}
+	s.store.start = func() {
+		s.s3 = s3test.StartOn(s.store, filepath.Join(dir, "s3"), names["s3"]+":19000", "owner", "owners-secret")
+	}
+	s.store.start()
+	t.Cleanup(func() { s.store.kill() })
 	s.bucket = s.s3.Bucket(t)
 	s.stores["bucket"] = filepath.Join(dir, "s3", s.bucket)
 	s.fs, err = client.New(client.Config{Masters: masters, Network: wire.TCP{Hosts: names}, Login: auth.Self()})
@@ -85,6 +98,14 @@ func newSite(t *testing.T) *site {
 	must(t, s.fs.Mount(t.Context(), "/folder", s.stores["folder"], client.MountOptions{}))
 	return s
 }
+
+// restartable is a test that can end a server before its own end.
+type restartable struct {
+	testing.TB
+	start, kill func()
+}
+
+func (r *restartable) Cleanup(kill func()) { r.kill = kill }
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -124,22 +145,37 @@ func (s *site) killMount() error {
 	if p := s.mount.running(); p != nil {
 		s.mount.expect()
 		s.mount.pause()
-		lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.Pid()))
-		for _, list := range lists {
-			text, _ := os.ReadFile(list)
-			for child := range strings.FieldsSeq(string(text)) {
-				var pid int
-				if _, err := fmt.Sscan(child, &pid); err == nil {
-					syscall.Kill(pid, syscall.SIGKILL)
-				}
-			}
-		}
+		killChildren(p.Pid())
 		s.mount.kill()
 	}
 	if err := unix.Unmount(s.point, unix.MNT_DETACH|unix.MNT_FORCE); err != nil && err != unix.EINVAL {
 		return err
 	}
 	return nil
+}
+
+func killChildren(parent int) {
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent))
+	for _, list := range lists {
+		text, _ := os.ReadFile(list)
+		for child := range strings.FieldsSeq(string(text)) {
+			var pid int
+			if _, err := fmt.Sscan(child, &pid); err == nil {
+				syscall.Kill(pid, syscall.SIGKILL)
+			}
+		}
+	}
+}
+
+// remount mounts again when all processes of the mount were killed. It then removes their drafts, as an operator would.
+func (s *site) remount() error {
+	left, _ := filepath.Glob(filepath.Join(s.mount.disk.dir, "goosefs-drafts-*"))
+	errs := []error{s.heal()}
+	_, _ = os.Stat(filepath.Join(s.point, "bucket")) // it has looked at them when it answers
+	for _, dir := range left {
+		errs = append(errs, os.RemoveAll(dir))
+	}
+	return errors.Join(errs...)
 }
 
 // close ends all. The logs of a test that has failed stay.

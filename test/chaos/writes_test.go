@@ -24,7 +24,8 @@ const (
 )
 
 // TestWrites has programs write through a mount, to a folder and to a bucket, while processes are killed or paused and power is cut.
-// After each round the mount and the stores must have what the programs have left, and nothing else. In the end no upload has parts.
+// After each round the mount and the stores must have what the programs have left, and nothing else. In the end no upload has parts,
+// and no worker keeps a block. For half of the time, some files are larger than the cache and the mount's folder.
 func TestWrites(t *testing.T) {
 	if said.writes == 0 {
 		t.Skip("it takes minutes: make write-chaos")
@@ -34,10 +35,15 @@ func TestWrites(t *testing.T) {
 		seed = rand.Uint64() >> 16
 	}
 	t.Logf("seed %d", seed)
-	s, rng := newSite(t), rand.New(rand.NewPCG(seed, 0))
+	rng := rand.New(rand.NewPCG(seed, 0))
+	t.Run("roomy", func(t *testing.T) { newSite(t, false).write(t, said.writes/2, rng) })
+	t.Run("tight", func(t *testing.T) { newSite(t, true).write(t, said.writes/2, rng) })
+}
+
+func (s *site) write(t *testing.T, lasts time.Duration, rng *rand.Rand) {
 	counts := map[string]int{}
-	for round, end := 0, time.Now().Add(said.writes); time.Now().Before(end); round++ {
-		if err := s.round(fmt.Sprint("round-", round), min(roundLasts, said.writes), rng, counts); err != nil {
+	for round, end := 0, time.Now().Add(lasts); time.Now().Before(end); round++ {
+		if err := s.round(fmt.Sprint("round-", round), min(roundLasts, lasts), rng, counts); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
 		counts["rounds"]++
@@ -59,7 +65,11 @@ func (s *site) round(name string, lasts time.Duration, rng *rand.Rand, counts ma
 			if err == nil {
 				err = p.WriteCheckpoints()
 			}
-			if err == nil && store == "bucket" && i == 0 {
+			switch {
+			case err != nil || store != "bucket" || i > 0:
+			case s.tight:
+				err = p.WriteHuge()
+			default:
 				err = p.WriteLarge()
 			}
 			if err != nil {
@@ -76,7 +86,11 @@ func (s *site) round(name string, lasts time.Duration, rng *rand.Rand, counts ma
 			counts["faults during an upload with parts"]++
 		}
 		fmt.Println(time.Now().Format("15:04:05.000"), f.name)
-		if err := errors.Join(f.inject(rng), s.heal()); err != nil {
+		err := f.inject(rng)
+		if s.mount.running() == nil {
+			err = errors.Join(err, s.remount())
+		}
+		if err := errors.Join(err, s.heal()); err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
 		}
 		counts[f.name]++
@@ -143,7 +157,25 @@ func (s *site) endEmpty() error {
 	if len(keys) > 0 {
 		wrong = append(wrong, fmt.Errorf("uploads with parts are left over: %q", keys))
 	}
-	return errors.Join(append(wrong, err)...)
+	return errors.Join(append(wrong, err, s.awaitFreeCache())...)
+}
+
+// awaitFreeCache returns nil when the workers can evict all that they have.
+func (s *site) awaitFreeCache() error {
+	for until := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
+		workers, err := s.fs.Workers(context.Background())
+		var kept int64
+		for _, w := range workers {
+			kept += w.Tiers[0].Used - w.Tiers[0].Evictable
+		}
+		if err == nil && kept == 0 {
+			return nil
+		}
+		if time.Now().After(until) {
+			files, _ := command("find", s.workers[0].disk.dir, s.workers[1].disk.dir, "-type", "f", "-size", "+1", "-printf", "%TT %s %P\n")
+			return fmt.Errorf("the workers keep %d bytes: %v\n%s", kept, err, files)
+		}
+	}
 }
 
 // awaitParts reports whether an upload has parts, now or within a time.
@@ -181,6 +213,13 @@ func (s *site) faults() []siteFault {
 		{"kill-masters", func(*rand.Rand) error { return kill(s.masters...) }},
 		{"kill-worker", func(rng *rand.Rand) error { return kill(worker(rng)) }},
 		{"kill-mount", func(*rand.Rand) error { return s.killMount() }},
+		{"kill-mount-process", func(*rand.Rand) error { killChildren(s.mount.running().Pid()); return nil }},
+		{"kill-store", func(rng *rand.Rand) error {
+			s.store.kill()
+			time.Sleep(time.Duration(rng.IntN(5)) * time.Second)
+			s.store.start()
+			return nil
+		}},
 		{"pause-leader", func(*rand.Rand) error { return pauseFor(s.leader(), 3*time.Second) }},
 		{"pause-old-leader", func(*rand.Rand) error { return s.pauseUntilReplaced() }},
 		{"pause-worker", func(rng *rand.Rand) error { return pauseFor(worker(rng), time.Duration(1+rng.IntN(12))*time.Second) }},

@@ -24,6 +24,9 @@ type Bucket struct {
 	// Refuse, if not nil, is asked about each key of each request. An answer other than nil is sent in place of the store's.
 	// It must not call the bucket.
 	Refuse func(Request) *Refusal
+	// Crash, if not nil, is asked about each completion. If it returns true the request fails, and the upload is gone without an object.
+	// A repetition is then answered with success, as by MinIO when it was killed at that moment. It must not call the bucket.
+	Crash func(Request) bool
 
 	rules Rules
 	mu    struct {
@@ -32,6 +35,7 @@ type Bucket struct {
 		past      map[string][]former // oldest first
 		written   map[string]time.Time
 		uploads   map[string]*upload
+		crashed   map[string]bool // by the id of the upload
 		begun     int
 		versioned bool
 		asked     map[Op]int
@@ -49,7 +53,7 @@ type former struct {
 func New(rules Rules) *Bucket {
 	b := &Bucket{rules: rules}
 	b.mu.objects, b.mu.past, b.mu.written = map[string]*Object{}, map[string][]former{}, map[string]time.Time{}
-	b.mu.uploads, b.mu.asked = map[string]*upload{}, map[Op]int{}
+	b.mu.uploads, b.mu.crashed, b.mu.asked = map[string]*upload{}, map[string]bool{}, map[Op]int{}
 	return b
 }
 

@@ -49,12 +49,18 @@ func (b *Bucket) serveUpload(w http.ResponseWriter, r Request, body []byte) *Ref
 	id := r.URL.Query().Get("uploadId")
 	u := b.mu.uploads[id]
 	switch {
+	case r.Op == Complete && b.mu.crashed[id]:
+		writeXML(w, "CompleteMultipartUploadResult", struct{ Bucket, ETag string }{"bucket", quoted(strings.Repeat("f", 32) + "-1")})
 	case u == nil || u.key != r.Key:
 		return &Refusal{http.StatusNotFound, "NoSuchUpload"}
 	case r.Op == Part:
 		return b.putPart(w, r, u, body)
 	case r.Op == Abort:
 		w.WriteHeader(http.StatusNoContent)
+	case b.Crash != nil && b.Crash(r):
+		b.mu.crashed[id] = true
+		delete(b.mu.uploads, id)
+		return &Refusal{http.StatusServiceUnavailable, "ServiceUnavailable"}
 	default:
 		if no := b.complete(w, r, u, body); no != nil {
 			return no

@@ -35,6 +35,8 @@ func Main() {
 				w.mayCheckpoint.Store(true)
 			case "large":
 				w.mayWriteLarge.Store(true)
+			case "huge":
+				w.mayWriteHuge.Store(true)
 			}
 		}
 		close(stop)
@@ -111,6 +113,12 @@ func (p *Program) WriteCheckpoints() error {
 // WriteLarge has the program also write files of several parts slowly, and change, sync, rename or remove some before their close.
 func (p *Program) WriteLarge() error {
 	_, err := fmt.Fprintln(p.stop, "large")
+	return err
+}
+
+// WriteHuge has the program also write files of 96 MiB, and pause, sync, rename, link or remove them or their folders in the middle.
+func (p *Program) WriteHuge() error {
+	_, err := fmt.Fprintln(p.stop, "huge")
 	return err
 }
 

@@ -31,7 +31,7 @@ type writer struct {
 	checkpoints int
 	err         error // why it has given up
 
-	mayCheckpoint, mayWriteLarge atomic.Bool
+	mayCheckpoint, mayWriteLarge, mayWriteHuge atomic.Bool
 }
 
 func newWriter(dir string, seed uint64) *writer {
@@ -59,6 +59,10 @@ func (w *writer) run(stop <-chan struct{}, out *json.Encoder) error {
 func (w *writer) step() {
 	if w.mayWriteLarge.Load() && w.r.IntN(4) == 0 {
 		w.writeLarge()
+		return
+	}
+	if w.mayWriteHuge.Load() && w.r.IntN(4) == 0 {
+		w.writeHuge()
 		return
 	}
 	files := slices.DeleteFunc(slices.Sorted(maps.Keys(w.tree)), func(name string) bool { return !strings.HasPrefix(name, "f") })

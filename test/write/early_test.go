@@ -2,7 +2,6 @@ package write
 
 import (
 	"bytes"
-	"math"
 	"slices"
 	"strings"
 	"syscall"
@@ -58,8 +57,34 @@ func TestEarlyUploads(t *testing.T) {
 			succeeds(t, b.fs.Rename(t.Context(), "/b/f", "/b/g"))
 			b.close(d)
 			b.flush()
-			b.want("f", nil, 0)
+			b.want("f", nil, 1)
 			b.want("g", data, 1)
+			b.wantSent(len(data))
+		},
+		"first name used again": func(t *testing.T, b *farBucket, d *draft.File) {
+			succeeds(t, b.fs.Rename(t.Context(), "/b/f", "/b/g"))
+			b.close(b.open("f", []byte("next")))
+			b.close(d)
+			b.flush()
+			b.want("f", []byte("next"), 2) // the first write tests the condition
+			b.want("g", data, 1)
+		},
+		"completion confirmed falsely": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.crashOnce()
+			b.close(d)
+			b.flush()
+			b.want("f", data, 1)
+		},
+		"completion confirmed falsely to a new leader": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.crashOnce()
+			b.close(d)
+			for b.crashes.Load() {
+				time.Sleep(time.Millisecond)
+			}
+			b.cluster.StopMaster(0)
+			b.cluster.StartMaster(0)
+			b.flush()
+			b.want("f", data, 1)
 		},
 		"given a time": func(t *testing.T, b *farBucket, d *draft.File) {
 			d.SetTime(time.Unix(1234, 0))
@@ -175,8 +200,18 @@ func TestFilesLargerThanTheCache(t *testing.T) {
 			succeeds(t, b.fs.Rename(t.Context(), "/b/f", "/b/g"))
 			b.close(d)
 			b.flush()
-			b.want("f", nil, 0)
-			b.want("g", data, math.MaxInt)
+			b.want("f", nil, 0) // its old object has left the key, so the upload is begun anew
+			b.want("g", data, 2)
+		},
+		"completion confirmed falsely": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.crashOnce()
+			b.close(d)
+			b.want("f", data, 1)
+		},
+		"aborted by hand": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.abortUpload()
+			b.close(d)
+			b.want("f", data, 1)
 		},
 		"another program": func(t *testing.T, b *farBucket, d *draft.File) {
 			defer d.Close()
@@ -239,10 +274,21 @@ func TestFilesLargerThanTheCacheAndTheDisk(t *testing.T) {
 		},
 		"upload lost": func(t *testing.T, b *farBucket, d *draft.File, _ string) {
 			defer d.Close()
-			wait.Until(t, "the upload is aborted", func() bool { return b.Uploads() == 0 })
-			wants(t, d.Publish(t.Context(), ""), syscall.EIO, "larger than the cache")
+			b.crashOnce()
+			wants(t, d.Publish(t.Context(), ""), syscall.ENOSPC, "has lost its upload")
+			time.Sleep(2 * time.Second)
 			_, err := d.ReadAt(t.Context(), make([]byte, 1), 2*mib)
 			wants(t, err, syscall.EIO, "larger than the cache")
+			b.want("f", []byte("old"), 0)
+		},
+		"aborted by hand": func(t *testing.T, b *farBucket, d *draft.File, _ string) {
+			defer d.Close()
+			b.abortUpload()
+			parts := b.Asked(standin.Part)
+			wants(t, d.Publish(t.Context(), ""), syscall.EIO, "the upload is lost")
+			if vain := b.Asked(standin.Part) - parts; vain > 200 {
+				t.Errorf("%d parts were sent in vain", vain)
+			}
 			b.want("f", []byte("old"), 0)
 		},
 		"next process": func(t *testing.T, b *farBucket, d *draft.File, dir string) {
@@ -258,11 +304,7 @@ func TestFilesLargerThanTheCacheAndTheDisk(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk := t.TempDir()
-			if err := syscall.Mount("none", disk, "tmpfs", 0, "size=32m"); err != nil {
-				t.Skipf("cannot mount a tmpfs: %v", err)
-			}
-			defer syscall.Unmount(disk, syscall.MNT_DETACH)
+			disk := smallDisk(t)
 			withFarBucket(t, "amazon", rolestest.Options{Quota: 12 * mib}, func(t *testing.T, b *farBucket) {
 				b.Put("f", []byte("old"))
 				succeeds(t, b.files.Resume(disk+"/drafts", nil))

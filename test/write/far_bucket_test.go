@@ -3,10 +3,14 @@ package write
 import (
 	"bytes"
 	"cmp"
+	"context"
+	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,6 +33,8 @@ type farBucket struct {
 	cluster *rolestest.Cluster
 	fs      *client.FS
 	files   *draft.Files
+	session *client.Session // nil: there is none, and no timer runs
+	crashes atomic.Bool     // at the next completion
 
 	mu                 sync.Mutex
 	fault              farFault
@@ -51,6 +57,7 @@ func withFarBucket(t *testing.T, profile string, o rolestest.Options, test func(
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := &farBucket{Bucket: standin.New(standin.Store(profile)), t: t, versions: map[string]int{}}
+		b.Crash = func(standin.Request) bool { return b.crashes.Swap(false) }
 		o.Masters, o.Workers, o.BlockSize, o.Quota, o.Simulated, o.NoRoot = max(o.Masters, 1), max(o.Workers, 1), 2*mib, cmp.Or(o.Quota, 256*mib), true, true
 		o.OpenUFS = func(uri string, _ map[string]string) (ufs.UFS, string, error) {
 			b.mu.Lock()
@@ -72,6 +79,29 @@ func withFarBucket(t *testing.T, profile string, o rolestest.Options, test func(
 	})
 }
 
+type deafMount struct{}
+
+func (deafMount) Changed([]string, []int64, bool) {}
+func (deafMount) Settle(context.Context)          {}
+
+// useSession has the files behave as those of a mount, until stop.
+func (b *farBucket) useSession() (stop func()) {
+	var running sync.WaitGroup
+	ctx, cancel := context.WithCancel(b.t.Context())
+	b.session = b.fs.NewSession(1, deafMount{})
+	b.session.Declare(client.Interest{Root: "/", Directories: func() []string { return nil }})
+	b.files.UseSession(b.session)
+	running.Go(func() { _ = b.session.Run(ctx) })
+	running.Go(func() { b.files.Run(ctx, func(path string, err error) { b.t.Errorf("%s: %v", path, err) }) })
+	return func() { cancel(); running.Wait() }
+}
+
+// register tells the leader that a file is being written.
+func (b *farBucket) register(d *draft.File) {
+	b.session.Open(b.t.Context(), d.Number(), nil)
+	b.session.OpenForWriting(d.Number())
+}
+
 func (l *farLine) RoundTrip(r *http.Request) (*http.Response, error) {
 	b, req := l.bucket, standin.Parse(r)
 	b.mu.Lock()
@@ -83,12 +113,14 @@ func (l *farLine) RoundTrip(r *http.Request) (*http.Response, error) {
 			return answer, err
 		}
 	}
+	before := b.Objects()[req.Key]
 	answer, err := b.Bucket.RoundTrip(r)
+	changed := b.Objects()[req.Key] != before
 	b.mu.Lock()
 	if err == nil && (req.Op == standin.Put || req.Op == standin.Part) {
 		l.sent += r.ContentLength
 	}
-	if err == nil && answer.StatusCode == http.StatusOK && (req.Op == standin.Put || req.Op == standin.Complete || req.Op == standin.Copy) {
+	if changed && (req.Op == standin.Put || req.Op == standin.Complete || req.Op == standin.Copy) {
 		b.versions[req.Key]++
 	}
 	b.flying++
@@ -135,6 +167,16 @@ func (b *farBucket) refuse(op standin.Op) {
 		return &http.Response{StatusCode: http.StatusForbidden, Body: io.NopCloser(strings.NewReader("<Error><Code>AccessDenied</Code></Error>")), Request: r.Request}, nil
 	})
 }
+
+// abortUpload does what an operator or a lifecycle rule may do to the upload of f.
+func (b *farBucket) abortUpload() {
+	for id := 1; b.Uploads() > 0; id++ {
+		b.Bucket.RoundTrip(httptest.NewRequest(http.MethodDelete, fmt.Sprint("http://store.invalid/bucket/f?uploadId=", id), nil))
+	}
+}
+
+// crashOnce has the bucket lose the upload that is completed next, and confirm the repetition.
+func (b *farBucket) crashOnce() { b.crashes.Store(true) }
 
 func (b *farBucket) sent() (all, byLeader int64) {
 	b.mu.Lock()

@@ -17,6 +17,7 @@ const (
 	directory content = -1
 	empty     content = -2
 	garbage   content = -3 // nobody has written these bytes
+	partial   content = -4 // the beginning of a stream
 )
 
 // firstLink is added to the number of a version that is a symbolic link. Its bytes are its target.
@@ -28,7 +29,7 @@ func (c content) String() string {
 	if c > 0 {
 		return fmt.Sprint("#", int(c))
 	}
-	return [...]string{"nothing", "a directory", "an empty file", "bytes that nobody wrote"}[-c]
+	return [...]string{"nothing", "a directory", "an empty file", "bytes that nobody wrote", "a part of a file"}[-c]
 }
 
 func (c content) isFile() bool { return c != absent && c != directory }
@@ -46,6 +47,7 @@ const (
 type version struct {
 	length int
 	stored bool // the store has had it
+	pieces bool // the store may get its beginning first
 
 	attributes attributes
 
@@ -109,8 +111,21 @@ func (w *world) identify(b []byte) content {
 		return garbage
 	}
 	c := content(binary.BigEndian.Uint32(b))
-	if v := w.versions[c]; v == nil || len(b) != v.length || !bytes.Equal(b[4:], noise()[c:][4:len(b)]) {
-		return garbage
+	switch v := w.versions[c]; {
+	case v == nil || len(b) > v.length || !bytes.Equal(b[4:], noise()[c:][4:len(b)]):
+	case len(b) == v.length:
+		return c
+	case w.plan.Streams && v.length == huge:
+		return partial
+	}
+	return garbage
+}
+
+// identifyStored is identify for an object, which is a part of a file only for a reason.
+func (w *world) identifyStored(b []byte) content {
+	c := w.identify(b)
+	if c == partial && !w.versions[content(binary.BigEndian.Uint32(b))].pieces {
+		w.complain("the store has the first %d bytes of a file that nobody has closed", len(b))
 	}
 	return c
 }

@@ -16,7 +16,12 @@
 //
 // TestUploads has plans of its own, all with a profile (uploads_test.go). Workers send most files. Large ones are written through drafts, so
 // that their parts leave early; some get a new header, or are renamed, removed or abandoned before their close. Workers are killed or paused,
-// and leaders paused, right at a request to the bucket (faults_test.go).
+// and leaders paused, right at a request to the bucket (faults_test.go). The store may crash during a completion, and confirm its
+// repetition falsely.
+//
+// TestStreams writes one file that is larger than the cache and its mount's folder (streams_test.go). Meanwhile another host renames, links or
+// removes it or its folder, or uses its first name again, and its writer pauses, syncs or is killed. It may fail only if the store has lost
+// its upload, a worker is away or it has two names. The store may have its beginning only for a reason, and no worker keeps a block.
 //
 // # What is checked
 //
@@ -49,7 +54,7 @@
 // # Running it
 //
 //	go test ./test/writeback                  a share
-//	make writeback SEEDS=5000                 so many seeds, and a fifth as many of TestUploads
+//	make writeback SEEDS=5000                 so many seeds, a fifth as many of TestUploads, and a tenth of TestStreams
 //	go test ./test/writeback -seed S -v       one seed, with all that happened; -log adds what the processes log
 //	make writeback-profiles SEEDS=500         so many for each profile
 //	make mutants                              shows that the mistakes in testdata/mutants are noticed

@@ -28,6 +28,8 @@ type plan struct {
 	Drop     bool // refused changes are dropped at the end, not carried out
 
 	Uploads bool // most files need a worker, and some are uploaded while they are written
+	Streams bool // one file is larger than the cache and its mount's folder
+	Crashes bool // of the store during a completion, whose repetition it then confirms falsely
 	Faults  []fault
 }
 
@@ -55,7 +57,7 @@ func planOf(seed uint64) plan {
 
 // troubled says whether a call that waits for the store may fail.
 func (p plan) troubled() bool {
-	return p.Outsider || p.Lost || p.Hiccups || p.Refusals || p.Steps == 0 || len(p.Faults) > 0
+	return p.Outsider || p.Lost || p.Hiccups || p.Refusals || p.Crashes || p.Steps == 0 || len(p.Faults) > 0
 }
 
 // lasts is about how long the clients work.

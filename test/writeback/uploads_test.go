@@ -91,6 +91,7 @@ func uploadsPlanOf(seed uint64) plan {
 			p.Masters = 3
 		}
 	}
+	p.Crashes = chance(r, 4)
 	return p
 }
 
@@ -150,6 +151,7 @@ func (a *actor) writeEarly(in *area, name string, end fate, pause time.Duration)
 	case renamed:
 		if to := fmt.Sprint(in.name, "/", int(c.content)); a.doSeen(in, change{verb: rename, from: name, name: to}, h, ", unfinished") {
 			c.name = to
+			w.locked(func() { in.past[name] = append(in.pastOf(name), c.content, absent) }) // its upload may be completed there
 		}
 	case removed:
 		if a.doSeen(in, change{verb: remove, name: name}, h, "") {

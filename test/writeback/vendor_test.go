@@ -30,7 +30,19 @@ type vendor struct {
 func newVendor(w *world) *vendor {
 	v := &vendor{w: w, bucket: standin.New(standin.Store(w.plan.Profile)), contents: map[*standin.Object]content{}}
 	v.bucket.Refuse = v.refuse
+	v.bucket.Crash = v.crash
 	return v
+}
+
+func (v *vendor) crash(r standin.Request) bool {
+	w := v.w
+	if w.calm || !w.plan.Crashes || w.crashes == 2 || !chance(w.luck, 2) { // a file is parked whose upload is lost three times
+		return false
+	}
+	w.crashes++
+	w.counts["crashes of the store"]++
+	_ = w.loseAnswer(asks(toWrite, r.Key, "%s %s, a crash,", r.Op, r.Key))
+	return true
 }
 
 // Put writes a file as another program does, which leaves no markers. But a directory without one cannot outlive its last file while
@@ -67,7 +79,7 @@ func (v *vendor) look() tree {
 			continue
 		}
 		if _, known := v.contents[o]; !known {
-			v.contents[o] = w.identify(o.Data)
+			v.contents[o] = w.identifyStored(o.Data)
 			if isLink(o) {
 				v.contents[o] = w.identifyLink(string(o.Data))
 			}

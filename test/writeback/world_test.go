@@ -38,6 +38,7 @@ type world struct {
 	refusal  refusal
 	refused  bool // a request was
 	troubles int  // requests that have failed, or whose answer was lost
+	crashes  int  // of the store
 	orphans  int  // uploads whose id never arrived
 	unsure   bool // a call has failed after it may have changed the store
 	calm     bool // the store makes no trouble
@@ -99,6 +100,9 @@ func (w *world) run(t *testing.T, logs bool) {
 	if w.plan.Uploads {
 		o.Quota = 1 << 30
 	}
+	if w.plan.Streams {
+		o.Quota = int64(streamsCache / w.plan.Workers)
+	}
 	if logs {
 		o.Log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
@@ -125,10 +129,17 @@ func (w *world) run(t *testing.T, logs bool) {
 	if w.script != nil {
 		all.Go(func() { w.script(w) })
 	}
+	var streamed tree
+	if w.plan.Streams {
+		all.Go(func() { streamed = w.writeStream() })
+	}
 	all.Go(w.refuse)
 	all.Go(func() { w.kill(); w.interrupt() })
 	all.Wait()
 	w.end()
+	if w.plan.Streams && !w.failed() {
+		w.checkStream(streamed)
+	}
 }
 
 // populate gives the store what it has before goosefs sees it.
@@ -153,6 +164,10 @@ func (w *world) populate() {
 				a.tree[dir] = directory
 			}
 		}
+	}
+	if w.plan.Streams {
+		w.areas = append(w.areas, &area{name: "s", tree: tree{"s": directory}})
+		w.owner.MakeDir("s")
 	}
 	w.store = w.look()
 }

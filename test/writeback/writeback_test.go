@@ -122,7 +122,9 @@ func simulate(t *testing.T, w *world) {
 	defer func() {
 		if len(w.complaints) > 0 {
 			test := "TestSeeds"
-			if w.plan.Uploads {
+			if w.plan.Streams {
+				test = "TestStreams"
+			} else if w.plan.Uploads {
 				test = "TestUploads"
 			} else if w.plan.Profile != "" {
 				test = "TestProfiles/" + w.plan.Profile

@@ -43,8 +43,8 @@ func (u *UFS) beginUpload(ctx context.Context, name string, options store.Proper
 }
 
 // beginOver is beginUpload for an upload that replaces a version, and so may copy ranges of it. An upload with CRC32C cannot be completed
-// without the checksum of each part, and some stores give a copied part none, or that of the whole source (versitygw 1.8). The copy of one
-// byte shows that, and MD5 is used then. The upload's first part takes the place of that byte.
+// without the checksum of each part. Some stores give a copied part none, or that of the whole source (versitygw 1.8), and some refuse a
+// copy that brings none (MinIO). The copy of one byte shows that, and MD5 is used then. The upload's first part takes the place of that byte.
 func (u *UFS) beginOver(ctx context.Context, name string, options store.Properties, over ufs.Version) (id string, crc bool, err error) {
 	old, ok := parsePin(over)
 	if !ok || old.size < leastPart {
@@ -54,12 +54,7 @@ func (u *UFS) beginOver(ctx context.Context, name string, options store.Properti
 		if id, crc, err = u.beginUpload(ctx, name, options); !crc {
 			return id, false, err
 		}
-		var part store.Part
-		err = u.do(ctx, "write", name, func(ctx context.Context) (err error) {
-			part, err = u.copySpan(ctx, span{from: &source{name: name}, n: 1}, name, id, 1)
-			return err
-		})
-		if err != nil || isCRC32C(part.CRC32C) { // a range that cannot be copied is read
+		if !u.copyLacksCRC(ctx, name, id) {
 			return id, true, nil
 		}
 		u.unsummed.Store(true)
@@ -70,6 +65,16 @@ func (u *UFS) beginOver(ctx context.Context, name string, options store.Properti
 		return err
 	})
 	return id, false, err
+}
+
+// copyLacksCRC copies the first byte of an object into the upload that replaces it. It reports whether that fails for the checksum.
+func (u *UFS) copyLacksCRC(ctx context.Context, name, id string) (lacks bool) {
+	_ = u.do(ctx, "write", name, func(ctx context.Context) error { // a range that cannot be copied for another reason is read
+		part, err := u.store.CopyPart(ctx, u.uploadOf(name, id), 1, store.Ref{Key: u.key(name)}, store.Range{Length: 1})
+		lacks = err == nil && !isCRC32C(part.CRC32C) || store.Details(err).Status == http.StatusBadRequest
+		return err
+	})
+	return lacks
 }
 
 // isCRC32C says whether a text has the form of the checksum of one part.

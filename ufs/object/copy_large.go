@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/internal/link"
+	"goosefs/internal/uploads"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
 )
@@ -69,6 +70,7 @@ func (u *UFS) copyParts(ctx context.Context, op, from, to string, o store.Object
 	if err != nil {
 		return err
 	}
+	end := uploads.Observe(ctx, to, encode(handle{Name: to, Upload: id}))
 	pinned := !u.opt.PlainPartCopies
 	parts, err := u.copyEachPart(ctx, op, from, to, id, o, pinned)
 	if pinned && ufs.Errno(err) == syscall.EOPNOTSUPP {
@@ -83,6 +85,7 @@ func (u *UFS) copyParts(ctx context.Context, op, from, to string, o store.Object
 	if err != nil {
 		_ = u.forget(context.WithoutCancel(ctx), to, id) // else Sweep does
 	}
+	end(err == nil)
 	return err
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"syscall"
 
+	"goosefs/internal/uploads"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
@@ -65,10 +66,12 @@ func (u *UFS) spliceVersion(ctx context.Context, from, to ufs.Object, size int64
 	if err != nil {
 		return info, err
 	}
+	end := uploads.Observe(ctx, d.Name, upload)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, u.Cancel(context.WithoutCancel(ctx), d, upload))
 		}
+		end(err == nil)
 	}()
 	parts, err := u.Fill(ctx, d.Name, upload)
 	if err != nil {

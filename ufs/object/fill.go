@@ -170,13 +170,16 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 }
 
 // completeOver makes an object of the parts of an upload, in place of a version.
+//
+// A store that was interrupted during a completion may answer its repetition with success although it has made no object (MinIO). So such an
+// answer is not believed before the object has been seen. [ufs.Changer.Landed] does that for a caller that repeats the whole call.
 func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id string, parts []store.Part, size int64, ours func(store.Object) bool) (o store.Object, err error) {
-	used, spoiled := false, false
+	used, spoiled, requests := false, false, 0
 	o, err = u.apply(ctx, change{
 		op: op, name: to.Name, over: to.Version, request: completing,
 		send: func(ctx context.Context, cond store.Condition, _ *store.Object) (store.Object, error) {
 			made, err := u.store.Commit(ctx, u.uploadOf(to.Name, id), parts, cond)
-			made.Size, used = size, err == nil
+			made.Size, used, requests = size, err == nil, requests+1
 			if reason := uselessUpload(err); reason != nil {
 				err, spoiled = reason, true
 			}
@@ -184,6 +187,10 @@ func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id str
 		},
 		ours: func(_ context.Context, o store.Object) (bool, error) { return ours(o), nil },
 	})
+	if err == nil && used && requests > 1 {
+		err = u.wantCompleted(ctx, op, to.Name, ours)
+		spoiled = err != nil
+	}
 	if err == nil && used {
 		u.noteCompletion(ctx, op, to.Name, o)
 	}
@@ -191,6 +198,16 @@ func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id str
 		_ = u.forget(ctx, to.Name, id)
 	}
 	return o, err
+}
+
+// wantCompleted is ENOENT unless a name has the object of a completion.
+func (u *UFS) wantCompleted(ctx context.Context, op, name string, ours func(store.Object) bool) error {
+	o, err := u.head(ctx, op, name)
+	if err == nil && !ours(o) || ufs.Errno(err) == syscall.ENOENT {
+		err = u.failed(op, name, syscall.ENOENT, "the store has confirmed the upload, and does not have its object")
+		u.noteWrite(name, "", syscall.ECANCELED) // what was noted of the answer is not known
+	}
+	return err
 }
 
 var errPartsRefused = errors.New("the store does not take the parts")

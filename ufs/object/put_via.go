@@ -6,6 +6,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"io/fs"
+	"sync"
 	"syscall"
 	"time"
 
@@ -39,22 +40,33 @@ type putAnswer struct {
 	Failure         *ufs.Reason
 }
 
+// CheckPut implements [uploads.Bucket].
+func (u *UFS) CheckPut(ctx context.Context, d ufs.Draft) uploads.PutCheck {
+	check, want := uploads.PutCheck{End: func() {}}, conditionOf(d.Over)
+	if d.Size > u.opt.PartSize || !u.testable(putting, want) {
+		return check
+	}
+	trust := u.trustIn(putting, want)
+	if d.Size <= longestTest {
+		if end := trust.volunteer(ctx, verdictPatience); end != nil {
+			check.Conditions, check.End = uploads.Untested, sync.OnceFunc(end)
+			check.Test = func(ctx context.Context, content []byte) (ufs.Info, error) { return u.putFile(ctx, d, content, true) }
+			return check
+		}
+	}
+	if trust.verdict() == honored {
+		check.Conditions = uploads.Checked
+	}
+	return check
+}
+
 // PutVia implements [uploads.Bucket].
 func (u *UFS) PutVia(ctx context.Context, d ufs.Draft, h uploads.Holder) (_ ufs.Info, err error) {
 	const op = "put"
 	if d.Name, err = u.enterNew(ctx, op, d.Name); err != nil {
 		return ufs.Info{}, err
 	}
-	want := conditionOf(d.Over)
-	if d.Size > u.opt.PartSize || !u.testable(putting, want) {
-		return ufs.Info{}, uploads.ErrNotSent
-	}
-	trust := u.trustIn(putting, want)
-	if end := trust.volunteer(ctx, verdictPatience); end != nil {
-		defer end()
-		return u.putAndTest(ctx, d, h)
-	}
-	if trust.verdict() != honored {
+	if want := conditionOf(d.Over); !u.testable(putting, want) || u.trustIn(putting, want).verdict() != honored {
 		return ufs.Info{}, uploads.ErrNotSent
 	}
 	request, err := u.preparePut(ctx, d)
@@ -71,18 +83,6 @@ func (u *UFS) PutVia(ctx context.Context, d ufs.Draft, h uploads.Holder) (_ ufs.
 		return ufs.Info{}, err
 	}
 	return u.concludePut(ctx, d, answer)
-}
-
-// putAndTest makes the request in this process, and tests its condition.
-func (u *UFS) putAndTest(ctx context.Context, d ufs.Draft, h uploads.Holder) (ufs.Info, error) {
-	if d.Size > longestTest {
-		return ufs.Info{}, uploads.ErrNotSent
-	}
-	content, err := h.Content()
-	if err != nil {
-		return ufs.Info{}, err
-	}
-	return u.putFile(ctx, d, content, true)
 }
 
 // preparePut does what has to come before the request, and returns that.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/uploads"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
 )
@@ -43,15 +44,21 @@ func (u *UFS) copyOrResend(ctx context.Context, op, from, to string, o store.Obj
 // resend reads an object and sends it as an upload, which complete ends.
 func (u *UFS) resend(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
 	w := u.newUpload(ctx, to)
-	w.options, w.plan = u.copyOf(o, to), u.planParts(o.Size)
-	err := w.readFrom(ctx, op, from, o)
+	defer w.cancel(nil)
+	w.plan = u.planParts(o.Size)
+	var err error
+	if w.id, w.crc, err = u.beginUpload(ctx, to, u.copyOf(o, to)); err != nil {
+		return err
+	}
+	end := uploads.Observe(ctx, to, encode(handle{Name: to, Upload: w.id}))
+	err = w.readFrom(ctx, op, from, o)
 	if err == nil {
 		err = complete(w.id, w.mu.parts)
 	}
 	if err != nil {
 		_ = w.abort() // else Sweep does
 	}
-	w.cancel(nil)
+	end(err == nil)
 	return err
 }
 

@@ -31,6 +31,10 @@ func (u *UFS) LayoutOf(upload string) (uploads.Layout, error) {
 	h, err := u.openHandle(upload)
 	layout := h.writtenParts()
 	layout.Parallel = max(u.opt.Parallel, 0)
+	if h.Length > 0 && !h.Equal {
+		bounds := h.layout(0, u.opt.MostCopy)
+		layout.Shortest, layout.LongestCopy = bounds.shortest, bounds.longest
+	}
 	return layout, err
 }
 
@@ -57,20 +61,21 @@ func (u *UFS) Join(upload string, length int64, receipts []string) (string, erro
 	if err != nil {
 		return "", err
 	}
-	layout, all := h.writtenParts(), note{Name: h.Name, Upload: h.Upload, Token: h.Token, Length: length}
-	if len(receipts) != layout.Count(length) || len(receipts) > mostParts {
-		return "", u.failed(op, h.Name, syscall.ENOENT, "the upload has another number of parts than the file")
-	}
+	all := note{Name: h.Name, Upload: h.Upload, Token: h.Token}
 	var sizes partSizes
 	for i, receipt := range receipts {
 		var part sentPart
-		if u.decode(op, h.Name, receipt, &part) != nil || part.Size != layout.SizeIn(length, i) {
+		if u.decode(op, h.Name, receipt, &part) != nil || h.Length == 0 && part.Size != h.writtenParts().SizeIn(length, i) {
 			return "", u.failed(op, h.Name, syscall.ENOENT, fmt.Sprintf("the upload lacks part %d", i+1))
 		}
 		sizes.add(part.Size)
-		if all.Parts = append(all.Parts, part.ETag); h.CRC {
+		all.Length, all.Parts = all.Length+part.Size, append(all.Parts, part.ETag)
+		if h.CRC {
 			all.Sums = append(all.Sums, part.Sum)
 		}
+	}
+	if all.Length != length || len(receipts) > mostParts {
+		return "", u.failed(op, h.Name, syscall.ENOENT, fmt.Sprintf("the upload has %d bytes in %d parts, and the file has %d", all.Length, len(receipts), length))
 	}
 	all.Uneven = sizes.uneven
 	return encode(all), nil

@@ -2,25 +2,18 @@ package object
 
 import (
 	"context"
+	"errors"
 	"io"
-	"sync/atomic"
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/store"
 )
 
 // A spliced range becomes parts that the store copies (copy_part.go), as far as the bounds of parts allow (layout.go). The rest becomes
 // gaps in written parts, which are read right before those go up (gaps.go). Both happen in the background, several parts at once.
 
 var _ ufs.Splicer = (*filler)(nil)
-
-// source is a version of an object that an upload takes ranges of.
-type source struct {
-	name   string
-	pin    pin         // that its bytes have now
-	copied bool        // the store was asked to copy from it
-	refuse atomic.Bool // the store does not copy from it: its ranges are read
-}
 
 // span is a range of a source.
 type span struct {
@@ -61,11 +54,11 @@ func (f *filler) Splice(ctx context.Context, from ufs.Object, off, n int64) (err
 		return err
 	}
 	if f.sources[from] == nil {
-		now, err := f.w.u.pinNow(ctx, from.Name, from.Version)
+		s, err := f.w.u.openSource(ctx, handle{Name: f.w.name, Upload: f.w.id, CRC: f.w.crc}, from)
 		if err != nil {
 			return err
 		}
-		f.sources[from] = &source{name: from.Name, pin: now}
+		f.sources[from] = s
 	}
 	defer f.w.endWith(ctx, op)()
 	if err := f.hold(span{f.sources[from], off, n}); ufs.Errno(err) != syscall.ENOENT {
@@ -94,7 +87,7 @@ func (f *filler) hold(s span) error {
 func (f *filler) place(keep int64) (err error) {
 	for w := f.w; f.held.n > keep && err == nil; {
 		switch topUp, copied := w.layout().cut(int64(len(w.part)), f.held.n); {
-		case copied == 0 || !w.copiesFrom(f.held.from):
+		case copied == 0 || !f.held.from.copies(w.ctx, w.count+1):
 			err = w.leaveGap(&f.held, f.held.n)
 		case topUp > 0:
 			err = w.leaveGap(&f.held, topUp)
@@ -109,14 +102,23 @@ func (f *filler) place(keep int64) (err error) {
 
 func (w *upload) layout() layout { return w.plan.layout(w.count, w.u.opt.MostCopy) }
 
-// confirm looks at each source again when all copies are done: a store may check their condition only as they begin.
+// sendCopy has the store copy a range as the next part. No part must be begun.
+func (w *upload) sendCopy(s span) error {
+	w.size += s.n
+	return w.start(s.n, func(number int, started func()) (store.Part, error) {
+		started() // it needs its memory only if the copy fails
+		if part, err := s.from.copyPart(w.ctx, number, s.off, s.n); err != errors.ErrUnsupported {
+			return part, err
+		}
+		return w.putPart(number, make([]byte, s.n), []gap{{span: s}}, started)
+	})
+}
+
+// confirm looks at each source again when all copies are done.
 func (f *filler) confirm(ctx context.Context) error {
 	for _, from := range f.sources {
-		if !from.copied {
-			continue
-		}
-		if _, err := f.w.u.pinNow(ctx, from.name, from.pin.version()); err != nil {
-			return f.w.u.sourceFailed(from, err)
+		if err := from.Confirm(ctx); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -299,7 +299,35 @@ func TestSpliceWithoutChecksumsOfCopies(t *testing.T) {
 func TestSourceWithoutETagIsNotCopied(t *testing.T) {
 	s := startSpliced(t, 1, Options{}, nil)
 	s.u.ranges.learn(honored)
-	if s.u.newUpload(t.Context(), "g").copiesFrom(&source{name: "f", pin: pin{size: 1 << 30, modified: 1}}) {
+	if from := (&source{u: s.u, name: "f", pin: pin{size: 1 << 30, modified: 1}, testing: make(chan struct{}, 1)}); from.copies(t.Context(), 1) {
 		t.Error("a copy would have no condition")
 	}
+}
+
+// MinIO confirms CRC32C for an upload, and then refuses each copy into it, because that brings no checksum.
+func TestCopiesAtAStoreThatWantsTheirChecksums(t *testing.T) {
+	const algorithmHeader = "X-Amz-Checksum-Algorithm"
+	var summed atomic.Bool // the last upload
+	s := startSpliced(t, leastPart, Options{CRC32C: true}, func(_ *spliced, w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Query().Has("uploads") {
+			summed.Store(r.Header.Get(algorithmHeader) != "")
+			w.Header().Set(algorithmHeader, r.Header.Get(algorithmHeader))
+		}
+		return isAnyCopy(r) && summed.Load() && refuse(w, http.StatusBadRequest, "InvalidArgument")
+	})
+	d := ufstest.Draft("f", s.old.Version)
+	d.Size = leastPart
+	upload, err := s.u.Begin(t.Context(), d)
+	if err != nil {
+		t.Fatal(err)
+	}
+	copier, err := s.u.CopierOf(t.Context(), upload, s.old)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := copier.Copy(t.Context(), 0, 0, leastPart); err != nil || s.Uploads() != 1 {
+		t.Errorf("the copy: %v; %d uploads", err, s.Uploads())
+	}
+	s.Put("f", []byte("other"))
+	ufstest.WantErrno(t, copier.Confirm(t.Context()), syscall.ESTALE)
 }

@@ -2577,6 +2577,7 @@ type UploadOrder struct {
 	Ranges        []*PartRange           `protobuf:"bytes,7,rep,name=ranges,proto3" json:"ranges,omitempty"`    // only these bytes, each as a part of the upload
 	Early         bool                   `protobuf:"varint,8,opt,name=early,proto3" json:"early,omitempty"`     // nobody waits for them yet
 	Awaited       bool                   `protobuf:"varint,9,opt,name=awaited,proto3" json:"awaited,omitempty"` // a program waits for the put
+	Stored        bool                   `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"`  // the under file system has the version, and can copy its ranges
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2670,6 +2671,13 @@ func (x *UploadOrder) GetEarly() bool {
 func (x *UploadOrder) GetAwaited() bool {
 	if x != nil {
 		return x.Awaited
+	}
+	return false
+}
+
+func (x *UploadOrder) GetStored() bool {
+	if x != nil {
+		return x.Stored
 	}
 	return false
 }
@@ -7309,7 +7317,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\tTakeOrder\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x16\n" +
-	"\x06copies\x18\x03 \x01(\x05R\x06copies\"\x96\x02\n" +
+	"\x06copies\x18\x03 \x01(\x05R\x06copies\"\xae\x02\n" +
 	"\vUploadOrder\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\x126\n" +
 	"\x06source\x18\x02 \x01(\v2\x1e.goosefs.cluster.v1.FileSourceR\x06source\x12\x12\n" +
@@ -7319,7 +7327,9 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x03put\x18\x06 \x01(\fR\x03put\x125\n" +
 	"\x06ranges\x18\a \x03(\v2\x1d.goosefs.cluster.v1.PartRangeR\x06ranges\x12\x14\n" +
 	"\x05early\x18\b \x01(\bR\x05early\x12\x18\n" +
-	"\aawaited\x18\t \x01(\bR\aawaited\"\xb6\x01\n" +
+	"\aawaited\x18\t \x01(\bR\aawaited\x12\x16\n" +
+	"\x06stored\x18\n" +
+	" \x01(\bR\x06stored\"\xb6\x01\n" +
 	"\tLoadOrder\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x03R\x03job\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x03R\x05batch\x126\n" +

@@ -1478,6 +1478,8 @@ type EarlyUpload struct {
 	Parts         []*EarlyPart           `protobuf:"bytes,3,rep,name=parts,proto3" json:"parts,omitempty"`
 	Through       bool                   `protobuf:"varint,4,opt,name=through,proto3" json:"through,omitempty"`                      // the cache has no room for the file: its writer waits for the parts, and its patch has no other bytes
 	WrittenMs     int64                  `protobuf:"varint,5,opt,name=written_ms,json=writtenMs,proto3" json:"written_ms,omitempty"` // when the file was last written
+	Pinned        bool                   `protobuf:"varint,6,opt,name=pinned,proto3" json:"pinned,omitempty"`                        // the upload is to be, or is, kept able to become the file: it has the only copy of some bytes
+	Recalled      bool                   `protobuf:"varint,7,opt,name=recalled,proto3" json:"recalled,omitempty"`                    // in an answer: another change waits until the file is published
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1547,10 +1549,24 @@ func (x *EarlyUpload) GetWrittenMs() int64 {
 	return 0
 }
 
+func (x *EarlyUpload) GetPinned() bool {
+	if x != nil {
+		return x.Pinned
+	}
+	return false
+}
+
+func (x *EarlyUpload) GetRecalled() bool {
+	if x != nil {
+		return x.Recalled
+	}
+	return false
+}
+
 type EarlyPart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         int32                  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	Source        int64                  `protobuf:"varint,2,opt,name=source,proto3" json:"source,omitempty"` // the reserved id under which workers have, or are about to have, its bytes
+	Source        int64                  `protobuf:"varint,2,opt,name=source,proto3" json:"source,omitempty"` // the reserved id under which workers have, or are about to have, its bytes; or that of the file's version
 	Offset        int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"` // in that
 	Size          int64                  `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
 	Receipt       string                 `protobuf:"bytes,5,opt,name=receipt,proto3" json:"receipt,omitempty"` // empty: the bucket does not have it
@@ -1637,6 +1653,7 @@ type EarlyLayout struct {
 	First         int64                  `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"` // see uploads.Layout
 	Grows         bool                   `protobuf:"varint,3,opt,name=grows,proto3" json:"grows,omitempty"`
 	Parallel      int32                  `protobuf:"varint,4,opt,name=parallel,proto3" json:"parallel,omitempty"`
+	Follows       bool                   `protobuf:"varint,5,opt,name=follows,proto3" json:"follows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1697,6 +1714,13 @@ func (x *EarlyLayout) GetParallel() int32 {
 		return x.Parallel
 	}
 	return 0
+}
+
+func (x *EarlyLayout) GetFollows() bool {
+	if x != nil {
+		return x.Follows
+	}
+	return false
 }
 
 var File_cluster_files_proto protoreflect.FileDescriptor
@@ -1838,26 +1862,29 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\n" +
 	"LayoutPart\x12>\n" +
 	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info\x12\x16\n" +
-	"\x06stored\x18\x02 \x01(\bR\x06stored\"\xa3\x01\n" +
+	"\x06stored\x18\x02 \x01(\bR\x06stored\"\xd7\x01\n" +
 	"\vEarlyUpload\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x123\n" +
 	"\x05parts\x18\x03 \x03(\v2\x1d.goosefs.cluster.v1.EarlyPartR\x05parts\x12\x18\n" +
 	"\athrough\x18\x04 \x01(\bR\athrough\x12\x1d\n" +
 	"\n" +
-	"written_ms\x18\x05 \x01(\x03R\twrittenMs\"\x99\x01\n" +
+	"written_ms\x18\x05 \x01(\x03R\twrittenMs\x12\x16\n" +
+	"\x06pinned\x18\x06 \x01(\bR\x06pinned\x12\x1a\n" +
+	"\brecalled\x18\a \x01(\bR\brecalled\"\x99\x01\n" +
 	"\tEarlyPart\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\x03R\x06source\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x03R\x04size\x12\x18\n" +
 	"\areceipt\x18\x05 \x01(\tR\areceipt\x12\x18\n" +
-	"\afailure\x18\x06 \x01(\tR\afailure\"e\n" +
+	"\afailure\x18\x06 \x01(\tR\afailure\"\x7f\n" +
 	"\vEarlyLayout\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x03R\x05first\x12\x14\n" +
 	"\x05grows\x18\x03 \x01(\bR\x05grows\x12\x1a\n" +
-	"\bparallel\x18\x04 \x01(\x05R\bparallel2\xc8\x05\n" +
+	"\bparallel\x18\x04 \x01(\x05R\bparallel\x12\x18\n" +
+	"\afollows\x18\x05 \x01(\bR\afollows2\xc8\x05\n" +
 	"\x05Files\x12S\n" +
 	"\aSession\x12!.goosefs.cluster.v1.SessionReport\x1a!.goosefs.cluster.v1.SessionNotice(\x010\x01\x12F\n" +
 	"\x04Find\x12\x1f.goosefs.cluster.v1.FindRequest\x1a\x1d.goosefs.cluster.v1.FoundFile\x12J\n" +

@@ -153,6 +153,14 @@ func (l *Log) AwaitFile(ctx context.Context, file int64) error {
 	}
 }
 
+// AwaitMove returns when a version has been moved from the key of its upload, or a try has failed. The move stays in the log.
+func (l *Log) AwaitMove(ctx context.Context, file int64) error {
+	if r := l.Store.RecordOf(file, metastore.Move); r != nil && r.Held == "" {
+		return l.awaitRecord(ctx, r.Seq, true)
+	}
+	return nil
+}
+
 // A reader has a move whose outcome is not known tried again so often, and begins no try after so long.
 const (
 	placeTries = 5

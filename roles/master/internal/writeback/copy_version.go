@@ -24,7 +24,7 @@ func (l *Log) CopyVersion(ctx context.Context, from ufs.Object, target metastore
 		if !able {
 			return syscall.ENOTSUP
 		}
-		info, err = versioner.CopyVersion(ctx, from, to)
+		info, err = versioner.CopyVersion(l.loggingCopies(ctx, target.Mount.ID), from, to)
 		return err
 	})
 	switch ufs.Errno(err) {

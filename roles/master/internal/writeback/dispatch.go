@@ -76,7 +76,7 @@ func (l *Log) takeLocked(seq uint64) *metastore.Record {
 
 func (l *Log) startLocked(m metastore.Mount, q *queue, n lane, records []*metastore.Record) {
 	t := &try{Log: l, mount: m, over: make(chan struct{})}
-	t.ctx, t.cancel = context.WithCancelCause(ufs.WithGuard(link.WithPatience(l.ctx, l.patienceFor(records)), t.guard))
+	t.ctx, t.cancel = context.WithCancelCause(ufs.WithGuard(link.WithPatience(l.loggingCopies(l.ctx, m.ID), l.patienceFor(records)), t.guard))
 	for _, r := range records {
 		e := l.mu.entries[r.Seq]
 		if e.try = t; e.began.IsZero() {

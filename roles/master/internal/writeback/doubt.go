@@ -100,6 +100,9 @@ func (l *Log) LandedLate(file int64) bool {
 
 // AwaitHeld returns when a record no longer holds a command. It fails with EIO if that stays doubted.
 func (l *Log) AwaitHeld(ctx context.Context, held *metastore.HeldError) error {
+	if r, _ := l.Store.Record(held.Seq); r != nil && r.Binding == metastore.Pinned {
+		return l.recall(ctx, r)
+	}
 	var doubted, urged time.Time
 	return l.until(ctx, func(since uint64) (bool, error) {
 		r, _ := l.Store.Record(held.Seq)

@@ -9,15 +9,16 @@
 //	look.go       readings of a store; looks.go keeps them from undoing a record that ends meanwhile
 //	confirm.go    whether this master still leads, right before a request
 //	put.go, move.go, remove.go, perform.go   the requests to the store
-//	relay.go      files that a worker hands to the leader, and how a folder knows them again
+//	way.go        how the bytes of a file get there: put_single.go has one request, and put_parts.go an upload
 //	attributes.go, unstored.go   links and attributes, and those that a store lacks
 //	links.go      changes that would pass through a symbolic link in a folder
 //	withheld.go   files that their writers have not closed yet
 //	doubt.go      what a failed request of a waiting caller has done
+//	stray.go      uploads that are only to be aborted; abort_again.go is for parts that land late
 //	late.go       removals that a store may still carry out after they have failed
 //	known_names.go, confirm_listing.go   stores whose listings lag
-//	send.go       the bytes of files, which workers send; orders.go waits for them, and put_via.go is for single requests
-//	early.go, early_parts.go, early_put.go   files that are uploaded while they are written
+//	send.go       the orders to workers; orders.go waits for them
+//	early.go, early_parts.go, early_seal.go   files that are uploaded while they are written; early_pin.go is for those that fit nowhere else
 //
 // Every request names the version that it may replace, and can be repeated. So a new leader just goes on, and the late request of a
 // former one finds another version. How often a record has failed is known to the leader only; that it is parked is in the log.
@@ -82,6 +83,7 @@ type Workers interface {
 	// CacheOn has the worker that would be asked for a small file keep its bytes.
 	CacheOn(file *clusterpb.FileSource)
 	MarkPersistedOnHolders(files []int64)
+	FreeOnHolders(files []int64)
 }
 
 // Options are what a Log is made of.
@@ -122,6 +124,7 @@ type Log struct {
 
 	sharedUploads singleflight.Group // by multipart upload: its parts wait for one upload of the bucket to begin
 	writeChecks   sync.Map           // of a *writeCheck by the id of its mount
+	copies        sync.Map           // the uploads of the copies that run, see stray.go
 	newLinks      sync.Map           // the paths that [Log.learnLink] works on
 
 	// Locks are taken in this order: the round of an olderMount, olderPuts, gate, mu, that of the early uploads, that of the metastore.

@@ -178,10 +178,7 @@ func (t *try) assemble(s store, k *task, d ufs.Draft, parts []*metastore.Record)
 	if err != nil {
 		return "", "", err
 	}
-	if k.upload, err = s.Begin(t.ctx, d); err != nil {
-		return "", "", err
-	}
-	if err := t.note(k, ""); err != nil {
+	if err := t.begin(s, k, d); err != nil {
 		return "", "", err
 	}
 	sent, err := t.send(&task{Record: k.Record, upload: k.upload, parts: receipts}, worker, current)

@@ -92,12 +92,7 @@ const refusalsToLeave = 20
 // tidy cancels the upload of a record that changes nothing. A Look ends when the store answers again.
 func (t *try) tidy(s store, k *task) error {
 	if k.Kind == metastore.Upload {
-		twice := k.Early != 0 && (k.File != 0 || t.mayGetParts(k.Seq)) // after its patch, a put sends parts too
-		err := ufs.CancelUpload(t.ctx, s.plain, draftOf(k.Record), k.upload)
-		if err == nil && twice {
-			err = t.abortAgain(s, k)
-		}
-		switch {
+		switch err := t.abort(s, k); {
 		case err == nil:
 		case judge(k.Record, err) == passing || k.failures < refusalsToLeave:
 			return err

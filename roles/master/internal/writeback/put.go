@@ -8,11 +8,7 @@ import (
 	"goosefs/internal/uploads"
 	"goosefs/metastore"
 	"goosefs/ufs"
-	"goosefs/wire/clusterpb"
 )
-
-// mostRelayed is the length of the longest file whose bytes the leader writes itself, where no worker may make that request. An upload takes three.
-const mostRelayed = 1 << 20
 
 func draftOf(r *metastore.Record) ufs.Draft {
 	return ufs.Draft{Name: r.Name, Over: ufs.Version(r.Over.Version), Token: r.Token, Size: r.Length, Mode: modeOf(r), ModTime: timeOf(r.ModTime)}
@@ -44,25 +40,73 @@ func (t *try) write(s store, k *task) (ufs.Info, error) {
 		return t.join(s, k, d)
 	}
 	if k.Receipt != "" {
-		if info, err := t.complete(s, k, d, k.Receipt); ufs.Errno(err) != syscall.ENOENT {
+		if info, err := t.completeAgain(s, k, d); ufs.Errno(err) != syscall.ENOENT {
 			return info, err
 		}
 	}
+	if k.Held != "" && k.Length > 0 && t.Store.Content(k.File) == nil {
+		return t.adoptHeld(s, k, d)
+	}
 	if k.Held == "" && (k.repeated || k.upload != "") {
+		t.logCutShort(k)
 		if err := s.Cancel(t.ctx, d, k.upload); err != nil {
 			return ufs.Info{}, err
 		}
 		k.upload = ""
 	}
-	if content := t.Store.Content(k.File); content != nil || k.Length == 0 {
+	return t.sendBytes(s, k, d)
+}
+
+// sendBytes finds out the situation of a file, and takes the way that follows from it.
+func (t *try) sendBytes(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	content := t.Store.Content(k.File)
+	now := situation{length: k.Length, inJournal: content != nil, failures: k.failures}
+	if now.way() == byJournal {
 		t.cancelUpload(k)
 		t.keepCached(k.Record, content)
 		return t.putFile(s, k, d, content)
 	}
-	if k.Held != "" {
-		return t.adopt(s, k, d, ufs.Staged(k.Name, k.File))
+	now.incomparable = !s.Copies() && t.buildsOnStored(k.Record)
+	compares := k.unsure && k.Length <= mostRelayed && !t.buildsOnStored(k.Record) // only its bytes tell the file of an earlier try
+	if (k.Park == metastore.Conflict || k.Patched != 0) && !compares {             // which may need bytes of what it replaces
+		if err := stillTaken(t.ctx, s, d); err != nil {
+			return ufs.Info{}, err
+		}
 	}
-	return t.upload(s, k, d)
+	worker, current, err := t.chooseSender(k.Record)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	bucket, isBucket := s.plain.(uploads.Bucket)
+	now.staging, now.takesParts = !current, isBucket && t.older == nil && t.Workers.SendRanges()
+	early, check := (*metastore.Record)(nil), uploads.PutCheck{End: func() {}}
+	if now.takesParts {
+		early, check = t.earlyOf(k), bucket.CheckPut(t.ctx, d)
+		now.early, now.partial, now.conditions = early != nil, t.needsObject(k.Record), check.Conditions
+	}
+	defer check.End()
+	if now.way() == byWorker {
+		info, err := bucket.PutVia(t.ctx, d, holder{t, k, worker})
+		if !errors.Is(err, uploads.ErrNotSent) {
+			return info, err
+		}
+		now.conditions = uploads.Unchecked // for this object
+	}
+	if now.way() == byRelay {
+		return t.relay(s, k, d, worker, check)
+	}
+	check.End()
+	switch now.way() {
+	case byParts:
+		return t.putParts(s, bucket, k, d, worker, early)
+	case byStream:
+		return t.putStream(s, k, d, worker)
+	}
+	sent, err := t.send(k, worker, false)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	return t.adopt(s, k, d, sent.GetStaged())
 }
 
 // earlier finds what an earlier try has made; ENOENT if it has not.
@@ -97,20 +141,6 @@ func (t *try) link(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 	return ufs.Info{Version: version}, err
 }
 
-// keepCached gives a worker the bytes that the masters are about to drop.
-func (t *try) keepCached(r *metastore.Record, content []byte) {
-	if _, _, err := t.Store.Get(r.File); err == nil && len(content) > 0 {
-		t.Workers.CacheOn(&clusterpb.FileSource{FileId: r.File, Length: r.Length, BlockSize: r.BlockSize, Content: content})
-	}
-}
-
-func (t *try) putFile(s store, k *task, d ufs.Draft, content []byte) (ufs.Info, error) {
-	if err := t.confirm(k); err != nil {
-		return ufs.Info{}, err
-	}
-	return s.PutFile(t.ctx, d, content)
-}
-
 func (t *try) complete(s store, k *task, d ufs.Draft, receipt string) (ufs.Info, error) {
 	if err := t.confirm(k); err != nil {
 		return ufs.Info{}, err
@@ -118,44 +148,32 @@ func (t *try) complete(s store, k *task, d ufs.Draft, receipt string) (ufs.Info,
 	return s.Complete(t.ctx, d, k.upload, receipt)
 }
 
-// upload has a worker send a file. The log knows of the upload before it has a byte, and of its receipt before it is completed.
-func (t *try) upload(s store, k *task, d ufs.Draft) (ufs.Info, error) {
-	if (k.Park == metastore.Conflict || k.Patched != 0) && !t.mustCompare(k) { // which may need bytes of what it replaces
-		if err := stillTaken(t.ctx, s, d); err != nil {
-			return ufs.Info{}, err
-		}
+// completeAgain completes an upload that an earlier try may have asked for, or of which the cache has no copy. A store that was interrupted
+// may confirm that without having made the object, so it is looked at.
+func (t *try) completeAgain(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	info, err := t.complete(s, k, d, k.Receipt)
+	if err == nil && s.Copies() {
+		_, err = s.Landed(t.ctx, d, k.Receipt)
 	}
-	worker, current, err := t.chooseSender(k.Record)
+	return info, err
+}
+
+// begin begins the upload of a task. The log knows of it before it has a byte, and of its receipt before it is completed.
+func (t *try) begin(s store, k *task, d ufs.Draft) (err error) {
+	if k.upload, err = s.Begin(t.ctx, d); err != nil {
+		return err
+	}
+	return t.note(k, "")
+}
+
+// putStream stores a file [byStream].
+func (t *try) putStream(s store, k *task, d ufs.Draft, worker int64) (ufs.Info, error) {
+	if err := t.begin(s, k, d); err != nil {
+		return ufs.Info{}, err
+	}
+	sent, err := t.send(k, worker, true)
 	if err != nil {
 		return ufs.Info{}, err
-	}
-	if bucket, is := s.plain.(uploads.Bucket); is && t.older == nil && t.Workers.SendRanges() {
-		if early := t.earlyOf(k); early != nil {
-			return t.finishEarly(s, bucket, k, d, early, worker)
-		}
-		if info, err := t.putVia(bucket, k, d, worker); !errors.Is(err, uploads.ErrNotSent) {
-			return info, err
-		}
-	}
-	if current && k.Length > mostRelayed {
-		if k.upload, err = s.Begin(t.ctx, d); err != nil {
-			return ufs.Info{}, err
-		}
-		if err := t.note(k, ""); err != nil {
-			return ufs.Info{}, err
-		}
-	}
-	sent, err := t.send(k, worker, current)
-	switch {
-	case err != nil:
-		return ufs.Info{}, err
-	case !current:
-		return t.adopt(s, k, d, sent.GetStaged())
-	case k.upload == "":
-		if k.Patched != 0 {
-			t.keepCached(k.Record, sent.GetContent())
-		}
-		return t.relay(s, k, d, sent.GetContent())
 	}
 	return t.completeFilled(s, k, d, sent.GetReceipt())
 }
@@ -189,6 +207,16 @@ func stillTaken(ctx context.Context, s store, d ufs.Draft) error {
 		return nil
 	}
 	return syscall.EEXIST
+}
+
+// adoptHeld is for a held put without an upload that can be completed. Its bytes can only have been staged.
+func (t *try) adoptHeld(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	if u := t.Store.RecordOf(k.File, metastore.Upload); u != nil && u.Early != 0 {
+		t.giveUpEarly(u.Seq)
+		at := t.pathOf(k.Record)
+		return ufs.Info{}, judged{errorf(at, syscall.ENOSPC, "%s is larger than the cache, and the under file system has lost its upload", at), refused}
+	}
+	return t.adopt(s, k, d, ufs.Staged(k.Name, k.File))
 }
 
 // adopt completes what a worker of an older version has staged.
@@ -225,6 +253,7 @@ func (t *try) cancelUpload(k *task) bool {
 	if k.upload == "" {
 		return true
 	}
+	t.logCutShort(k)
 	if err := t.Log.cancelUpload(t.mount, k.Record, k.upload); err != nil {
 		return false
 	}

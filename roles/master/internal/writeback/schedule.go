@@ -290,6 +290,9 @@ func (l *Log) wanted(r *metastore.Record) bool {
 		return l.abandoned(r)
 	}
 	if r.Kind == metastore.Upload {
+		if _, running := l.copies.Load(r.Upload); running {
+			return false
+		}
 		n, _, err := l.Store.Get(r.File)
 		return r.Multipart == 0 && (err != nil || n.Completed)
 	}

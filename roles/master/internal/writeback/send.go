@@ -12,28 +12,33 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// chooseSender chooses the worker that holds most of a file, of those that obey an UploadOrder if there are any.
-func (t *try) chooseSender(r *metastore.Record) (worker int64, current bool, err error) {
-	if t.stillLost(r) {
-		return 0, false, judged{errorf(t.pathOf(r), syscall.EIO, "%s", r.Reason), lost}
+// chooseSender is chooseHolder for a put, whose bytes may be lost.
+func (l *Log) chooseSender(r *metastore.Record) (worker int64, current bool, err error) {
+	if l.stillLost(r) {
+		return 0, false, judged{errorf(l.pathOf(r), syscall.EIO, "%s", r.Reason), lost}
 	}
-	if t.Leader.PutLost(r) {
-		return 0, false, judged{errorf(t.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more; see goosefs fsadmin report lost", t.pathOf(r)), lost}
+	if l.Leader.PutLost(r) {
+		return 0, false, judged{errorf(l.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more; see goosefs fsadmin report lost", l.pathOf(r)), lost}
 	}
-	live, held, busy := t.Workers.Uploaders(), t.Workers.CachedBytes(r.File), map[int64]int{}
-	for _, part := range t.Store.Parts(r.File) {
-		for id, bytes := range t.Workers.CachedBytes(part.ID) {
+	return l.chooseHolder(r)
+}
+
+// chooseHolder chooses the worker that holds most of a file, of those that obey an UploadOrder if there are any.
+func (l *Log) chooseHolder(r *metastore.Record) (worker int64, current bool, err error) {
+	live, held, busy := l.Workers.Uploaders(), l.Workers.CachedBytes(r.File), map[int64]int{}
+	for _, part := range l.Store.Parts(r.File) {
+		for id, bytes := range l.Workers.CachedBytes(part.ID) {
 			held[id] += bytes
 		}
 	}
 	if len(live) == 0 {
-		return 0, false, judged{errorf(t.pathOf(r), syscall.EIO, "no worker is running"), later}
+		return 0, false, judged{errorf(l.pathOf(r), syscall.EIO, "no worker is running"), later}
 	}
-	t.senders.mu.Lock()
-	for _, o := range t.senders.mu.orders {
+	l.senders.mu.Lock()
+	for _, o := range l.senders.mu.orders {
 		busy[o.worker]++
 	}
-	t.senders.mu.Unlock()
+	l.senders.mu.Unlock()
 	age := map[bool]int{false: 1}
 	worker = slices.MinFunc(slices.Collect(maps.Keys(live)), func(a, b int64) int {
 		return cmp.Or(cmp.Compare(age[live[a]], age[live[b]]), cmp.Compare(held[b], held[a]), cmp.Compare(busy[a], busy[b]), cmp.Compare(a, b))
@@ -54,16 +59,16 @@ func (l *Log) stillLost(r *metastore.Record) bool {
 	return slices.ContainsFunc(l.Store.Parts(r.File), func(p metastore.Part) bool { return !p.Stored && unheld(p.ID) })
 }
 
-// send has a worker fill the upload of a task, or answer with the bytes if it has none.
+// send has a worker fill the upload of a task, or else stage its file.
 func (t *try) send(k *task, worker int64, current bool) (answer *clusterpb.PersistedRequest, err error) {
 	if current {
 		answer, err = t.sendOrder(k, worker, func(o *clusterpb.UploadOrder) {
-			o.Source.Upload, o.Parts, o.Cache = k.upload, k.parts, t.worthCaching(k)
+			o.Source.Upload, o.Parts, o.Cache = k.upload, k.parts, t.keepsWhole(k)
 		})
 	} else if answer, err = t.delegate(t.ctx, &order{worker: worker, file: k.File}, nil); err == nil {
 		err = t.failureIn(k, answer)
 	}
-	if err == nil && (answer.GetLength() != k.Length || current && k.upload == "" && int64(len(answer.GetContent())) != k.Length) {
+	if err == nil && answer.GetLength() != k.Length {
 		err = errShort(t.pathOf(k.Record), answer.GetLength(), k.Length)
 	}
 	return answer, err
@@ -116,11 +121,21 @@ func (t *try) worthCaching(k *task) bool {
 	return k.Length <= filled+t.Store.ContentBytes() // or it has holes, which take no room so far
 }
 
+// keepsWhole reports whether the worker that stores a patched version is to cache all of it.
+func (t *try) keepsWhole(k *task) bool {
+	return k.Patched != 0 && (k.Length <= metastore.OwnBytes || t.worthCaching(k))
+}
+
 // urgent reports whether a caller waits for a task.
 func (t *try) urgent(k *task) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.entry(k.Record).urgent
+}
+
+// buildsOnStored reports whether a put takes bytes from a file in the store, cached or not.
+func (l *Log) buildsOnStored(r *metastore.Record) bool {
+	return slices.ContainsFunc(l.Store.Parts(r.File), func(part metastore.Part) bool { return part.Stored })
 }
 
 // needsObject reports whether a put takes bytes from the object that it replaces, and the cache lacks some of those.

@@ -141,7 +141,7 @@ func (t *try) conclude(k *task) metastore.Step {
 		k.err, k.verdict = context.Cause(t.ctx), later
 	}
 	if k.verdict == superseded {
-		if t.abortAgainLater(k); t.cancelUpload(k) {
+		if t.cancelUpload(k) {
 			return metastore.Step{Kind: metastore.Abandon}
 		}
 		k.verdict = later

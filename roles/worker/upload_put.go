@@ -1,13 +1,10 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"goosefs/internal/link"
 	"goosefs/internal/uploads"
@@ -40,32 +37,4 @@ func sendPut(ctx context.Context, bucket uploads.Bucket, order *clusterpb.Upload
 		guarded = uploads.Awaited(guarded)
 	}
 	return bucket.SendPut(guarded, order.GetPut(), func(p []byte) error { return from.read(ctx, p, 0) })
-}
-
-// sendParts sends the ranges of an order. After a failure it starts no more, and returns the receipts that it has.
-func sendParts(ctx context.Context, bucket uploads.Bucket, src *source, order *clusterpb.UploadOrder, from *pendingFile) ([]string, error) {
-	layout, err := bucket.LayoutOf(src.GetUpload())
-	if err != nil {
-		return nil, fillFailed(src, err)
-	}
-	if order.GetEarly() {
-		ctx = link.WithPriority(ctx, link.Bulk)
-	}
-	receipts := make([]string, len(order.GetRanges()))
-	group, failed := errgroup.WithContext(ctx)
-	group.SetLimit(cmp.Or(layout.Parallel, link.MaxRequests))
-	for i, r := range order.GetRanges() {
-		group.Go(func() (err error) {
-			var unread error
-			receipts[i], err = bucket.SendPart(ctx, src.GetUpload(), int(r.GetIndex()), r.GetSize(), func(p []byte) error {
-				unread = from.read(failed, p, r.GetOffset())
-				return unread
-			})
-			if err != nil && unread == nil {
-				return fillFailed(src, err)
-			}
-			return err
-		})
-	}
-	return receipts, group.Wait()
 }

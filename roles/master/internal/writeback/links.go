@@ -38,6 +38,9 @@ func (t *try) checkLinks(s store, k *task) error {
 	return errorf(paths[0], syscall.ESTALE, "%s is a symbolic link in the under file system, and the change of %s does not follow it", now, paths[0])
 }
 
+// linkTries bounds the loads of a link. One does nothing if it meets the repetition of the change that has failed.
+const linkTries = 5
+
 // learnLink has the namespace load a link, once the changes behind it are over.
 func (l *Log) learnLink(m metastore.Mount, link string) {
 	if _, running := l.newLinks.LoadOrStore(link, true); running || l.SyncPath == nil {
@@ -46,8 +49,14 @@ func (l *Log) learnLink(m metastore.Mount, link string) {
 	l.running.Go(func() {
 		defer l.newLinks.Delete(link)
 		over := func(uint64) (bool, error) { return l.Store.LastTouching(m.ID, nameIn(m, link)) == 0, nil }
-		if l.until(l.ctx, over) == nil {
+		for range linkTries {
+			if l.until(l.ctx, over) != nil {
+				return
+			}
 			_ = l.SyncPath(l.ctx, link) // or the next refresh does
+			if known, _ := l.Store.FollowedLinkAt(link); known == link {
+				return
+			}
 		}
 	})
 }

@@ -42,8 +42,9 @@ func TestOneLineWithKeysThatCannotWrite(t *testing.T) {
 
 	mayWrite.Store(true)
 	wait.Until(t, "writes work again", func() bool { return write("third") == nil })
+	must(t, write("second")) // its close has failed, which umount reports until the file is written again
 	o.expect(o.command("umount", "a"), 0, "")
-	for _, name := range []string{"first", "third"} {
+	for _, name := range []string{"first", "second", "third"} {
 		if got, err := o.store.Get(t.Context(), o.bucket, "p/"+name); string(got) != name {
 			t.Errorf("the bucket has %q in %s: %v", got, name, err)
 		}

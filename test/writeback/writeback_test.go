@@ -36,6 +36,7 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	raftlog.SetSegmentBytes(256 << 10)
 	debug.SetGCPercent(800)
+	debug.SetMemoryLimit(3 << 30) // pools keep a finished world alive for two collections, so the heap would grow with each
 	dir, err := os.MkdirTemp("/dev/shm", "goosefs-writeback-")
 	if err == nil { // syncs cost nothing there
 		os.Setenv("GOTMPDIR", dir)

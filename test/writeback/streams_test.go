@@ -112,8 +112,9 @@ func (w *world) writeStream() tree {
 	}
 	w.locked(func() {
 		s.content = w.newVersion(huge)
-		// Without a worker the cache seems smaller. Equal parts are too large for it.
-		w.versions[s.content].pieces = len(w.plan.Faults) > 0 || standin.Store(w.plan.Profile).EqualParts
+		// Two parts do not fit into one of two workers, and a new leader hears of those one after the other. Equal parts never fit.
+		halved := len(w.plan.Faults) > 0 || w.plan.Workers > 1 && w.plan.Deaths > 0
+		w.versions[s.content].pieces = halved || standin.Store(w.plan.Profile).EqualParts
 	})
 	if s.file = s.writer.openEmpty(in, s.first, s.writer.lookUp(in, change{verb: write, name: s.first})); s.file == nil {
 		return nil

@@ -115,6 +115,9 @@ func (l line) RoundTrip(r *http.Request) (_ *http.Response, err error) {
 		if <-t.over; t.fault == pausedLeader && op != standin.Part {
 			err = r.Context().Err()
 		}
+		if err != nil && op == standin.Abort { // only this leader may know the id, if it was paused before it could log that
+			l.w.locked(func() { l.w.orphans++ })
+		}
 	}
 	if err == nil {
 		r, err = buffered(r) // without the world's lock: a worker asks the leader before its last byte

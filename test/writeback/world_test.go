@@ -39,7 +39,7 @@ type world struct {
 	refused  bool // a request was
 	troubles int  // requests that have failed, or whose answer was lost
 	crashes  int  // of the store
-	orphans  int  // uploads whose id never arrived
+	orphans  int  // uploads whose id never reached the log
 	unsure   bool // a call has failed after it may have changed the store
 	calm     bool // the store makes no trouble
 	jobs     []*job

@@ -77,7 +77,7 @@
             <sourceDirectory>${project.basedir}/src/main/proto</sourceDirectory>
           </sourceDirectories>
           <includes>
-            <include>cluster/{cluster,files,writes}.proto</include>
+            <include>cluster/{cluster,files,writeback,writes}.proto</include>
             <include>grpc/{block_worker,common,file_system_master,fscommon}.proto</include>
             <include>grpc/sasl/*.proto</include>
             <include>proto/*/*.proto</include>

@@ -81,17 +81,29 @@ func (r *release) masters() []string {
 	return []string{masterHost(1) + ":19310", masterHost(2) + ":19310", masterHost(3) + ":19310"}
 }
 
-// awaitJob waits for the load of a list that the release has left unfinished.
+// awaitJob checks that the leader takes up the unfinished load of two listed files. Its time limit has passed since the state was made, so it
+// fails for that, whether or not the worker has begun to load them.
 func (p pending) awaitJob() {
 	p.t.Helper()
-	wait.NoError(p.t, "the job has loaded its files, and no others", func() error {
-		for name, want := range map[string]bool{"1": false, "2": true, "3": false, "4": false, "5": true} {
-			if info, err := p.fs.Stat(p.t.Context(), "/job/"+name, client.StatOptions{}); err != nil || (info.Percent == 100) != want {
-				return errors.Join(err, fmt.Errorf("%d %% of /job/%s are cached", info.Percent, name))
-			}
+	var job client.Job
+	wait.NoError(p.t, "the job has ended", func() error {
+		jobs, err := p.fs.Jobs(p.t.Context())
+		i := slices.IndexFunc(jobs, func(j client.Job) bool { return j.Path == "/job" && j.Status == "FAILED" })
+		if i < 0 {
+			return errors.Join(err, fmt.Errorf("the jobs are %+v", jobs))
 		}
+		job = jobs[i]
 		return nil
 	})
+	const listedBytes = 302 + 305 // of /job/2 and /job/5
+	if job.Reason != "not done after 24h0m0s" || !strings.Contains(job.Description, "hosts=127.13.0.77") || job.Counted && job.TotalBytes != listedBytes {
+		p.t.Errorf("the job is %+v", job)
+	}
+	for _, name := range []string{"/job/1", "/job/3", "/job/4"} {
+		if info, err := p.fs.Stat(p.t.Context(), name, client.StatOptions{}); err != nil || info.Percent != 0 {
+			p.t.Errorf("%d %% of %s are cached, which the job does not list: %v", info.Percent, name, err)
+		}
+	}
 }
 
 // checkNames checks that forgotten names return, a vanished one regains its rights, a snapshot has its creator, and a stored list its ACLs.

@@ -77,7 +77,11 @@ func (n node) mayBeShorter() (now lengthNow, may bool) {
 	return now, now.length >= 0 && (now.cuts != p.shortened.cuts || now.length < p.shortened.length)
 }
 
-// shorten returns when the kernel takes an open file for no longer than it is, or after a while. It says whether that was in doubt.
+// shortenWait only ends a deadlock, in which a directory on the way to the file is locked by a call that waits for the read. It has to
+// outlast a busy host: a read that goes on without the kernel's confirmation may show zeros behind the end.
+const shortenWait = 10 * time.Second
+
+// shorten returns when the kernel takes an open file for no longer than it is, or after shortenWait. It says whether that was in doubt.
 // Only a stat makes the kernel ask. That sets the length, and then waits for the pages that are being read. So the caller may hold some.
 func (n node) shorten() (doubted bool) {
 	o := n.m.openNodes.find(n.id)
@@ -94,7 +98,7 @@ func (n node) shorten() (doubted bool) {
 	defer o.overlong.Store(0)
 	o.overlong.Store(-1)
 	n.m.notifier.attributes(n.id, syscall.S_IFREG) // answers with an earlier length may be on their way
-	waiting, stop := context.WithTimeout(context.Background(), settleWait)
+	waiting, stop := context.WithTimeout(context.Background(), shortenWait)
 	defer stop()
 	over := make(chan struct{})
 	earlier := o.asked.Swap(&over)

@@ -4,6 +4,7 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"time"
 
 	"goosefs/test/wait"
 )
@@ -38,5 +39,35 @@ func TestPagesOfACutFileAreDroppedAgain(t *testing.T) {
 		before := reads()
 		n.dropPagesLater(o)
 		wait.Until(t, "the page is read again", func() bool { return reads() > before })
+	}
+}
+
+// A short read is answered when the kernel has confirmed the length. That may take longer than other hosts wait for this one.
+func TestShortenOutlastsASlowStat(t *testing.T) {
+	t.Parallel()
+	tree := newMemTree()
+	tree.put("/d/f", []byte("content"))
+	dir, m := mounted(t, tree, Options{Raw: []string{"attr_timeout=0,entry_timeout=0"}})
+	f, err := os.Open(dir + "/d/f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := node{m, info.Sys().(*syscall.Stat_t).Ino}
+	m.pushes.noteCut(n.id)
+	release := tree.hold("stat /d")
+	doubted := make(chan bool, 1)
+	go func() { doubted <- n.shorten() }()
+	time.Sleep(settleWait + settleWait/4)
+	if len(doubted) > 0 {
+		t.Error("it has not waited for the stat")
+	}
+	release()
+	if !<-doubted {
+		t.Error("the length of a file that was cut is not in doubt")
 	}
 }

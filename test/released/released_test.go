@@ -9,6 +9,7 @@ import (
 	"errors"
 	"flag"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -47,8 +48,24 @@ func eachRelease(t *testing.T, having string, withToken bool, test func(t *testi
 	for _, f := range folders {
 		dir := filepath.Dir(f)
 		t.Run(filepath.Base(dir), func(t *testing.T) {
+			reserveAddresses(t)
 			test(t, &release{t: t, program: program.Path(t, "a master and a worker"), dir: dir, home: t.TempDir()})
 		})
+	}
+}
+
+// reserveAddresses waits until no other run of these tests, such as that of another stage, uses the addresses that the releases have stored.
+// The lock is an abstract socket, which belongs to the same network as they do, and ends with its process.
+func reserveAddresses(t *testing.T) {
+	for ; ; time.Sleep(20 * time.Millisecond) {
+		lock, err := net.Listen("unix", "@goosefs-released-addresses")
+		if err == nil {
+			t.Cleanup(func() { lock.Close() })
+			return
+		}
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			t.Fatal(err)
+		}
 	}
 }
 

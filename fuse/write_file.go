@@ -166,7 +166,9 @@ func (n node) append(f *draft.File, data []byte, believed int64, request uint64,
 	switch {
 	case err != nil:
 	case direct:
-		n.dropAppended(o, off, believed+int64(len(data)))
+		if n.dropAppended(o, off, believed+int64(len(data))); off > believed { // by itself the kernel would take too small a length
+			n.lengthen(o, off+int64(len(data)))
+		}
 	case off != believed:
 		o.misplaced.Store(true)
 		runFor(context.Background(), blockedAfter, n.showLatest) // a page that this write holds is not shown to anybody

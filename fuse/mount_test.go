@@ -359,9 +359,8 @@ func TestDeadMountIsReplaced(t *testing.T) {
 		wantContent(t, dir+"/hello", "hello from the child\n")
 		p.cmd.Process.Kill()
 		p.cmd.Wait()
-		wait.Until(t, "the mount is dead", func() bool {
-			_, err := os.Stat(dir)
-			return errnoIn(err) == syscall.ENOTCONN
+		wait.Until(t, "the mount is dead", func() bool { // stat may be answered from the kernel's cache for minutes
+			return unix.Statfs(dir, new(unix.Statfs_t)) == unix.ENOTCONN
 		})
 	}
 	var logged safeBuilder

@@ -2,7 +2,7 @@
 // keeps its own.
 //
 // A certificate names a role and a user, and no host: its subject has the organization goosefs:ROLE and the user as its common
-// name. So it holds wherever its process runs, and any authority can issue one.
+// name (but see [Name.Stored]). So it holds wherever its process runs, and any authority can issue one.
 //
 // A renewal keeps the key, so it replaces one file, and processes that share a [Folder] need no lock. A revocation is by name and
 // time, so it also covers renewals of which nobody kept a list. A [Token] is signed with the authority's key, so masters store

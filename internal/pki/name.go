@@ -16,32 +16,62 @@ type Role string
 const (
 	Master Role = "master"
 	Worker Role = "worker"
+	Mount  Role = "mount"  // a host that only mounts: it uses the files of all its users, and does not administer
+	Admin  Role = "admin"  // such a host that also administers
 	Client Role = "client" // a user's commands and mounts
 )
 
 // ParseRole reads the name of a role.
 func ParseRole(name string) (Role, error) {
 	switch r := Role(name); r {
-	case Master, Worker, Client:
+	case Master, Worker, Mount, Admin, Client:
 		return r, nil
 	}
-	return "", fmt.Errorf("role %q: want master, worker or client", name)
+	return "", fmt.Errorf("role %q: want master, worker, mount, admin or client", name)
 }
 
 // Includes says whether the holder of r may act as other. A host has one certificate, so a master's serves the worker beside it, and
 // a worker's the mount.
 func (r Role) Includes(other Role) bool {
-	return r == other && r != "" || r == Master && other == Worker || (r == Master || r == Worker) && other == Client
+	switch r {
+	case Master:
+		return other != ""
+	case Worker, Admin:
+		return other == r || other == Mount || other == Client
+	case Mount, Client:
+		return other == r || other == Client
+	}
+	return false
 }
+
+// hostRoles are the roles whose names are those of hosts.
+func hostRoles() []Role { return []Role{Master, Worker, Mount, Admin} }
 
 // Name is whom a certificate was issued to.
 type Name struct {
 	Role Role
-	User string // of a master or a worker: the name of its host, by default
+	User string // unless the role is [Client]: the name of its host, by default
 }
 
 // String is ROLE/USER.
 func (n Name) String() string { return string(n.Role) + "/" + n.User }
+
+// Stored is the name as certificates, lists of revocations and calls have it. Release 0.6 refuses all of those if they have a role that it
+// does not know. So mount/HOST is stored as client/mount:HOST, which is an ordinary user to that release, and admin/HOST likewise.
+func (n Name) Stored() (role, user string) {
+	if n.Role == Mount || n.Role == Admin {
+		return string(Client), string(n.Role) + ":" + n.User
+	}
+	return string(n.Role), n.User
+}
+
+// StoredName is the inverse of [Name.Stored]. It does not check the name.
+func StoredName(role, user string) Name {
+	if prefix, host, ok := strings.Cut(user, ":"); ok && Role(role) == Client && (Role(prefix) == Mount || Role(prefix) == Admin) {
+		return Name{Role(prefix), host}
+	}
+	return Name{Role(role), user}
+}
 
 const (
 	rolePrefix = "goosefs:" // of the organization that names the role
@@ -54,14 +84,19 @@ func (n Name) Check() error {
 		return err
 	}
 	odd := func(r rune) bool { return r == '/' || unicode.IsSpace(r) || !unicode.IsPrint(r) }
-	if n.User == "" || len(n.User) > maxUser || !utf8.ValidString(n.User) || strings.ContainsFunc(n.User, odd) {
-		return fmt.Errorf("user %q: want 1 to %d printable characters without spaces and slashes", n.User, maxUser)
+	role, user := n.Stored()
+	if n.User == "" || len(user) > maxUser || !utf8.ValidString(n.User) || strings.ContainsFunc(n.User, odd) {
+		return fmt.Errorf("user %q: want 1 to %d printable characters without spaces and slashes", n.User, maxUser-len(user)+len(n.User))
+	}
+	if host := StoredName(role, user); host != n {
+		return fmt.Errorf("user %q: that is the name of a host: use the role %s and the name %s", n.User, host.Role, host.User)
 	}
 	return nil
 }
 
 func (n Name) subject() pkix.Name {
-	return pkix.Name{Organization: []string{rolePrefix + string(n.Role)}, CommonName: n.User}
+	role, user := n.Stored()
+	return pkix.Name{Organization: []string{rolePrefix + role}, CommonName: user}
 }
 
 // NameOf is the name in a certificate. It does not verify the certificate.
@@ -75,7 +110,7 @@ func NameOf(c *x509.Certificate) (Name, error) {
 	if len(roles) != 1 {
 		return Name{}, fmt.Errorf("the certificate of %q must name one role: give its subject the organization goosefs:master, goosefs:worker or goosefs:client", c.Subject)
 	}
-	n := Name{Role(roles[0]), c.Subject.CommonName}
+	n := StoredName(roles[0], c.Subject.CommonName)
 	if err := n.Check(); err != nil {
 		return Name{}, fmt.Errorf("the certificate of %q: %w", c.Subject, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,13 +22,13 @@ func must[T any](v T, err error) T {
 func TestIssuedCertificateHasItsName(t *testing.T) {
 	now := time.Now()
 	a, key := must(NewAuthority(now)), must(NewKey())
-	for _, want := range []Name{{Master, "m-0.example.com"}, {Worker, "w"}, {Client, "jörg@EXAMPLE"}} {
+	for _, want := range []Name{{Master, "m-0.example.com"}, {Worker, "w"}, {Mount, "c1"}, {Admin, "fd00::1"}, {Client, "jörg@EXAMPLE"}} {
 		c := must(a.Issue(want, key.Public(), now, now.Add(2*authorityLife)))
 		if got, err := NameOf(c); got != want || err != nil || c.CheckSignatureFrom(a.Certificate) != nil || !c.NotAfter.Equal(a.Certificate.NotAfter) {
 			t.Errorf("%v: got %v until %v, %v", want, got, c.NotAfter, err)
 		}
 	}
-	for _, bad := range []Name{{}, {"admin", "a"}, {Client, ""}, {Client, "a b"}, {Client, "a\nb"}, {Client, "a/b"}, {Client, "\xff"}, {Client, strings.Repeat("a", 254)}} {
+	for _, bad := range []Name{{}, {"root", "a"}, {Client, "admin:c1"}, {Mount, ""}, {Mount, strings.Repeat("a", 250)}, {Client, ""}, {Client, "a b"}, {Client, "a\nb"}, {Client, "a/b"}, {Client, "\xff"}, {Client, strings.Repeat("a", 254)}} {
 		if _, err := a.Issue(bad, key.Public(), now, now.Add(Life)); err == nil {
 			t.Errorf("%q got a certificate", bad)
 		}
@@ -47,12 +48,38 @@ func TestCertificateNamesOneRole(t *testing.T) {
 }
 
 func TestIncludes(t *testing.T) {
-	ranks := []Role{"", Client, Worker, Master}
-	for i, r := range ranks {
-		for j, other := range ranks {
-			if want := j > 0 && i >= j; r.Includes(other) != want {
+	included := map[Role][]Role{
+		"": nil, Client: {Client}, Mount: {Client, Mount}, Admin: {Client, Mount, Admin}, Worker: {Client, Mount, Worker}, Master: {Client, Mount, Admin, Worker, Master},
+	}
+	for r, all := range included {
+		for other := range included {
+			if want := slices.Contains(all, other); r.Includes(other) != want {
 				t.Errorf("%q includes %q: want %v", r, other, want)
 			}
+		}
+	}
+}
+
+// Release 0.6 refuses a certificate, and a whole list of revocations, with a role other than master, worker and client.
+func TestHostsThatMountAreStoredAsClients(t *testing.T) {
+	now, name := time.Unix(1e9, 0), Name{Mount, "c1"}
+	if got := name.subject().String(); got != "CN=mount:c1,O=goosefs:client" {
+		t.Errorf("the subject is %s", got)
+	}
+	text := Revoked{name: now}.Encode()
+	if back, err := ParseRevoked(text); !strings.HasPrefix(string(text), "client mount:c1 ") || err != nil || !back.Covers(name, now) {
+		t.Errorf("%q is read as %v, %v", text, back, err)
+	}
+}
+
+func TestNameThatATokenGives(t *testing.T) {
+	for _, c := range []struct{ token, want, gets Role }{
+		{Master, "", Master}, {Master, Master, Master}, {Master, Worker, Worker}, {Master, Client, Mount},
+		{Worker, Client, Mount}, {Worker, Admin, Worker}, {Worker, Master, Worker},
+		{Mount, Client, Mount}, {Mount, Admin, Mount}, {Mount, Worker, Mount}, {Admin, Client, Admin}, {Admin, Worker, Admin},
+	} {
+		if got := (Token{Name: Name{Role: c.token}}).NameFor("h", c.want); got != (Name{c.gets, "h"}) {
+			t.Errorf("%+v: %s", c, got)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 type Request struct {
 	Token     string // as [ParseToken] reads it, without the secret. Hosts of release 0.5 and earlier send the secret, and no proof
 	Host      string
-	Role      Role   // that the host wants. Only a token that admits masters leaves a choice
+	Role      Role   // that the host wants: see [Token.NameFor]
 	PublicKey []byte // PKIX, DER
 	Proof     []byte
 }
@@ -112,21 +112,31 @@ func (c *Credentials) admit(t Token, host string, want Role, now time.Time) (Nam
 		return Name{}, errors.New("the cluster token is revoked: " + newTokenRemedy)
 	case !t.IsCluster() && now.After(t.Until):
 		return Name{}, fmt.Errorf("the token expired on %s: %s", stamp(t.Until), newTokenRemedy)
-	case c.Revoked.Covers(name, t.From), t.Name.User == "" && c.Revoked.Covers(Name{t.Name.Role, host}, t.From):
-		return Name{}, fmt.Errorf("%s was revoked after the token was made: %s", name, newTokenRemedy)
+	}
+	names := []Name{name}
+	if t.Name.User == "" { // a revoked host does not come back in another role
+		for _, role := range hostRoles() {
+			names = append(names, Name{role, host})
+		}
+	}
+	for _, n := range names {
+		if c.Revoked.Covers(n, t.From) {
+			return Name{}, fmt.Errorf("%s was revoked after the token was made: %s", n, newTokenRemedy)
+		}
 	}
 	return name, name.Check()
 }
 
-// NameFor is the name that a token gives to a host that wants a role. A mount calls as root.
+// NameFor is the name that a token gives to a host that wants a role. A host that wants to be a client only mounts, and administers only
+// if the token is made for that.
 func (t Token) NameFor(host string, want Role) Name {
 	switch {
 	case t.Name.User != "":
 		return t.Name
-	case t.Name.Role != Master || want == "":
-		return Name{t.Name.Role, host}
-	case want == Client:
-		return Name{Client, "root"}
+	case want == Client && t.Name.Role != Admin:
+		return Name{Mount, host}
+	case want != "" && t.Name.Role == Master:
+		return Name{want, host}
 	}
-	return Name{want, host}
+	return Name{t.Name.Role, host}
 }

@@ -45,11 +45,21 @@ func (r Revoked) With(other Revoked) Revoked {
 	return both
 }
 
+// Lines describes the revocations to a person.
+func (r Revoked) Lines() (lines []string) {
+	for name, until := range r {
+		lines = append(lines, fmt.Sprintf("%s %s %s", name.Role, name.User, stamp(until)))
+	}
+	slices.Sort(lines)
+	return lines
+}
+
 // Encode writes a line for each name: role, user and time.
 func (r Revoked) Encode() []byte {
 	var lines []string
 	for name, until := range r {
-		lines = append(lines, fmt.Sprintf("%s %s %s\n", name.Role, name.User, stamp(until)))
+		role, user := name.Stored()
+		lines = append(lines, fmt.Sprintf("%s %s %s\n", role, user, stamp(until)))
 	}
 	slices.Sort(lines)
 	return []byte(strings.Join(lines, ""))
@@ -66,7 +76,7 @@ func ParseRevoked(text []byte) (Revoked, error) {
 		if len(words) != 3 {
 			return nil, fmt.Errorf("revocation %q: want a role, a user and a time", line)
 		}
-		name := Name{Role(words[0]), words[1]}
+		name := StoredName(words[0], words[1])
 		until, err := time.Parse(time.RFC3339, words[2])
 		if err == nil {
 			err = name.Check()

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -35,7 +36,7 @@ func (c *Credentials) NewToken(name Name, now time.Time, life time.Duration) (t 
 	if c.Authority == nil {
 		return t, ErrNoAuthority
 	}
-	if name.User != "" || name.Role != Master && name.Role != Worker {
+	if name.User != "" || !slices.Contains(hostRoles(), name.Role) {
 		if err := name.Check(); err != nil {
 			return t, err
 		}

@@ -416,7 +416,7 @@ func TestMistakes(t *testing.T) {
 	s.fails("has a ca.crt already", "m0", "", "init")
 	s.fails("has a ca.crt already", "m0", "", "issue", "--out", s.folder("w0"), "alice")
 	s.fails("name a folder", "m0", "", "issue", "alice")
-	s.fails("want master, worker or client", "m0", "", "token", "admin")
+	s.fails("want master, worker, mount, admin or client", "m0", "", "token", "root")
 	s.fails("names its user", "m0", "", "token", "client")
 	s.fails("want a duration", "m0", "", "token", "--valid", "soon", "worker")
 	s.fails("wrong number of arguments", "new", "", "join", token)

@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -41,7 +40,7 @@ func Command(load func(*cli.Context) (*conf.Conf, error)) *cli.Command {
 		}
 	}
 	name := &cli.StringFlag{Name: "name", Usage: "the name in this host's certificate; by default that of the host"}
-	role := &cli.StringFlag{Name: "role", Value: string(pki.Client), Usage: "client, worker or master"}
+	role := &cli.StringFlag{Name: "role", Value: string(pki.Client), Usage: "client, mount, admin, worker or master"}
 	return &cli.Command{
 		Name:        "tls",
 		Usage:       "create, hand out and revoke the certificates of a cluster",
@@ -52,9 +51,10 @@ func Command(load func(*cli.Context) (*conf.Conf, error)) *cli.Command {
 			Description: "Run it once, on one master. The other hosts join.\n\nExamples:\n  sudo goosefs tls init",
 			Flags:       []cli.Flag{name}, Action: action(0, 0, runInit),
 		}, {
-			Name: "token", Usage: "print a token with which hosts get certificates", UsageText: "goosefs tls token [--valid DURATION] master|worker|client [USER]",
-			Description: "Run it on a master. Any number of hosts can use the token until it expires. That of a client names its user.\n\n" +
-				"Examples:\n  sudo goosefs tls token worker\n  sudo goosefs tls token --valid 10min client root",
+			Name: "token", Usage: "print a token with which hosts get certificates", UsageText: "goosefs tls token [--valid DURATION] master|worker|mount|admin|client [USER]",
+			Description: "Run it on a master. Any number of hosts can use the token until it expires. That of a client names its user.\n" +
+				"A host that only mounts joins as mount, or as admin if it is to administer.\n\n" +
+				"Examples:\n  sudo goosefs tls token worker\n  sudo goosefs tls token --valid 10min client alice",
 			Flags: []cli.Flag{&cli.StringFlag{Name: "valid", Value: "1h", Usage: "how long the token can be used"}}, Action: action(1, 2, runToken),
 		}, {
 			Name: "join", Usage: "get a certificate for this host from the masters", UsageText: "goosefs tls join [--name NAME] [--replace] < TOKEN",
@@ -70,7 +70,7 @@ func Command(load func(*cli.Context) (*conf.Conf, error)) *cli.Command {
 		}, {
 			Name: "revoke", Usage: "revoke all certificates that a user or a host has now", UsageText: "goosefs tls revoke [--role ROLE] USER",
 			Description: "Run it on a master. Masters close its connections at once, and workers within seconds. A certificate that is issued later is valid.\n\n" +
-				"Examples:\n  sudo goosefs tls revoke alice\n  sudo goosefs tls revoke --role worker w3",
+				"Examples:\n  sudo goosefs tls revoke alice\n  sudo goosefs tls revoke --role worker w3\n  sudo goosefs tls revoke --role mount c1",
 			Flags: []cli.Flag{role}, Action: action(1, 1, runRevoke),
 		}, {
 			Name: "status", Usage: "print this host's certificate and what is revoked", UsageText: "goosefs tls status",
@@ -251,7 +251,8 @@ func revoke(ctx context.Context, cfg *conf.Conf, name pki.Name) (connected []str
 	}
 	m := masters{wire.NewTLS(wire.TCP{Hosts: cfg.HostTable()}, folder, true, nil), cfg.MasterAddresses()}
 	err = m.insist(ctx, func(ctx context.Context, certificates clusterpb.CertificatesClient) error {
-		reply, err := certificates.Revoke(ctx, &clusterpb.RevokeCertificatesRequest{Role: string(name.Role), User: name.User})
+		role, user := name.Stored()
+		reply, err := certificates.Revoke(ctx, &clusterpb.RevokeCertificatesRequest{Role: role, User: user})
 		if err != nil {
 			return err
 		}
@@ -289,8 +290,8 @@ func runStatus(c *cli.Context, cfg *conf.Conf) error {
 	for _, a := range has.Authorities {
 		fmt.Fprintf(w, "Authority:   %s, until %s\n", a.Subject.CommonName, a.NotAfter.Format(time.DateOnly))
 	}
-	for line := range bytes.Lines(has.Revoked.Encode()) {
-		fmt.Fprintf(w, "Revoked:     %s", line)
+	for _, line := range has.Revoked.Lines() {
+		fmt.Fprintf(w, "Revoked:     %s\n", line)
 	}
 	if has.Own == nil {
 		return noKey(folder.Dir)

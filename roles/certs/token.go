@@ -18,17 +18,18 @@ func TokenCommand(load func(*cli.Context) (*conf.Conf, error)) *cli.Command {
 	return &cli.Command{
 		Name:      "token",
 		Usage:     "print a token with which hosts form a cluster that has mutual TLS",
-		UsageText: "goosefs token [--valid DURATION | --revoke]",
+		UsageText: "goosefs token [--valid DURATION [--admin] | --revoke]",
 		Description: "Without flags it prints the cluster token of a new cluster, which admits masters, workers and mounts. Copy it to each host,\n" +
 			"and give it to goosefs join, master, worker or fuse as --token-file. The flags are for a running cluster: use them on a master.\n\n" +
 			"Examples:\n  goosefs token > token\n  sudo goosefs token --valid 1h > token\n  sudo goosefs token --revoke",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "valid", Usage: "print a token that admits workers and mounts, but no master, for this `DURATION`"},
+			&cli.BoolFlag{Name: "admin", Usage: "with --valid: the token admits only hosts that mount, and lets them administer"},
 			&cli.BoolFlag{Name: "revoke", Usage: "revoke the cluster token; hosts that have joined keep their certificates"},
 		},
 		Action: func(c *cli.Context) error {
-			if c.Args().Present() || c.IsSet("valid") && c.Bool("revoke") {
-				return cli.Exit("token: give no arguments, and at most one flag\nUsage: "+c.Command.UsageText, 2)
+			if c.Args().Present() || c.IsSet("valid") && c.Bool("revoke") || c.Bool("admin") && !c.IsSet("valid") {
+				return cli.Exit("token: give no arguments, and no flag, --valid, --valid with --admin, or --revoke\nUsage: "+c.Command.UsageText, 2)
 			}
 			if err := runClusterToken(c, load); err != nil {
 				return cli.Exit("token: "+err.Error(), 1)
@@ -46,7 +47,10 @@ func runClusterToken(c *cli.Context, load func(*cli.Context) (*conf.Conf, error)
 	if err != nil {
 		return err
 	}
-	if !c.Bool("revoke") {
+	switch {
+	case c.Bool("admin"):
+		return printToken(c, cfg, pki.Name{Role: pki.Admin})
+	case !c.Bool("revoke"):
 		return printToken(c, cfg, pki.Name{Role: pki.Worker})
 	}
 	has, err := authority(cfg)

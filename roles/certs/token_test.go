@@ -107,7 +107,7 @@ func TestClusterToken(t *testing.T) {
 	f := s.client("h", "REQUIRED")
 	s.awaitVotes(f)
 	s.check(s.read(t.Context(), f))
-	for host, want := range map[string]string{"m1": "master/m1", "w0": "worker/w0", "h": "client/root"} {
+	for host, want := range map[string]string{"m1": "master/m1", "w0": "worker/w0", "h": "mount/h"} {
 		files, _ := pki.Read(s.folder(host))
 		master := host == "m1"
 		if got := s.installed(host).Name.String(); got != want || (files[pki.AuthorityKeyFile] != nil) != master || (files[pki.TokenKeyFile] != nil) != master || (files[pki.SecretsKeyFile] != nil) != master {

@@ -169,7 +169,7 @@ func (s *certificatesService) Revoke(ctx context.Context, req *clusterpb.RevokeC
 	if caller.Role != pki.Master {
 		return nil, status.Error(codes.PermissionDenied, "this call needs a master's certificate: run it as root on a master")
 	}
-	name := pki.Name{Role: pki.Role(req.GetRole()), User: req.GetUser()}
+	name := pki.StoredName(req.GetRole(), req.GetUser())
 	if err := name.Check(); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}

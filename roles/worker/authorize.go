@@ -95,7 +95,7 @@ func (g *guard) checkCaller(ctx context.Context, method string) (more bool, err 
 		role = auth.Worker
 		ok = id.ActsAs(role)
 	case needSuperuser:
-		ok = !id.Limited && id.Role != auth.Worker && (!g.permissions || g.supers.Include(id))
+		ok = id.MayAdminister() && (!g.permissions || g.supers.Include(id))
 	}
 	if !ok {
 		return false, status.Error(codes.PermissionDenied, g.supers.Explain(id, method, role))

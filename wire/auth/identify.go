@@ -15,10 +15,10 @@ type claim struct {
 
 // identify decides who makes a call, or why the caller is refused.
 //
-// Those who run the cluster may call themselves what they like. Any other verified caller is the user that the proof names.
+// Those who run the cluster, and hosts that mount, may call themselves what they like. Any other verified caller is the user that the proof names.
 // An unverified caller is believed, and in a secured cluster it is limited.
 func (o Options) identify(from origin, said claim) (Identity, error) {
-	id := Identity{Proof: from.proof, Role: from.role, Peer: from.user, UID: from.uid, By: cmp.Or(said.user, from.user)}
+	id := Identity{Proof: from.proof, Role: from.role, Host: from.host, Admin: from.admin, Peer: from.user, UID: from.uid, By: cmp.Or(said.user, from.user)}
 	supers := Superusers{User: o.Superuser, Group: o.Supergroup, Groups: o.Groups}
 	switch {
 	case from.proof == Unverified && !o.Secured:
@@ -27,7 +27,7 @@ func (o Options) identify(from origin, said claim) (Identity, error) {
 			return Identity{}, refuse("this server requires a certificate: set goosefs.security.tls.mode=REQUIRED, and see goosefs tls status. Clients that have no TLS need their network in goosefs.security.unverified.networks on masters and workers")
 		}
 		id.Limited = true
-	case !from.own && from.role == Client && from.user != root && !supers.Has(from.user):
+	case !from.own && !from.host && from.role == Client && from.user != root && !supers.Has(from.user):
 		id.Limited, id.By = true, from.user
 	}
 	id.User = cmp.Or(said.as, id.By)

@@ -50,6 +50,15 @@ type Identity struct {
 	// Limited says that the caller is not one of those who run the cluster. Whether or not permissions are enabled, it is no
 	// superuser, does not administrate, and is neither a worker nor a master.
 	Limited bool
+
+	// Host says that the certificate is that of a host that only mounts, and Peer the name of that host. Its Role is [Client]. Like a
+	// worker it uses all files, unless it is Limited. Whatever user it names, it administers only if its certificate says so, as Admin does.
+	Host, Admin bool
+}
+
+// MayAdminister says whether the caller's proof allows administration. While permissions are on, it must also be a superuser.
+func (id Identity) MayAdminister() bool {
+	return !id.Limited && id.Role != Worker && (!id.Host || id.Admin)
 }
 
 // ActsAs says whether the caller may take a role in the cluster. A master's certificate also serves the worker beside it.

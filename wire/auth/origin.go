@@ -24,6 +24,8 @@ import (
 type origin struct {
 	proof Proof
 	role  Role
+	host  bool // as in [Identity]
+	admin bool
 	user  string
 	uid   uint32
 	own   bool       // the kernel names root or the user of this process, who can read all that the process has
@@ -39,6 +41,8 @@ func (g *Gate) originOf(ctx context.Context) (origin, error) {
 			o.role = Master
 		case pki.Worker:
 			o.role = Worker
+		case pki.Mount, pki.Admin:
+			o.host, o.admin = true, name.Role == pki.Admin
 		}
 		return o, nil
 	}

@@ -18,9 +18,9 @@ func (s Superusers) Has(user string) bool {
 	return user != "" && (user == s.User || s.Group != "" && slices.Contains(s.Groups.Of(user), s.Group))
 }
 
-// Include says whether no permission of a file stops the caller. None stops a master or a worker.
+// Include says whether no permission of a file stops the caller. None stops a master, a worker or a host that mounts.
 func (s Superusers) Include(id Identity) bool {
-	return !id.Limited && (id.Role != Client || s.Has(id.User))
+	return !id.Limited && (id.Role != Client || id.Host || s.Has(id.User))
 }
 
 const (
@@ -49,6 +49,8 @@ func (s Superusers) Explain(id Identity, method string, r Role) string {
 	switch {
 	case id.Limited && !id.Verified():
 		return fmt.Sprintf("Permission denied: user=%s is not verified, and %s needs a certificate of the cluster", id.User, name)
+	case id.Host && !id.Admin && r == Client:
+		return fmt.Sprintf("Permission denied: %s is for superusers, and the host %s only mounts: call it on a master's host, or join %[2]s with a token of goosefs token --valid 1h --admin", name, id.Peer)
 	case id.Proof == ByCertificate && !id.ActsAs(r):
 		return fmt.Sprintf("Permission denied: %s needs the certificate of a %v, and that of %s is a %v's", name, r, id.Peer, id.Role)
 	case id.Role == Worker:

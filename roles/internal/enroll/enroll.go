@@ -52,7 +52,7 @@ func (p Process) Run(ctx context.Context) error {
 		return nil
 	}
 	token, _, err := ReadTokenFile(p.TokenFile)
-	switch {
+	switch p.Role = RoleWith(token, p.Role); {
 	case err != nil:
 		return err
 	case has != nil && has.Contradicts(token):
@@ -85,6 +85,14 @@ func (p Process) Run(ctx context.Context) error {
 		ask = func() (pki.Files, Answers, string, error) { return f.ask(ctx, h, p.Log) }
 	}
 	return p.await(ctx, ask)
+}
+
+// RoleWith is the role that a host needs, given its token. One that only mounts and is given an administrator's token is to administer.
+func RoleWith(token pki.Token, role pki.Role) pki.Role {
+	if role == pki.Client && token.Name.Role == pki.Admin {
+		return pki.Admin
+	}
+	return role
 }
 
 // CheckRole refuses a token that does not admit a role.

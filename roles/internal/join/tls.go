@@ -91,6 +91,7 @@ func (h *host) secure(ctx context.Context, s *setup, current string, dry bool) (
 		if token, sec.token, err = enroll.ReadTokenFile(file); err != nil {
 			return nil, err
 		}
+		sec.role = enroll.RoleWith(token, sec.role)
 	}
 	network := wire.TCP{Hosts: c.HostTable()}
 	answers := enroll.Survey(ctx, network, c.MasterAddresses())

@@ -18,8 +18,8 @@ func (k *Checker) checkRole(c caller, method string) error {
 	case ofWorkers(method):
 		role = auth.Worker
 		ok = ok && c.id.ActsAs(role)
-	case method != clusterpb.Writeback_Backlog_FullMethodName: // the mount beside a worker has its certificate, and asks this
-		ok = ok && c.id.Role != auth.Worker
+	case method != clusterpb.Writeback_Backlog_FullMethodName: // mounts ask this, with the certificate of their host
+		ok = ok && c.id.MayAdminister()
 	}
 	if ok {
 		return nil

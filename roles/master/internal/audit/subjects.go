@@ -69,7 +69,7 @@ func subjectOf(req any, names Namespace) (s subject) {
 	case *clusterpb.LinkRequest:
 		return subject{src: byNumber(r.GetNumber()), dst: r.GetPath()}
 	case *clusterpb.RevokeCertificatesRequest:
-		return subject{dst: r.GetRole() + "/" + r.GetUser()}
+		return subject{dst: pki.StoredName(r.GetRole(), r.GetUser()).String()}
 	case *clusterpb.JoinWithTokenRequest:
 		token, _ := pki.ParseToken(r.GetToken()) // what is none names no role
 		return subject{dst: token.NameFor(r.GetHost(), pki.Role(r.GetRole())).String()}

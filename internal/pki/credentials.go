@@ -127,7 +127,8 @@ func (c *Credentials) Issue(name Name, key crypto.PublicKey, now time.Time, life
 	return c.Authority.Issue(name, key, from, from.Add(life))
 }
 
-// Renew makes a certificate with the name, the key and the length of life of another, which the caller has reason to trust.
+// Renew makes a certificate with the name, the key and the length of life of another, which the caller has reason to trust. A master's
+// lasts a year at most.
 func (c *Credentials) Renew(old *x509.Certificate, now time.Time) (*x509.Certificate, error) {
 	name, err := NameOf(old)
 	if err != nil {
@@ -136,7 +137,24 @@ func (c *Credentials) Renew(old *x509.Certificate, now time.Time) (*x509.Certifi
 	if c.Revoked.Has(old) {
 		return nil, fmt.Errorf("the certificate of %s is revoked", name)
 	}
-	return c.Issue(name, old.PublicKey, now, old.NotAfter.Sub(old.NotBefore))
+	life := old.NotAfter.Sub(old.NotBefore)
+	if name.Role == Master { // it may be extended
+		life = min(life, Life)
+	}
+	return c.Issue(name, old.PublicKey, now, life)
+}
+
+// Extend makes an expired certificate valid again, and due. It keeps its first second, so every revocation of the old one covers the
+// new one, also those that these credentials lack.
+func (c *Credentials) Extend(old *x509.Certificate, now time.Time) (*x509.Certificate, error) {
+	name, err := NameOf(old)
+	switch {
+	case err != nil:
+		return nil, err
+	case c.Authority == nil:
+		return nil, ErrNoAuthority
+	}
+	return c.Authority.Issue(name, old.PublicKey, old.NotBefore, now.Add(min(old.NotAfter.Sub(old.NotBefore), Life)/3))
 }
 
 // Grant makes the files for the holder of a key, but for that key. A master gets the keys that masters share, too.

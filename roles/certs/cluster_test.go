@@ -80,6 +80,7 @@ type site struct {
 	networks map[string]wire.Network
 	data     []byte // of /file
 	remote   bool   // callers count as those of other hosts
+	open     bool   // permissions are off
 	restore  string // the backup that a master with empty folders starts from
 }
 
@@ -110,26 +111,22 @@ func (s *site) check(err error) {
 func (s *site) folder(host string) string { return filepath.Join(s.dir, host, "tls") }
 
 func (s *site) conf(host, mode string) *conf.Conf {
-	args := []string{modeProperty + "=" + mode, folderProperty + "=" + s.folder(host)}
-	var real []string
-	for _, addr := range s.masters {
-		if to, ok := s.net.real.Load(addr); ok {
-			real = append(real, to.(string))
-		}
-	}
-	if len(real) > 0 {
-		args = append(args, "goosefs.master.rpc.addresses="+strings.Join(real, ","))
-	}
+	args := []string{modeProperty + "=" + mode, folderProperty + "=" + s.folder(host), "goosefs.master.journal.folder=" + filepath.Join(s.dir, host, "journal")}
+	args = append(args, "goosefs.master.rpc.addresses="+strings.Join(s.masters, ","))
 	c, _, err := conf.Load(conf.Input{Args: args, Env: func(string) string { return "" }, EtcDir: "/nonexistent"})
 	s.check(err)
 	return c
+}
+
+func (s *site) setup(host string) func(*cli.Context) (setup, error) {
+	return func(*cli.Context) (setup, error) { return setup{s.conf(host, "REQUIRED"), s.net}, nil }
 }
 
 // run runs goosefs tls on a host, and returns what it prints, or its error.
 func (s *site) run(host, stdin string, args ...string) string {
 	var out bytes.Buffer
 	app := clitest.WithoutHelp(&cli.App{
-		Commands: []*cli.Command{Command(func(*cli.Context) (*conf.Conf, error) { return s.conf(host, "REQUIRED"), nil })},
+		Commands: []*cli.Command{tlsCommand(s.setup(host))},
 		Reader:   strings.NewReader(stdin), Writer: &out, ExitErrHandler: func(*cli.Context, error) {},
 	})
 	if err := app.Run(append([]string{"goosefs", "tls"}, args...)); err != nil {
@@ -183,11 +180,11 @@ func (s *site) start(host, mode string) {
 	if roleOf(host) == pki.Master {
 		p, err = master.Start(master.Options{
 			Name: host, Masters: s.members, JournalDir: dir + "/journal", MetaDir: dir + "/metastore", RootUFS: s.dir + "/root", SyncInterval: -1, JournalBallast: 4096,
-			Election: time.Second, Heartbeat: 100 * time.Millisecond, Version: "test", Restore: s.restore, Network: n, Auth: gate, Permissions: true,
+			Election: time.Second, Heartbeat: 100 * time.Millisecond, Version: "test", Restore: s.restore, Network: n, Auth: gate, Permissions: !s.open,
 		})
 	} else {
 		p, err = worker.Start(worker.Options{
-			Host: host, Node: host, Port: 9203, Masters: s.masters, Report: 50 * time.Millisecond, Network: n, Auth: gate, Login: auth.Self(), Permissions: true,
+			Host: host, Node: host, Port: 9203, Masters: s.masters, Report: 50 * time.Millisecond, Network: n, Auth: gate, Login: auth.Self(), Permissions: !s.open,
 			Cache: blockcache.Options{Tiers: []blockcache.Tier{{Alias: "SSD", Dirs: []blockcache.Dir{{Path: dir + "/cache", Quota: 16 << 20}}}}},
 		})
 	}
@@ -405,7 +402,15 @@ func TestExpired(t *testing.T) {
 		t.Errorf("an expired certificate is renewed: %v", err)
 	}
 	s.age("m0", 2*pki.Life)
+	from := s.own("m0").Own.Leaf.NotBefore
+	s.check(Renew(t.Context(), s.networks["m0"], nil))
+	if extended := s.own("m0").Own.Leaf; !extended.NotBefore.Equal(from) { // or it would escape a revocation that its master has missed
+		t.Errorf("a master has issued itself a certificate from %v on", extended.NotBefore)
+	}
 	s.check(Renew(t.Context(), s.networks["m0"], s.masters))
+	if renewed := s.own("m0").Own.Leaf; renewed.NotAfter.Sub(renewed.NotBefore) != pki.Life || pki.Due(renewed, time.Now()) {
+		t.Errorf("the extended certificate is renewed from %v until %v", renewed.NotBefore, renewed.NotAfter)
+	}
 	s.join("w0")
 	s.says("Certificate: worker/w0", "w0", "", "status")
 }

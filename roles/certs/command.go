@@ -21,10 +21,30 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// setup is what a command runs with.
+type setup struct {
+	*conf.Conf
+	network wire.Network // without TLS
+}
+
+func overTCP(load func(*cli.Context) (*conf.Conf, error)) func(*cli.Context) (setup, error) {
+	return func(c *cli.Context) (setup, error) {
+		cfg, err := load(c)
+		if err != nil {
+			return setup{}, err
+		}
+		return setup{cfg, wire.TCP{Hosts: cfg.HostTable()}}, nil
+	}
+}
+
 // Command is `goosefs tls`. load reads the configuration of a user's command.
 func Command(load func(*cli.Context) (*conf.Conf, error)) *cli.Command {
+	return tlsCommand(overTCP(load))
+}
+
+func tlsCommand(load func(*cli.Context) (setup, error)) *cli.Command {
 	// action runs a command with least to most arguments.
-	action := func(least, most int, run func(*cli.Context, *conf.Conf) error) cli.ActionFunc {
+	action := func(least, most int, run func(*cli.Context, setup) error) cli.ActionFunc {
 		return func(c *cli.Context) error {
 			if c.NArg() < least || c.NArg() > most {
 				return cli.Exit(fmt.Sprintf("tls %s: wrong number of arguments\nUsage: %s", c.Command.Name, c.Command.UsageText), 2)
@@ -62,10 +82,11 @@ func Command(load func(*cli.Context) (*conf.Conf, error)) *cli.Command {
 				"Examples:\n  ssh m1 sudo goosefs tls token worker | sudo goosefs tls join -Dgoosefs.master.hostname=m1",
 			Flags: []cli.Flag{name, &cli.BoolFlag{Name: "replace", Usage: "replace the files of another authority, or a master's"}}, Action: action(0, 0, runJoin),
 		}, {
-			Name: "issue", Usage: "write a key and a certificate for a user to a new folder", UsageText: "goosefs tls issue [--role ROLE] [--valid DURATION] --out DIR USER",
+			Name: "issue", Usage: "write a key and a certificate for a user to a new folder", UsageText: "goosefs tls issue [--role ROLE] [--valid DURATION] [--force] --out DIR USER",
 			Description: "Run it on a master. The user sets GOOSEFS_TLS_FOLDER to a copy of the folder that she owns, and GOOSEFS_TLS_MODE=REQUIRED.\n\n" +
 				"Examples:\n  sudo goosefs tls issue --out /home/alice/goosefs-tls alice\n  sudo goosefs tls issue --role master --out m2-tls m2",
 			Flags: []cli.Flag{role, &cli.StringFlag{Name: "out", Usage: "the folder to write to"},
+				&cli.BoolFlag{Name: "force", Usage: "issue without a quorum of the masters, which may have revoked more than this host knows"},
 				&cli.StringFlag{Name: "valid", Value: "365d", Usage: "how long the certificate and each of its renewals is valid"}}, Action: action(1, 1, runIssue),
 		}, {
 			Name: "revoke", Usage: "revoke all certificates that a user or a host has now", UsageText: "goosefs tls revoke [--role ROLE] USER",
@@ -113,20 +134,7 @@ func write(c *cli.Context, dir string, files pki.Files) error {
 	return err
 }
 
-// authority opens this host's folder in order to issue something.
-func authority(cfg *conf.Conf) (*pki.Credentials, error) {
-	folder, err := pki.Open(cfg.String(folderProperty), nil)
-	if err != nil {
-		return nil, err
-	}
-	has := folder.Load()
-	if has.Authority == nil {
-		return nil, fmt.Errorf("%s: %w: run this as root on a master", folder.Dir, pki.ErrNoAuthority)
-	}
-	return has, nil
-}
-
-func runInit(c *cli.Context, cfg *conf.Conf) error {
+func runInit(c *cli.Context, cfg setup) error {
 	a, err := pki.NewAuthority(time.Now())
 	if err != nil {
 		return err
@@ -138,7 +146,7 @@ func runInit(c *cli.Context, cfg *conf.Conf) error {
 	return writeNew(c, cfg.String(folderProperty), files)
 }
 
-func runIssue(c *cli.Context, cfg *conf.Conf) error {
+func runIssue(c *cli.Context, cfg setup) error {
 	if c.String("out") == "" {
 		return errors.New("name a folder by --out")
 	}
@@ -146,9 +154,15 @@ func runIssue(c *cli.Context, cfg *conf.Conf) error {
 	if err != nil {
 		return err
 	}
-	has, err := authority(cfg)
+	folder, err := authority(cfg)
 	if err != nil {
 		return err
+	}
+	has := folder.Load()
+	if !c.Bool("force") {
+		if has, err = issuer(c.Context, cfg); err != nil {
+			return fmt.Errorf("%w. If masters need certificates to form a quorum again, add --force", err)
+		}
 	}
 	files, err := has.NewFiles(pki.Name{Role: pki.Role(c.String("role")), User: c.Args().First()}, time.Now(), life)
 	if err != nil {
@@ -157,7 +171,7 @@ func runIssue(c *cli.Context, cfg *conf.Conf) error {
 	return writeNew(c, c.String("out"), files)
 }
 
-func runToken(c *cli.Context, cfg *conf.Conf) error {
+func runToken(c *cli.Context, cfg setup) error {
 	name := pki.Name{Role: pki.Role(c.Args().First()), User: c.Args().Get(1)}
 	if name == (pki.Name{Role: pki.Client}) {
 		return errors.New("the token of a client names its user: goosefs tls token client USER")
@@ -165,7 +179,7 @@ func runToken(c *cli.Context, cfg *conf.Conf) error {
 	return printToken(c, cfg, name)
 }
 
-func runJoin(c *cli.Context, cfg *conf.Conf) error {
+func runJoin(c *cli.Context, cfg setup) error {
 	text, err := io.ReadAll(io.LimitReader(c.App.Reader, 4<<10))
 	if err != nil {
 		return err
@@ -178,7 +192,7 @@ func runJoin(c *cli.Context, cfg *conf.Conf) error {
 	if err := checkReplaceable(dir, token); err != nil && !c.Bool("replace") {
 		return fmt.Errorf("%w; --replace replaces it", err)
 	}
-	files, err := Join(c.Context, wire.TCP{Hosts: cfg.HostTable()}, cfg.MasterAddresses(), token, hostName(c))
+	files, err := Join(c.Context, cfg.network, cfg.MasterAddresses(), token, hostName(c))
 	if errors.Is(err, errNoAnswer) && token.Name.Role == pki.Master {
 		return fmt.Errorf("%w. A new cluster answers only when most of its masters run: give those a folder of goosefs tls issue --role master", err)
 	}
@@ -231,7 +245,7 @@ func Join(ctx context.Context, network wire.Network, addresses []string, token p
 	}
 }
 
-func runRevoke(c *cli.Context, cfg *conf.Conf) error {
+func runRevoke(c *cli.Context, cfg setup) error {
 	name := pki.Name{Role: pki.Role(c.String("role")), User: c.Args().First()}
 	if err := name.Check(); err != nil {
 		return err
@@ -244,13 +258,12 @@ func runRevoke(c *cli.Context, cfg *conf.Conf) error {
 }
 
 // revoke has the leader revoke a name. It returns the roles with which its user was connected.
-func revoke(ctx context.Context, cfg *conf.Conf, name pki.Name) (connected []string, err error) {
+func revoke(ctx context.Context, cfg setup, name pki.Name) (connected []string, err error) {
 	folder, err := pki.Open(cfg.String(folderProperty), nil)
 	if err != nil {
 		return nil, err
 	}
-	m := masters{wire.NewTLS(wire.TCP{Hosts: cfg.HostTable()}, folder, true, nil), cfg.MasterAddresses()}
-	err = m.insist(ctx, func(ctx context.Context, certificates clusterpb.CertificatesClient) error {
+	err = mastersOf(cfg, folder).insist(ctx, func(ctx context.Context, certificates clusterpb.CertificatesClient) error {
 		role, user := name.Stored()
 		reply, err := certificates.Revoke(ctx, &clusterpb.RevokeCertificatesRequest{Role: role, User: user})
 		if err != nil {
@@ -279,7 +292,7 @@ func doubts(name pki.Name, connected []string) (text string) {
 	return text
 }
 
-func runStatus(c *cli.Context, cfg *conf.Conf) error {
+func runStatus(c *cli.Context, cfg setup) error {
 	w := c.App.Writer
 	fmt.Fprintf(w, "Mode:        %s\nFolder:      %s\n", cfg.String(modeProperty), cfg.String(folderProperty))
 	folder, err := pki.Open(cfg.String(folderProperty), nil)

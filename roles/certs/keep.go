@@ -62,8 +62,8 @@ func Renew(ctx context.Context, network wire.Network, addresses []string) (err e
 		return nil
 	}
 	var renewed *x509.Certificate
-	if has.Authority != nil { // so a master that was off for too long comes back
-		renewed, err = has.Renew(has.Own.Leaf, time.Now())
+	if has.Authority != nil && time.Now().After(has.Own.Leaf.NotAfter) { // so a master that was off for too long comes back, and then renews
+		renewed, err = has.Extend(has.Own.Leaf, time.Now())
 	} else {
 		renewed, err = askRenewal(ctx, masters{network: strict(n), addresses: addresses})
 	}

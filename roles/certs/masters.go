@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,24 +22,34 @@ type masters struct {
 	addresses []string
 }
 
-const answerWithin = 3 * time.Second
+const (
+	answerWithin = 3 * time.Second
+	maxAsked     = 32 // addresses in one round, whatever the masters say
+)
 
 // errNoAnswer says that asking again may help.
 var errNoAnswer = errors.New("no master answers")
 
-// ask tries the masters in turn, from any one on, until one does what is asked or refuses it for all.
+// ask tries the masters in turn, from any one on, until one does what is asked or refuses it for all. The leader that one names is next,
+// also if it is not in the list.
 func (m masters) ask(ctx context.Context, call func(context.Context, clusterpb.CertificatesClient) error) error {
 	var reasons []string
-	first := rand.Int32()
-	for i := range m.addresses {
-		addr := m.addresses[(int(first)+i)%len(m.addresses)]
+	first, asked := rand.IntN(max(1, len(m.addresses))), map[string]bool{"": true}
+	for next := slices.Concat(m.addresses[first:], m.addresses[:first]); len(next) > 0 && len(asked) <= maxAsked; {
+		addr := next[0]
+		if next = next[1:]; asked[addr] {
+			continue
+		}
+		asked[addr] = true
 		err := m.askOne(ctx, addr, call)
 		if err == nil {
 			return nil
 		}
-		if _, standby := wire.LeaderHint(err); !standby && !wire.Unreached(err) {
+		if leader, standby := wire.LeaderHint(err); standby {
+			next = slices.Insert(next, 0, leader)
+		} else if !wire.Unreached(err) {
 			switch status.Code(err) {
-			case codes.DeadlineExceeded, codes.Unimplemented, codes.FailedPrecondition: // silent, older, or without TLS or the key
+			case codes.DeadlineExceeded, codes.Unimplemented, codes.FailedPrecondition: // silent, older, founding, or without TLS or the key
 			default:
 				return errors.New(wire.Reason(err))
 			}

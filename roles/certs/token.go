@@ -15,6 +15,10 @@ import (
 
 // TokenCommand is `goosefs token`. load reads the configuration of a user's command.
 func TokenCommand(load func(*cli.Context) (*conf.Conf, error)) *cli.Command {
+	return tokenCommand(overTCP(load))
+}
+
+func tokenCommand(load func(*cli.Context) (setup, error)) *cli.Command {
 	return &cli.Command{
 		Name:      "token",
 		Usage:     "print a token with which hosts form a cluster that has mutual TLS",
@@ -39,7 +43,7 @@ func TokenCommand(load func(*cli.Context) (*conf.Conf, error)) *cli.Command {
 	}
 }
 
-func runClusterToken(c *cli.Context, load func(*cli.Context) (*conf.Conf, error)) error {
+func runClusterToken(c *cli.Context, load func(*cli.Context) (setup, error)) error {
 	if !c.IsSet("valid") && !c.Bool("revoke") {
 		return printSecret(c.App.Writer, pki.NewClusterToken())
 	}
@@ -53,7 +57,7 @@ func runClusterToken(c *cli.Context, load func(*cli.Context) (*conf.Conf, error)
 	case !c.Bool("revoke"):
 		return printToken(c, cfg, pki.Name{Role: pki.Worker})
 	}
-	has, err := authority(cfg)
+	has, err := issuer(c.Context, cfg)
 	if err != nil {
 		return err
 	}
@@ -67,12 +71,12 @@ func runClusterToken(c *cli.Context, load func(*cli.Context) (*conf.Conf, error)
 }
 
 // printToken prints a token that this host's authority signs.
-func printToken(c *cli.Context, cfg *conf.Conf, name pki.Name) error {
+func printToken(c *cli.Context, cfg setup, name pki.Name) error {
 	life, err := validFor(c)
 	if err != nil {
 		return err
 	}
-	has, err := authority(cfg)
+	has, err := issuer(c.Context, cfg)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/conf"
 	"goosefs/internal/clitest"
 	"goosefs/internal/pki"
 	"goosefs/internal/pki/pkitest"
@@ -35,7 +34,7 @@ import (
 func (s *site) token(host string, args ...string) string {
 	var out bytes.Buffer
 	app := clitest.WithoutHelp(&cli.App{
-		Commands: []*cli.Command{TokenCommand(func(*cli.Context) (*conf.Conf, error) { return s.conf(host, "REQUIRED"), nil })},
+		Commands: []*cli.Command{tokenCommand(s.setup(host))},
 		Writer:   &out, ExitErrHandler: func(*cli.Context, error) {},
 	})
 	if err := app.Run(append([]string{"goosefs", "token"}, args...)); err != nil {

@@ -31,7 +31,8 @@ const revokedEvery = 500 * time.Millisecond
 type certificatesService struct {
 	clusterpb.UnimplementedCertificatesServer
 	network   *wire.TLS // nil: this master has no TLS
-	store     *metastore.Store
+	issuing   *issuing
+	store     func() *metastore.Store // is open once the master has caught up
 	linearize func(context.Context) error
 	record    func(ctx context.Context, xattr string, value []byte) error // of /
 	removeKey func(ctx context.Context, id string) error
@@ -39,10 +40,15 @@ type certificatesService struct {
 	revoking  sync.Mutex // held during a change of the list, which begins with what there is
 }
 
+func newCertificates(m *Master) *certificatesService {
+	return &certificatesService{
+		network: m.issuing.network, issuing: m.issuing, store: func() *metastore.Store { return m.core.Store }, linearize: m.core.Confirm, log: m.log,
+	}
+}
+
 // serveCertificates has a server answer about certificates, and this master follow what is revoked.
 func (m *Master) serveCertificates(server *grpc.Server) *certificatesService {
-	s := &certificatesService{store: m.core.Store, linearize: m.core.Confirm, log: m.log}
-	s.network, _ = m.options.Network.(*wire.TLS)
+	s := newCertificates(m)
 	s.record = func(ctx context.Context, xattr string, value []byte) error {
 		_, err := m.core.Propose(ctx, metastore.SetAttribute{
 			Header: m.core.Header(), Path: "/", FromSource: m.core.Store.MountAt("/").ReadOnly, SetXattr: map[string][]byte{xattr: value},
@@ -57,6 +63,7 @@ func (m *Master) serveCertificates(server *grpc.Server) *certificatesService {
 	if s.network == nil {
 		return s
 	}
+	m.wg.Go(func() { m.issuing.awaitQuorum(m.ctx) })
 	known := s.follow(nil)
 	m.wg.Go(func() {
 		for sleep.For(m.ctx, revokedEvery) {
@@ -68,7 +75,7 @@ func (m *Master) serveCertificates(server *grpc.Server) *certificatesService {
 
 // follow puts the stored list into force, unless it is the known one, and returns it.
 func (s *certificatesService) follow(known []byte) []byte {
-	root, _, err := s.store.Get(metastore.RootID)
+	root, _, err := s.store().Get(metastore.RootID)
 	text := root.Xattr[core.RevokedXattr]
 	if err != nil || bytes.Equal(text, known) {
 		return known
@@ -92,8 +99,24 @@ func (s *certificatesService) credentials(ctx context.Context) (*pki.Credentials
 	return s.network.Folder.Load(), nil
 }
 
-// issuer are the credentials for issuing. Only the leader has them, because it has all revocations.
-func (s *certificatesService) issuer(ctx context.Context) (*pki.Credentials, error) {
+// current are the credentials with all revocations of the cluster. Only a current master has them (issuer.go).
+func (s *certificatesService) current(ctx context.Context) (*pki.Credentials, error) {
+	has, err := s.credentials(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.issuing.catchUp(ctx); err != nil {
+		if s.issuing.founder(has) {
+			return nil, errFounding
+		}
+		return nil, err
+	}
+	s.follow(nil)
+	return s.credentials(ctx)
+}
+
+// leading are the current credentials for a call that changes the revocations. Only the leader has them.
+func (s *certificatesService) leading(ctx context.Context) (*pki.Credentials, error) {
 	if _, err := s.credentials(ctx); err != nil {
 		return nil, err
 	}
@@ -111,13 +134,24 @@ func certificateError(err error) error {
 	return status.Error(codes.PermissionDenied, err.Error())
 }
 
-// Join gives a certificate for a token. Any master does: while masters move to TLS, the leader may have none yet.
+// Join gives a certificate for a token. What a master refuses with fewer revocations it also refuses with all, so that needs no quorum.
 func (s *certificatesService) Join(ctx context.Context, req *clusterpb.JoinWithTokenRequest) (*clusterpb.CertificateFiles, error) {
 	c, err := s.credentials(ctx)
 	if err != nil {
 		return nil, err
 	}
 	reply, name, err := enroll.Grant(c, req)
+	if err != nil {
+		return nil, err
+	}
+	switch c, err = s.current(ctx); {
+	case err == nil:
+		reply, name, err = enroll.Grant(c, req)
+	case errors.Is(err, errFounding) && s.issuing.lists(name):
+		err = nil
+	default:
+		return nil, err
+	}
 	if err == nil {
 		s.log.Info("issued a certificate for a token", "name", name.String(), "to", pki.PeerOf(ctx).Conn.RemoteAddr())
 	}
@@ -132,9 +166,7 @@ type journalCertificates struct {
 }
 
 func (m *Master) serveJournalCertificates(server *grpc.Server) {
-	s := &certificatesService{log: m.log}
-	s.network, _ = m.options.Network.(*wire.TLS)
-	clusterpb.RegisterCertificatesServer(server, journalCertificates{service: s})
+	clusterpb.RegisterCertificatesServer(server, journalCertificates{service: newCertificates(m)})
 }
 
 func (j journalCertificates) Join(ctx context.Context, req *clusterpb.JoinWithTokenRequest) (*clusterpb.CertificateFiles, error) {
@@ -149,7 +181,7 @@ func (s *certificatesService) Renew(ctx context.Context, _ *clusterpb.RenewCerti
 	if old == nil {
 		return nil, errNoCertificate
 	}
-	c, err := s.issuer(ctx)
+	c, err := s.current(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +210,7 @@ func (s *certificatesService) Revoke(ctx context.Context, req *clusterpb.RevokeC
 	}
 	s.revoking.Lock()
 	defer s.revoking.Unlock()
-	c, err := s.issuer(ctx)
+	c, err := s.leading(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +228,7 @@ func (s *certificatesService) Revoke(ctx context.Context, req *clusterpb.RevokeC
 	return &clusterpb.RevokedCertificates{List: list, Connected: connected}, nil
 }
 
-// ListRevoked tells what this master refuses, after it has taken back what the caller knows.
+// ListRevoked tells what the cluster has revoked, after it has taken back what the caller knows.
 func (s *certificatesService) ListRevoked(ctx context.Context, req *clusterpb.ListRevokedRequest) (*clusterpb.RevokedCertificates, error) {
 	caller, ok := pki.Caller(ctx)
 	if !ok {
@@ -207,7 +239,7 @@ func (s *certificatesService) ListRevoked(ctx context.Context, req *clusterpb.Li
 			return nil, err
 		}
 	}
-	c, err := s.credentials(ctx)
+	c, err := s.current(ctx)
 	if err != nil {
 		return nil, err
 	}

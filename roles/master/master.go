@@ -57,6 +57,7 @@ type Master struct {
 	limiter       *limits.Limiter
 	clientMetrics *clientMetrics
 	visitors      *visitors.Desk
+	issuing       *issuing
 	health        *health.Service
 	readThrough   *readthrough.Service
 
@@ -91,7 +92,7 @@ func Start(o Options) (*Master, error) {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.core = core.New(m.ctx, o.coreOptions(self), m.wg.Go)
 	m.health, m.readThrough = m.newHealth(), m.newReadThrough()
-	m.core.Quorum = m.newQuorum()
+	m.core.Quorum, m.issuing = m.newQuorum(), newIssuing(m)
 	if err := m.start(); err != nil {
 		m.Close()
 		return nil, err

@@ -27,7 +27,7 @@ func rootXattr(store *metastore.Store, name string) string {
 
 // statement is what this master knows to be revoked.
 func (s *certificatesService) statement(c *pki.Credentials) pki.Statement {
-	return pki.Statement{Revoked: c.Revoked, Keys: strings.Fields(rootXattr(s.store, core.RevokedKeysXattr))}
+	return pki.Statement{Revoked: c.Revoked, Keys: strings.Fields(rootXattr(s.store(), core.RevokedKeysXattr))}
 }
 
 // encodeKeys lists the last ids of two lists, each once.
@@ -43,7 +43,7 @@ func (s *certificatesService) noteRevokedKey(ctx context.Context, id string) {
 	}
 	s.revoking.Lock()
 	defer s.revoking.Unlock()
-	known := strings.Fields(rootXattr(s.store, core.RevokedKeysXattr))
+	known := strings.Fields(rootXattr(s.store(), core.RevokedKeysXattr))
 	if err := s.record(ctx, core.RevokedKeysXattr, encodeKeys(known, []string{id})); err != nil {
 		s.log.Warn("the access key is revoked, but the restore of an earlier backup would make it valid again", "key", id, "err", err)
 	}
@@ -53,7 +53,7 @@ func (s *certificatesService) noteRevokedKey(ctx context.Context, id string) {
 func (s *certificatesService) takeBack(ctx context.Context, signed []byte, from pki.Name) error {
 	s.revoking.Lock()
 	defer s.revoking.Unlock()
-	c, err := s.issuer(ctx)
+	c, err := s.leading(ctx)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (s *certificatesService) takeBack(ctx context.Context, signed []byte, from 
 	}
 	var removed []string
 	for _, id := range told.Keys {
-		if _, err := s.store.AccessKey(id); fserr.Errno(err) == syscall.ENOENT {
+		if _, err := s.store().AccessKey(id); fserr.Errno(err) == syscall.ENOENT {
 			continue
 		}
 		if err := s.removeKey(ctx, id); err != nil && fserr.Errno(err) != syscall.ENOENT {

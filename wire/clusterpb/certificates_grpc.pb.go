@@ -36,11 +36,11 @@ const (
 type CertificatesClient interface {
 	// Join gives a certificate for a token. Anybody may call it over TLS: the token is the proof. Masters also call it on the journal's port.
 	Join(ctx context.Context, in *JoinWithTokenRequest, opts ...grpc.CallOption) (*CertificateFiles, error)
-	// Renew gives the caller a new certificate with the name and the key of the one that it shows. Only the leader answers.
+	// Renew gives the caller a new certificate with the name and the key of the one that it shows. Only a current master answers.
 	Renew(ctx context.Context, in *RenewCertificateRequest, opts ...grpc.CallOption) (*CertificateFiles, error)
 	// Revoke voids all certificates that a name has now. It needs a master's certificate. Only the leader answers.
 	Revoke(ctx context.Context, in *RevokeCertificatesRequest, opts ...grpc.CallOption) (*RevokedCertificates, error)
-	// ListRevoked tells a caller with a certificate what is revoked, as far as this master knows. A call with a statement is for the leader.
+	// ListRevoked tells a caller with a certificate what is revoked. Only a current master answers. A call with a statement is for the leader.
 	ListRevoked(ctx context.Context, in *ListRevokedRequest, opts ...grpc.CallOption) (*RevokedCertificates, error)
 }
 
@@ -101,11 +101,11 @@ func (c *certificatesClient) ListRevoked(ctx context.Context, in *ListRevokedReq
 type CertificatesServer interface {
 	// Join gives a certificate for a token. Anybody may call it over TLS: the token is the proof. Masters also call it on the journal's port.
 	Join(context.Context, *JoinWithTokenRequest) (*CertificateFiles, error)
-	// Renew gives the caller a new certificate with the name and the key of the one that it shows. Only the leader answers.
+	// Renew gives the caller a new certificate with the name and the key of the one that it shows. Only a current master answers.
 	Renew(context.Context, *RenewCertificateRequest) (*CertificateFiles, error)
 	// Revoke voids all certificates that a name has now. It needs a master's certificate. Only the leader answers.
 	Revoke(context.Context, *RevokeCertificatesRequest) (*RevokedCertificates, error)
-	// ListRevoked tells a caller with a certificate what is revoked, as far as this master knows. A call with a statement is for the leader.
+	// ListRevoked tells a caller with a certificate what is revoked. Only a current master answers. A call with a statement is for the leader.
 	ListRevoked(context.Context, *ListRevokedRequest) (*RevokedCertificates, error)
 	mustEmbedUnimplementedCertificatesServer()
 }

@@ -29,6 +29,7 @@ const (
 	Silent  State = iota // it does not answer, or cannot issue certificates
 	Plain                // it has no TLS
 	Refused              // it does not know the token, or does not admit it
+	Behind               // it admits the token as far as it knows, and is in no quorum
 	Waiting              // it knows the token, and has no certificate yet
 	Granted              // it has issued a certificate
 )
@@ -39,6 +40,8 @@ type Answer struct {
 	State     State
 	Authority string // the hash of the authority that it claims; empty if it showed none
 	Reason    string // why it has not granted
+
+	leader string // the address of the leader, as a master that is behind knows it
 }
 
 // Answers are those of all masters.
@@ -114,7 +117,7 @@ type Host struct {
 	Role    pki.Role
 }
 
-// Ask makes a key and asks the masters to certify it, until one does. It returns the files of a folder, or nil and all the answers.
+// Ask makes a key and asks the masters to certify it, until one does. It also asks the leaders that they name. It returns the files of a folder, or nil and all the answers.
 func (h Host) Ask(ctx context.Context) (pki.Files, Answers, error) {
 	key, err := pki.NewKey()
 	if err != nil {
@@ -122,11 +125,20 @@ func (h Host) Ask(ctx context.Context) (pki.Files, Answers, error) {
 	}
 	answers := Survey(ctx, h.Network, h.Masters)
 	for i := range answers {
-		if a := &answers[i]; a.Authority != "" {
-			if files := h.askOne(ctx, a, key); files != nil {
-				files[pki.KeyFile], err = pki.EncodeKey(key)
-				return files, answers, err
+		a := &answers[i]
+		if a.Authority == "" {
+			continue
+		}
+		files := h.askOne(ctx, a, key)
+		if a.leader != "" && !slices.Contains(h.Masters, a.leader) {
+			leader := Answer{Address: a.leader, Authority: a.Authority}
+			if files = h.askOne(ctx, &leader, key); leader.State == Granted || leader.State == Refused {
+				a.State, a.Reason = leader.State, leader.Reason
 			}
+		}
+		if files != nil {
+			files[pki.KeyFile], err = pki.EncodeKey(key)
+			return files, answers, err
 		}
 	}
 	return nil, answers, nil
@@ -144,7 +156,10 @@ func (h Host) askOne(ctx context.Context, a *Answer, key crypto.Signer) pki.File
 		return nil
 	}
 	request := h.Token.Request(a.Authority, h.Name, h.Role, public)
-	switch reply, err := h.call(ctx, a, request); {
+	reply, err := h.call(ctx, a, request)
+	switch leader, behind := wire.LeaderHint(err); {
+	case behind:
+		a.State, a.Reason, a.leader = Behind, "it is in no quorum, so it may not know what is revoked", leader
 	case status.Code(err) == codes.PermissionDenied:
 		a.State, a.Reason = Refused, wire.Reason(err)
 	case err != nil:

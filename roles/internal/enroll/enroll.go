@@ -117,10 +117,10 @@ func (p Process) await(ctx context.Context, ask func() (pki.Files, Answers, stri
 			return err
 		case files != nil:
 			return p.install(files)
-		case len(answers) > 0 && answers.Count(Refused) == len(answers):
+		case answers.Count(Refused) > 0 && answers.Count(Refused, Behind) == len(answers):
 			return fmt.Errorf("the masters refuse the token: %s", answers)
 		}
-		if now := fmt.Sprint(waitsFor, answers.Count(Refused), answers.Count(Plain)); now != said && ctx.Err() == nil {
+		if now := fmt.Sprint(waitsFor, answers.Count(Refused), answers.Count(Plain), answers.Count(Behind)); now != said && ctx.Err() == nil {
 			said = now
 			p.Log.Info("this host has no certificate yet: waiting", "for", waitsFor, "answers", answers.String())
 			p.Waiting(waitsFor)

@@ -73,6 +73,9 @@ func (f *founder) Join(_ context.Context, req *clusterpb.JoinWithTokenRequest) (
 func (f *founder) decide(others Answers, now time.Time) (create bool, waitsFor string) {
 	all, waiting := len(others)+1, others.Count(Waiting)+1
 	switch {
+	case others.Count(Behind) > 0:
+		f.since = time.Time{}
+		return false, "a quorum of the masters that have the cluster's certificate authority: see goosefs fsadmin doctor masters"
 	case f.moving:
 		return others.Count(Waiting, Plain) == len(others), "all masters, which must answer before the cluster moves to TLS"
 	case waiting <= all/2:

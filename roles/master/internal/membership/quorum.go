@@ -92,6 +92,7 @@ type Quorum struct {
 	disksFull    atomic.Bool  // too many masters have full disks
 	removed      atomic.Bool  // from its cluster, as another master said
 	standing     atomic.Int32 // a [clusterpb.Peer_Standing]
+	noCluster    atomic.Bool  // see [Quorum.FoundNoCluster]
 	leaving      atomic.Bool  // [Quorum.Watch] is to leave the cluster
 	leave        func()       // calls [Config.Leave] once
 }

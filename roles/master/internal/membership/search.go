@@ -39,6 +39,7 @@ func (q *Quorum) Find(ctx context.Context) (Mode, raftlog.Identity) {
 	others, said := q.otherConfigured(), ""
 	for {
 		answered := q.peerConns.exchangeAll(ctx, others, q.peer())
+		q.noCluster.Store(!slices.ContainsFunc(answered, func(p *clusterpb.Peer) bool { return p.GetClusterId() != 0 }))
 		b := q.search.restrain(decideBootstrap(q.peer(), q.cfg.Configured, answered), others, answered, time.Now(), cmp.Or(q.search.grace, silentElections*q.cfg.Election))
 		switch {
 		case ctx.Err() != nil:
@@ -59,6 +60,9 @@ func (q *Quorum) Find(ctx context.Context) (Mode, raftlog.Identity) {
 		}
 	}
 }
+
+// FoundNoCluster reports whether [Quorum.Find] has asked the other masters, and none that answered last time belongs to a cluster.
+func (q *Quorum) FoundNoCluster() bool { return q.noCluster.Load() }
 
 // bootstrapStep is what to do next; if nothing, what is waited for.
 type bootstrapStep struct {

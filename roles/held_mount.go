@@ -386,6 +386,7 @@ func withClient[T any](ctx context.Context, cfg *conf.Conf, log *slog.Logger, do
 	}
 	fs.FollowMasters(ctx)
 	go certs.Keep(ctx, o.Network, fs.Masters(), log)
+	vouch(ctx, cfg, o.Network, log)
 	waits := time.AfterFunc(masterSilent, func() {
 		log.Warn("waiting for a master: none has answered yet", "masters", cfg.MasterAddresses())
 	})

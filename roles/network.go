@@ -28,11 +28,14 @@ func serverNetwork(ctx context.Context, c *conf.Conf, tcp wire.Network, role pki
 	n, err := certs.Secure(c, network(c, tcp), role, log)
 	if err == nil {
 		go certs.Keep(ctx, n, c.MasterAddresses(), log)
+		vouch(ctx, c, n, log)
 	}
 	return n, err
 }
 
 // clientNetwork is that of a command or a mount.
 func clientNetwork(c *conf.Conf, log *slog.Logger) (wire.Network, error) {
-	return certs.Secure(c, network(c, wire.TCP{Hosts: c.HostTable()}), pki.Client, log)
+	n, err := certs.Secure(c, network(c, wire.TCP{Hosts: c.HostTable()}), pki.Client, log)
+	certs.UseVouchers(n, trustedUser)
+	return n, err
 }

@@ -24,6 +24,8 @@ type TLS struct {
 	Network
 	Folder   *pki.Folder
 	Required bool // else it dials a server that knows no TLS in plain text
+	// Voucher returns what is shown if the folder has no certificate: see [pki.Voucher]. It may be nil, or return nil.
+	Voucher func() *tls.Certificate
 
 	log     *slog.Logger
 	batches sync.Pool // of *[]byte
@@ -78,6 +80,29 @@ func clientConfig(own *tls.Certificate, verify func([]*x509.Certificate) error) 
 	return config
 }
 
+// voucherProtocol is h2 with a server that takes vouchers.
+const voucherProtocol = "goosefs-voucher"
+
+func withVouchers(protocols []string) []string {
+	return append([]string{voucherProtocol}, protocols...)
+}
+
+// offerVoucher has a client show a voucher, which may be nil, if the server takes those. One of release 0.6 would end the connection.
+func offerVoucher(config *tls.Config, voucher *tls.Certificate) {
+	if voucher == nil {
+		return
+	}
+	verify, shown := config.VerifyConnection, new(tls.Certificate)
+	config.NextProtos = withVouchers(config.NextProtos)
+	config.VerifyConnection = func(s tls.ConnectionState) error {
+		if s.NegotiatedProtocol == voucherProtocol {
+			shown = voucher
+		}
+		return verify(s)
+	}
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return shown, nil }
+}
+
 func verifyServer(c *pki.Credentials, chain []*x509.Certificate, want pki.Role) error {
 	name, err := c.Verify(chain, x509.ExtKeyUsageServerAuth, time.Now())
 	if err == nil && !name.Role.Includes(want) {
@@ -99,9 +124,15 @@ func (n *TLS) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if ctx.Value(mastersKey{}) != nil {
 		want = pki.Master
 	}
+	config := clientConfig(c.Own, func(chain []*x509.Certificate) error { return verifyServer(c, chain, want) })
+	var voucher *tls.Certificate
+	if c.Own == nil && n.Voucher != nil {
+		voucher = n.Voucher()
+		offerVoucher(config, voucher)
+	}
 	limitUnacknowledged(raw, clientPingTimeout)
 	conn := n.newConn(raw)
-	conn.Conn = tls.Client(conn.below, clientConfig(c.Own, func(chain []*x509.Certificate) error { return verifyServer(c, chain, want) }))
+	conn.Conn = tls.Client(conn.below, config)
 	if err = conn.connect(ctx); err == nil {
 		err = n.track(conn, conn.ConnectionState().PeerCertificates[0])
 	}
@@ -115,6 +146,8 @@ func (n *TLS) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return n.Network.Dial(ctx, addr)
 	case plain:
 		return nil, errors.New("the server has no TLS, and goosefs.security.tls.mode is REQUIRED here: use OPTIONAL until all hosts have certificates")
+	case errors.As(err, &alert) && alert.Op == "remote error" && voucher != nil:
+		return nil, fmt.Errorf("%sthis host, which vouches for the user %s: it is revoked, or its clock is wrong; ask root to run goosefs tls status", certificateRefused, voucher.Leaf.Subject.CommonName)
 	case errors.As(err, &alert) && alert.Op == "remote error" && c.Own != nil:
 		why := "is revoked, or of an authority that the server does not trust"
 		switch leaf := c.Own.Leaf; {
@@ -178,9 +211,11 @@ func (a accepted) handshake() (net.Conn, pki.Peer, error) {
 	if c.Own != nil {
 		config.Certificates = []tls.Certificate{*c.Own}
 	}
-	config.ClientAuth = tls.RequestClientCert
+	config.ClientAuth, config.NextProtos = tls.RequestClientCert, withVouchers(config.NextProtos)
 	config.VerifyConnection = func(s tls.ConnectionState) (err error) {
-		if len(s.PeerCertificates) > 0 {
+		if pki.IsVoucher(s.PeerCertificates) {
+			peer.Voucher, err = c.VerifyVoucher(s.PeerCertificates, time.Now())
+		} else if len(s.PeerCertificates) > 0 {
 			peer.Certificate = s.PeerCertificates[0]
 			peer.Name, err = c.Verify(s.PeerCertificates, x509.ExtKeyUsageClientAuth, time.Now())
 		}
@@ -188,8 +223,8 @@ func (a accepted) handshake() (net.Conn, pki.Peer, error) {
 	}
 	conn := n.newConn(raw)
 	conn.Conn = tls.Server(conn.below, config)
-	if err = conn.Handshake(); err == nil && peer.Certificate != nil {
-		err = n.track(conn, peer.Certificate)
+	if err = conn.Handshake(); err == nil && peer.Revocable() != nil {
+		err = n.track(conn, peer.Revocable())
 	}
 	if err != nil {
 		n.warn(a.RemoteAddr(), err)

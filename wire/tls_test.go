@@ -29,6 +29,8 @@ func (mirror) Join(ctx context.Context, req *clusterpb.JoinWithTokenRequest) (*c
 	who := "plain"
 	if name, ok := pki.Caller(ctx); ok {
 		who = name.String()
+	} else if v := pki.PeerOf(ctx).Voucher; v.User != "" {
+		who = v.User + " of " + v.Host.String()
 	} else if pki.PeerOf(ctx).Encrypted {
 		who = "encrypted"
 	}

@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"net"
@@ -12,9 +13,13 @@ import (
 type Peer struct {
 	Name        Name              // in its verified certificate; zero if it showed none
 	Certificate *x509.Certificate // that one
+	Voucher     Voucher           // that it showed in place of a certificate; zero if none
 	Encrypted   bool              // by TLS
 	Conn        net.Conn          // as the network accepted it, below TLS: to ask the kernel about, never to read or write
 }
+
+// Revocable is the certificate whose revocation ends the connection: the caller's, or that of the host that vouches. It may be nil.
+func (p Peer) Revocable() *x509.Certificate { return cmp.Or(p.Certificate, p.Voucher.Certificate) }
 
 // AuthType implements gRPC's credentials.AuthInfo.
 func (Peer) AuthType() string { return "goosefs" }

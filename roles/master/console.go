@@ -44,7 +44,7 @@ func (m *Master) newConsoleService() *consoleService {
 // Login gives a link that opens this master's console with the caller's rights.
 func (s *consoleService) Login(ctx context.Context, _ *clusterpb.ConsoleLoginRequest) (*clusterpb.ConsoleLink, error) {
 	id, _ := auth.Of(ctx)
-	url, err := s.visitors.Link(id, pki.PeerOf(ctx).Certificate)
+	url, err := s.visitors.Link(id, pki.PeerOf(ctx).Revocable())
 	return &clusterpb.ConsoleLink{Url: url, User: id.User, ValidMs: visitors.LinkLife.Milliseconds()}, err
 }
 

@@ -11,8 +11,9 @@
 //
 // # Verified callers
 //
-// A session is only a claim. The proof comes with the connection: a certificate, or the owner of the other socket if that is on
-// this host (origin.go). identify.go decides from both who makes a call, and whether the caller is limited.
+// A session is only a claim. The proof comes with the connection: a certificate, a host's voucher for its user, or the owner of the other
+// socket if that is on this host (origin.go).
+// identify.go decides from both who makes a call, and whether the caller is limited.
 //
 // # Calls for a user
 //

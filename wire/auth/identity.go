@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"goosefs/accounts"
+	"goosefs/internal/pki"
 )
 
 // Scheme is how callers say who they are.
@@ -47,6 +48,9 @@ type Identity struct {
 	Peer  string // the user that the kernel or the certificate names; empty if there is no proof. See also [Login.For]
 	UID   uint32 // the number of Peer on this host, if Proof is [ByKernel]
 
+	// Voucher is the host that vouches for Peer, whom its kernel has named; zero if none does.
+	Voucher pki.Name
+
 	// Limited says that the caller is not one of those who run the cluster. Whether or not permissions are enabled, it is no
 	// superuser, does not administrate, and is neither a worker nor a master.
 	Limited bool
@@ -66,7 +70,10 @@ func (id Identity) ActsAs(r Role) bool {
 	return r == Client || !id.Limited && (id.Proof != ByCertificate || id.Role >= r)
 }
 
-// Neighbor says whether the caller is another user of the server's host, who must gain no file of that host.
+// confined says that the caller stays limited, whoever it is. Only a master's host vouches for a superuser: others would gain by it.
+func (id Identity) confined() bool { return id.Voucher != pki.Name{} && id.Voucher.Role != pki.Master }
+
+// Neighbor says whether the caller is another user of the server's host, or of a host that vouches. It must gain no file of the server's host.
 func (id Identity) Neighbor() bool { return id.Limited && id.Proof == ByKernel }
 
 // CertifiedRoot says whether the caller has root's certificate and names no other user, as mounts do. It could name any.
@@ -82,7 +89,7 @@ type Proof int
 
 const (
 	Unverified    Proof = iota // not at all: the name is what the caller said
-	ByKernel                   // the caller runs on this host, and the kernel names the owner of its socket
+	ByKernel                   // a kernel names the owner of the caller's socket: this host's, or that of a host that vouches
 	ByCertificate              // by a certificate of the cluster's authority
 )
 

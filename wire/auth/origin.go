@@ -30,9 +30,12 @@ type origin struct {
 	uid   uint32
 	own   bool       // the kernel names root or the user of this process, who can read all that the process has
 	from  netip.Addr // of an unverified caller; invalid if the network has no such addresses
+
+	voucher   pki.Name // as in [Identity]
+	encrypted bool     // by TLS
 }
 
-// originOf finds out where a call comes from. A certificate comes before the kernel.
+// originOf finds out where a call comes from. A certificate or a voucher comes before the kernel of this host.
 func (g *Gate) originOf(ctx context.Context) (origin, error) {
 	if name, ok := pki.Caller(ctx); ok {
 		o := origin{proof: ByCertificate, user: name.User}
@@ -46,6 +49,20 @@ func (g *Gate) originOf(ctx context.Context) (origin, error) {
 		}
 		return o, nil
 	}
+	conn := pki.PeerOf(ctx)
+	if v := conn.Voucher; v.User != "" {
+		if err := checkName(v.User); err != nil {
+			return origin{}, refuse("the user that %s vouches for: %v", v.Host, err)
+		}
+		return origin{proof: ByKernel, user: v.User, uid: g.uidOf(v.User), voucher: v.Host}, nil
+	}
+	o, err := g.socketOrigin(ctx)
+	o.encrypted = conn.Encrypted
+	return o, err
+}
+
+// socketOrigin is the origin of a call whose connection proves nothing by itself.
+func (g *Gate) socketOrigin(ctx context.Context) (origin, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok || p.Addr == nil {
 		return origin{}, nil

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"path"
 	"slices"
+
+	"goosefs/internal/pki"
 )
 
 // Superusers are those who may do everything: one user, and the members of a group.
@@ -18,9 +20,10 @@ func (s Superusers) Has(user string) bool {
 	return user != "" && (user == s.User || s.Group != "" && slices.Contains(s.Groups.Of(user), s.Group))
 }
 
-// Include says whether no permission of a file stops the caller. None stops a master, a worker or a host that mounts.
+// Include says whether no permission of a file stops the caller. None stops a master, a worker or a host that mounts, which had root's
+// certificate in release 0.6.
 func (s Superusers) Include(id Identity) bool {
-	return !id.Limited && (id.Role != Client || id.Host || s.Has(id.User))
+	return !id.Limited && (id.Role != Client || id.Host || id.CertifiedRoot() || s.Has(id.User))
 }
 
 const (
@@ -36,7 +39,7 @@ func (s Superusers) Settle(id Identity) Identity {
 	switch {
 	case !id.Limited:
 	case id.Verified():
-		id.Limited = !s.Has(id.User)
+		id.Limited = !s.Has(id.User) || id.confined()
 	case id.User == "" || id.User == root || s.Has(id.User):
 		id.User = Nobody
 	}
@@ -51,6 +54,8 @@ func (s Superusers) Explain(id Identity, method string, r Role) string {
 		return fmt.Sprintf("Permission denied: user=%s is not verified, and %s needs a certificate of the cluster", id.User, name)
 	case id.Host && !id.Admin && r == Client:
 		return fmt.Sprintf("Permission denied: %s is for superusers, and the host %s only mounts: call it on a master's host, or join %[2]s with a token of goosefs token --valid 1h --admin", name, id.Peer)
+	case id.Voucher != pki.Name{}:
+		return fmt.Sprintf("Permission denied: user=%s is not a superuser, and %s is for those: call it with sudo on a master's host", id.User, name)
 	case id.Proof == ByCertificate && !id.ActsAs(r):
 		return fmt.Sprintf("Permission denied: %s needs the certificate of a %v, and that of %s is a %v's", name, r, id.Peer, id.Role)
 	case id.Role == Worker:

@@ -11,14 +11,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"net"
 	"os"
 	"path"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -50,6 +48,9 @@ const Host Registry = "@goosefs-cluster"
 // Mounts is the registry of the mounts of clusters.
 const Mounts Registry = "@goosefs-mounts"
 
+// Vouchers is the registry of the processes that vouch for the users of this host. They [Registry.Serve] no record, but a secret of the caller.
+const Vouchers Registry = "@goosefs-vouchers"
+
 const (
 	timeout   = 3 * time.Second
 	maxRecord = 1 << 20
@@ -61,30 +62,7 @@ func (reg Registry) Publish(r Record) (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := net.Listen("unix", reg.socketName(r))
-	if err != nil {
-		return nil, err
-	}
-	var serving sync.WaitGroup
-	serving.Go(func() {
-		for {
-			conn, err := l.Accept()
-			if errors.Is(err, net.ErrClosed) {
-				return
-			}
-			if err != nil { // out of descriptors
-				time.Sleep(100 * time.Millisecond)
-				continue
-			}
-			conn.SetDeadline(time.Now().Add(timeout))
-			conn.Write(data)
-			conn.Close()
-		}
-	})
-	return func() {
-		l.Close()
-		serving.Wait()
-	}, nil
+	return serve(reg.socketName(r), func(*net.UnixConn) []byte { return data })
 }
 
 func (reg Registry) socketName(r Record) string {
@@ -130,31 +108,13 @@ func (reg Registry) sockets() (names []string) {
 var errSilent = errors.New("does not answer")
 
 func fetch(name string, trusted func(uid int) bool) (r Record, err error) {
-	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: name})
-	if err != nil {
-		return r, err
-	}
-	defer conn.Close()
-	peer, err := peerOf(conn)
-	if err != nil || !trusted(int(peer.Uid)) {
-		return r, os.ErrPermission
-	}
-	conn.SetDeadline(time.Now().Add(timeout))
-	err = json.NewDecoder(io.LimitReader(conn, maxRecord)).Decode(&r)
-	r.PID = int(peer.Pid)
+	data, pid, err := read(name, trusted)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("no cluster is configured, and the goosefs process %d on this host %w; name the cluster with --masters", peer.Pid, errSilent)
+		return r, fmt.Errorf("no cluster is configured, and the goosefs process %d on this host %w; name the cluster with --masters", pid, errSilent)
 	}
+	if err == nil {
+		err = json.Unmarshal(data, &r)
+	}
+	r.PID = pid
 	return r, err
-}
-
-func peerOf(conn *net.UnixConn) (peer *syscall.Ucred, err error) {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	failed := raw.Control(func(fd uintptr) {
-		peer, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
-	})
-	return peer, errors.Join(failed, err)
 }

@@ -39,7 +39,12 @@ func openingsOf(p process, properties map[string]string) (found []opening) {
 		found = append(found, opening{"There is no TLS, so callers on other hosts can act as any user, worker or master",
 			"docs/operate/security.md shows how a running cluster moves to TLS."})
 	}
-	if !strings.EqualFold(properties["goosefs.security.authorization.permission.enabled"], "true") {
+	switch {
+	case strings.EqualFold(properties["goosefs.security.authorization.permission.enabled"], "true"):
+	case properties["goosefs.security.token.file"] != "":
+		found = append(found, opening{"Permissions are off, so any user of a joined host can read, change and remove all files with goosefs fs",
+			"Run goosefs join on each master again, with its flags and -Dgoosefs.security.authorization.permission.enabled=true; in the foreground, add that to goosefs master."})
+	default:
 		found = append(found, opening{"Permissions are off, so each user who gets in can read and change all files",
 			"Set goosefs.security.authorization.permission.enabled=true on masters and workers."})
 	}

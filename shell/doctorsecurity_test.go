@@ -32,3 +32,10 @@ func TestOpenings(t *testing.T) {
 		}
 	}
 }
+
+func TestRemedyForAJoinedClusterWithoutPermissions(t *testing.T) {
+	found := openingsOf(process{"master", "m:1"}, map[string]string{"goosefs.security.tls.mode": "REQUIRED", "goosefs.security.token.file": "/etc/goosefs/token"})
+	if len(found) != 1 || !strings.Contains(found[0].problem, "any user of a joined host") || !strings.Contains(found[0].remedy, "goosefs join") {
+		t.Errorf("%+v", found)
+	}
+}

@@ -49,7 +49,7 @@ type Conn struct{ Local, Remote *net.TCPAddr }
 // Desk gives links, and admits browsers.
 type Desk struct {
 	gate        auth.Options
-	permissions bool
+	permissions func() bool
 	closed      bool      // to browsers without a login
 	tls         *wire.TLS // nil: there are no certificates
 
@@ -76,13 +76,13 @@ type place struct {
 
 // Rules say what a master checks beyond its gate.
 type Rules struct {
-	Permissions bool // owner, group and mode are obeyed
-	Login       bool // the console needs a login even if the master checks no access
+	Permissions func() bool // whether owner, group and mode are obeyed now
+	Login       bool        // the console needs a login even if the master checks no access
 }
 
 // NewDesk makes the desk of a master with these options of its gate.
 func NewDesk(gate auth.Options, rules Rules, network wire.Network) *Desk {
-	d := &Desk{gate: gate, permissions: rules.Permissions, closed: rules.Login || rules.Permissions || gate.Secured}
+	d := &Desk{gate: gate, permissions: rules.Permissions, closed: rules.Login || gate.Secured}
 	d.tls, _ = network.(*wire.TLS)
 	d.mu.grants = make(map[[sha256.Size]byte]grant)
 	return d
@@ -190,11 +190,11 @@ func (d *Desk) Admit(session string, conn Conn) (Visitor, error) {
 	v := Visitor{Identity: id}
 	if v.LoggedIn = found && g.browser != nil && *g.browser == from && d.valid(g); v.LoggedIn {
 		v.Identity = g.id
-	} else if d.closed {
+	} else if d.closed || d.permissions() {
 		return Visitor{}, ErrNoLogin
 	}
 	supers := auth.Superusers{User: d.gate.Superuser, Group: d.gate.Supergroup, Groups: d.gate.Groups}
-	v.SeesAll = supers.Include(v.Identity) || !d.permissions && !v.Limited
+	v.SeesAll = supers.Include(v.Identity) || !d.permissions() && !v.Limited
 	return v, nil
 }
 

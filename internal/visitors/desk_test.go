@@ -22,7 +22,7 @@ func from(ip string) Conn {
 
 func open(gate auth.Options, permissions bool, network wire.Network) *Desk {
 	gate.Superuser = "admin"
-	d := NewDesk(gate, Rules{Permissions: permissions}, network)
+	d := NewDesk(gate, Rules{Permissions: always(permissions)}, network)
 	d.Open("http://m1:9201/")
 	return d
 }
@@ -69,7 +69,7 @@ func TestLifeOfALogin(t *testing.T) {
 
 // A firewall may admit more hosts to the web port than to the port for calls.
 func TestLoginWithoutAccessChecks(t *testing.T) {
-	d, here := NewDesk(auth.Options{NoKernel: true}, Rules{Login: true}, nil), from("10.0.0.2")
+	d, here := NewDesk(auth.Options{NoKernel: true}, Rules{Permissions: always(false), Login: true}, nil), from("10.0.0.2")
 	d.Open("http://m1:9201/")
 	if _, err := d.Admit("", here); err != ErrNoLogin {
 		t.Errorf("without a login: %v", err)
@@ -134,7 +134,7 @@ func TestRevocationEndsALogin(t *testing.T) {
 }
 
 func TestLimitsOfLinks(t *testing.T) {
-	d := NewDesk(auth.Options{NoKernel: true}, Rules{Permissions: true}, nil)
+	d := NewDesk(auth.Options{NoKernel: true}, Rules{Permissions: always(true)}, nil)
 	if _, err := d.Link(auth.Identity{}, nil); !errors.Is(err, syscall.ENOENT) {
 		t.Errorf("without a console: %v", err)
 	}
@@ -152,3 +152,5 @@ func TestLimitsOfLinks(t *testing.T) {
 		t.Errorf("one more than all: %v", err)
 	}
 }
+
+func always(on bool) func() bool { return func() bool { return on } }

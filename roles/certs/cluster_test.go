@@ -80,12 +80,13 @@ type site struct {
 	networks map[string]wire.Network
 	data     []byte // of /file
 	remote   bool   // callers count as those of other hosts
-	open     bool   // permissions are off
 	restore  string // the backup that a master with empty folders starts from
+
+	permissions string // of processes that start from now on: true, false, or empty for no setting
 }
 
 func newSite(t *testing.T, masters int) *site {
-	s := &site{t: t, dir: t.TempDir(), net: &ports{}, running: map[string]io.Closer{}, networks: map[string]wire.Network{}, data: make([]byte, 300<<10)}
+	s := &site{t: t, dir: t.TempDir(), net: &ports{}, running: map[string]io.Closer{}, networks: map[string]wire.Network{}, data: make([]byte, 300<<10), permissions: "true"}
 	for i := range masters {
 		s.members = append(s.members, master.Member{Address: fmt.Sprintf("m%d:9200", i), Journal: fmt.Sprintf("m%d:9202", i)})
 		s.masters = append(s.masters, s.members[i].Address)
@@ -175,16 +176,17 @@ func (s *site) start(host, mode string) {
 	}
 	n, dir := s.network(host, mode, roleOf(host)), filepath.Join(s.dir, host)
 	gate := auth.Options{Scheme: auth.SIMPLE, NoKernel: s.remote}
+	settings := s.settings()
 	var p io.Closer
 	var err error
 	if roleOf(host) == pki.Master {
 		p, err = master.Start(master.Options{
 			Name: host, Masters: s.members, JournalDir: dir + "/journal", MetaDir: dir + "/metastore", RootUFS: s.dir + "/root", SyncInterval: -1, JournalBallast: 4096,
-			Election: time.Second, Heartbeat: 100 * time.Millisecond, Version: "test", Restore: s.restore, Network: n, Auth: gate, Permissions: !s.open,
+			Election: time.Second, Heartbeat: 100 * time.Millisecond, Version: "test", Restore: s.restore, Network: n, Auth: gate, Permissions: settings.Bool(permissionsProperty), Conf: settings,
 		})
 	} else {
 		p, err = worker.Start(worker.Options{
-			Host: host, Node: host, Port: 9203, Masters: s.masters, Report: 50 * time.Millisecond, Network: n, Auth: gate, Login: auth.Self(), Permissions: !s.open,
+			Host: host, Node: host, Port: 9203, Masters: s.masters, Report: 50 * time.Millisecond, Network: n, Auth: gate, Login: auth.Self(), Permissions: settings.Bool(permissionsProperty), Conf: settings,
 			Cache: blockcache.Options{Tiers: []blockcache.Tier{{Alias: "SSD", Dirs: []blockcache.Dir{{Path: dir + "/cache", Quota: 16 << 20}}}}},
 		})
 	}

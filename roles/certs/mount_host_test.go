@@ -3,6 +3,7 @@ package certs
 import (
 	"errors"
 	"io/fs"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -27,7 +28,7 @@ func TestHostThatOnlyMounts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, ctx := newSite(t, 1), t.Context()
-			s.open = open
+			s.permissions = strconv.FormatBool(!open)
 			token := s.token("m0")
 			for _, host := range []string{"m0", "w0"} {
 				s.check(s.process(host, roleOf(host), token).Run(ctx))

@@ -120,6 +120,7 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 		return err
 	}
 	m.core.Quorum.Join(m.core.Raft)
+	m.followPermissions()
 	if err := m.serveClients(); err != nil {
 		return err
 	}

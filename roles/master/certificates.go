@@ -49,12 +49,7 @@ func newCertificates(m *Master) *certificatesService {
 // serveCertificates has a server answer about certificates, and this master follow what is revoked.
 func (m *Master) serveCertificates(server *grpc.Server) *certificatesService {
 	s := newCertificates(m)
-	s.record = func(ctx context.Context, xattr string, value []byte) error {
-		_, err := m.core.Propose(ctx, metastore.SetAttribute{
-			Header: m.core.Header(), Path: "/", FromSource: m.core.Store.MountAt("/").ReadOnly, SetXattr: map[string][]byte{xattr: value},
-		}, "/")
-		return err
-	}
+	s.record = m.setRootXattr
 	s.removeKey = func(ctx context.Context, id string) error {
 		_, err := m.core.ProposeReserved(ctx, metastore.RemoveAccessKey{Header: m.core.Header(), ID: id})
 		return err

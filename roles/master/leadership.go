@@ -51,7 +51,10 @@ func (m *Master) runLeader(t *core.Term) {
 		return
 	}
 	for {
-		err := m.prepareRoot(t.Ctx)
+		err := m.recordPermissions(t.Ctx)
+		if err == nil {
+			err = m.prepareRoot(t.Ctx)
+		}
 		if err == nil {
 			break
 		}
@@ -62,6 +65,7 @@ func (m *Master) runLeader(t *core.Term) {
 			return
 		}
 	}
+	m.updatePermissions()
 	m.core.MarkReady(t)
 	m.wg.Go(func() { repeatOrders(t.Ctx, m.core, &m.orphans) })
 	m.wg.Go(func() { forgetNames(m.core, t) })

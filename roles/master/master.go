@@ -44,6 +44,7 @@ type Master struct {
 
 	core           *core.Core
 	createdCluster bool // by this process
+	hasToken       bool // see [Options.hasToken]
 
 	introduced chan struct{} // closed when the other masters had their chance to fence this one
 	fenced     atomic.Bool   // see fence.go
@@ -83,14 +84,15 @@ func Start(o Options) (*Master, error) {
 	}
 	m := &Master{
 		options: o, self: self, log: o.Log, failed: make(chan struct{}), introduced: make(chan struct{}),
-		clientMetrics: newClientMetrics(),
+		clientMetrics: newClientMetrics(), hasToken: o.hasToken(),
 	}
 	m.audit = openAudit(o)
 	m.conf.Store(o.Conf)
 	m.limiter = limits.New(o.Limits, o.Log)
-	m.visitors = visitors.NewDesk(m.gateOptions(), visitors.Rules{Permissions: o.Permissions, Login: o.ConsoleLogin}, o.Network)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.core = core.New(m.ctx, o.coreOptions(self), m.wg.Go)
+	m.core.Permissions.Update(permissionFacts{configured: o.configuredPermissions(), tls: o.hasTLS(), fresh: true}.enforced)
+	m.visitors = visitors.NewDesk(m.gateOptions(), visitors.Rules{Permissions: m.core.Permissions.On, Login: o.ConsoleLogin}, o.Network)
 	m.health, m.readThrough = m.newHealth(), m.newReadThrough()
 	m.core.Quorum, m.issuing = m.newQuorum(), newIssuing(m)
 	if err := m.start(); err != nil {
@@ -170,7 +172,7 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterAccessServer(services, &accessService{core: m.core})
 	clusterpb.RegisterAdminServer(services, &adminService{Master: m})
 	clusterpb.RegisterPathsServer(services, &pathsService{core: m.core})
-	inspect.Register(server, m.conf.Load, hostOf(m.self.Address), m.log, nil)
+	inspect.Register(server, m.confInForce, hostOf(m.self.Address), m.log, nil)
 	clusterpb.RegisterJobsServer(services, m.jobs)
 	clusterpb.RegisterWritesServer(services, &writesService{fileService: &fileService{core: m.core, unfenced: m.unfenced}})
 	clusterpb.RegisterWritebackServer(services, &writebackService{core: m.core})

@@ -113,7 +113,7 @@ type Options struct {
 	FreeSpace func() int64
 
 	Auth        auth.Options // how callers say who they are; nobody is asked by default
-	Permissions bool         // whether owner, group and mode are obeyed, and only superusers administrate
+	Permissions bool         // whether owner, group and mode are obeyed, and only superusers administrate; if false and not set in Conf, the cluster decides
 
 	ConsoleLogin bool   // whether the console needs a login even if no access is checked
 	Supergroup   string // who is in it is a superuser
@@ -281,7 +281,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		BackupDir:       c.String("goosefs.master.backup.directory"),
 		BackUpDaily:     c.Bool("goosefs.master.daily.backup.enabled"),
 		BackupsRetained: c.Int("goosefs.master.daily.backup.files.retained"),
-		Permissions:     c.Bool("goosefs.security.authorization.permission.enabled"),
+		Permissions:     c.Bool(permissionsProperty),
 		ConsoleLogin:    c.Bool("goosefs.web.ui.login.required"),
 		Supergroup:      c.String("goosefs.security.authorization.permission.supergroup"),
 		WebPort:         c.Int("goosefs.master.web.port"),
@@ -380,7 +380,7 @@ func (o Options) coreOptions(self Member) core.Options {
 		VirtualNodes: o.VirtualNodes, WorkerTimeout: o.WorkerTimeout, NewMountsOnly: o.NewMountsOnly, AbandonedAfter: o.AbandonedAfter,
 		TTLEvery: o.TTLEvery, CopiesEvery: o.CopiesEvery, BacklogChanges: o.BacklogChanges, BacklogBytes: o.BacklogBytes,
 		PersistEvery: o.PersistEvery, PersistTries: o.PersistTries, NameLease: o.NameLease, Election: o.Election,
-		Heartbeat: o.Heartbeat, CacheShares: o.CacheShares, Auth: o.Auth, Permissions: o.Permissions,
+		Heartbeat: o.Heartbeat, CacheShares: o.CacheShares, Auth: o.Auth,
 		Supergroup: o.Supergroup, User: o.User, Release: o.Release, Format: o.Format,
 	}
 }

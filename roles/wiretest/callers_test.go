@@ -438,6 +438,11 @@ func TestFilesThatAreWrittenAreTheirWriters(t *testing.T) {
 	denied(t, "bob writes under an id that nobody has yet", fill(bob, early, client.MustCache))
 	must(t, fill(s.alice, reserved, client.MustCache))
 	reserved.Length = 3
+	denied(t, "bob removes her blocks", bob.Discard(ctx, reserved))
+	dropped, err := s.alice.Reserve(ctx)
+	must(t, err)
+	dropped.Length = 3
+	must(t, s.alice.Discard(ctx, dropped))
 	denied(t, "bob publishes her bytes", second(bob.Publish(ctx, client.Publication{Path: "/bobs", Written: reserved})))
 	must(t, second(s.alice.Publish(ctx, client.Publication{Path: "/alice/new", Written: reserved})))
 }

@@ -42,7 +42,7 @@ func needOf(method string) need {
 
 // guard checks the calls of a worker. Descriptors do not pass it: see [shortCircuit.accepts].
 type guard struct {
-	permissions bool
+	permissions func() bool
 	supers      auth.Superusers
 	grants      *grants
 	destination func(ctx context.Context, mount int64, place string) (*clusterpb.FileSource, error)
@@ -51,7 +51,7 @@ type guard struct {
 func (w *Worker) newGuard() *guard {
 	o := w.options
 	return &guard{
-		permissions: o.Permissions, supers: auth.Superusers{User: o.Login.User, Group: o.Supergroup, Groups: o.Auth.Groups},
+		permissions: w.permissions.on.Load, supers: auth.Superusers{User: o.Login.User, Group: o.Supergroup, Groups: o.Auth.Groups},
 		grants: w.grants, destination: w.masters.Destination,
 	}
 }
@@ -90,12 +90,12 @@ func (g *guard) checkCaller(ctx context.Context, method string) (more bool, err 
 		if method == pb.BlockWorker_WriteBlock_FullMethodName && id.By == "" {
 			return false, nil // its session is lost, and the gate takes such writes
 		}
-		return id.Neighbor() || g.permissions && !g.supers.Include(id) && !id.CertifiedRoot(), nil
+		return id.Neighbor() || g.permissions() && !g.supers.Include(id), nil
 	case needWorker:
 		role = auth.Worker
 		ok = id.ActsAs(role)
 	case needSuperuser:
-		ok = id.MayAdminister() && (!g.permissions || g.supers.Include(id))
+		ok = id.MayAdminister() && (!g.permissions() || g.supers.Include(id))
 	}
 	if !ok {
 		return false, status.Error(codes.PermissionDenied, g.supers.Explain(id, method, role))

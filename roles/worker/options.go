@@ -95,7 +95,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		UFSWait:         c.Duration("goosefs.worker.ufs.timeout"),
 		FillConcurrency: c.Int("goosefs.worker.fill.concurrency"),
 		Socket:          c.String("goosefs.worker.data.server.domain.socket.address"),
-		Permissions:     c.Bool("goosefs.security.authorization.permission.enabled"),
+		Permissions:     c.Bool(permissionsProperty),
 		Supergroup:      c.String("goosefs.security.authorization.permission.supergroup"),
 		WithoutLeader:   c.Duration("goosefs.leaderless.reads.duration"),
 		Network:         wire.TCP{Hosts: c.HostTable(), Log: log},

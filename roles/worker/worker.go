@@ -49,6 +49,7 @@ type Worker struct {
 	calls         metrics.Calls
 	limiter       *limits.Limiter
 	grants        *grants
+	permissions   *enforcement
 	uploads       uploadOrders
 	openWrites    *openWrites
 	writtenBlocks *writtenBlocks
@@ -91,6 +92,7 @@ func Start(o Options) (*Worker, error) {
 	budget := o.budget()
 	w.frames, w.buffers.Bytes, w.uploads.memory = blockcodec.NewBuffers(budget.Frames), budget.Direct, memory.NewPool(budget.Uploads)
 	w.conf.Store(o.Conf)
+	w.permissions = newEnforcement(o)
 	w.limiter = limits.New(o.Limits, o.Log)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	if err := w.start(); err != nil {
@@ -144,7 +146,7 @@ func (w *Worker) start() (err error) {
 	clusterpb.RegisterHintsServer(services, hintService{worker: w})
 	clusterpb.RegisterProbeServer(services, probeService{})
 	clusterpb.RegisterFailoversServer(services, failoverService{worker: w})
-	inspect.Register(w.server, w.conf.Load, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) })
+	inspect.Register(w.server, w.confInForce, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) })
 	w.wg.Go(func() {
 		if err := w.server.Serve(listener); err != nil && w.ctx.Err() == nil {
 			w.log.Error("gRPC server stopped", "err", err)

@@ -2086,6 +2086,7 @@ type WorkerOrders struct {
 	Retain        []*RetainOrder         `protobuf:"bytes,31,rep,name=retain,proto3" json:"retain,omitempty"`
 	SpareRetained bool                   `protobuf:"varint,32,opt,name=spare_retained,json=spareRetained,proto3" json:"spare_retained,omitempty"`   // free_files is a user's wish, and leaves alone what is retained
 	Keys          []*CapabilityKey       `protobuf:"bytes,33,rep,name=keys,proto3" json:"keys,omitempty"`                                           // with which this master signs capabilities, now and next
+	Permissions   bool                   `protobuf:"varint,34,opt,name=permissions,proto3" json:"permissions,omitempty"`                            // this master enforces permissions; only with keys
 	Shares        *CacheShares           `protobuf:"bytes,80,opt,name=shares,proto3" json:"shares,omitempty"`                                       // replace those that the worker knows; not set: they stay
 	ReadsLists    bool                   `protobuf:"varint,100,opt,name=reads_lists,json=readsLists,proto3" json:"reads_lists,omitempty"`           // this master knows WorkerReport.lists
 	EvictBlocks   []int64                `protobuf:"varint,101,rep,packed,name=evict_blocks,json=evictBlocks,proto3" json:"evict_blocks,omitempty"` // drop the fetched bytes of these blocks, unless they are pinned or in use
@@ -2255,6 +2256,13 @@ func (x *WorkerOrders) GetKeys() []*CapabilityKey {
 		return x.Keys
 	}
 	return nil
+}
+
+func (x *WorkerOrders) GetPermissions() bool {
+	if x != nil {
+		return x.Permissions
+	}
+	return false
 }
 
 func (x *WorkerOrders) GetShares() *CacheShares {
@@ -7272,7 +7280,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04sent\x18\b \x01(\x03R\x04sent\x12\x16\n" +
 	"\x06errors\x18\t \x01(\x03R\x06errors\x12\x1c\n" +
 	"\tthrottled\x18\n" +
-	" \x01(\x03R\tthrottled\"\xcb\x06\n" +
+	" \x01(\x03R\tthrottled\"\xed\x06\n" +
 	"\fWorkerOrders\x12\x19\n" +
 	"\bsend_all\x18\x01 \x01(\bR\asendAll\x12\x1d\n" +
 	"\n" +
@@ -7294,7 +7302,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04take\x18\x1e \x03(\v2\x1d.goosefs.cluster.v1.TakeOrderR\x04take\x127\n" +
 	"\x06retain\x18\x1f \x03(\v2\x1f.goosefs.cluster.v1.RetainOrderR\x06retain\x12%\n" +
 	"\x0espare_retained\x18  \x01(\bR\rspareRetained\x125\n" +
-	"\x04keys\x18! \x03(\v2!.goosefs.cluster.v1.CapabilityKeyR\x04keys\x127\n" +
+	"\x04keys\x18! \x03(\v2!.goosefs.cluster.v1.CapabilityKeyR\x04keys\x12 \n" +
+	"\vpermissions\x18\" \x01(\bR\vpermissions\x127\n" +
 	"\x06shares\x18P \x01(\v2\x1f.goosefs.cluster.v1.CacheSharesR\x06shares\x12\x1f\n" +
 	"\vreads_lists\x18d \x01(\bR\n" +
 	"readsLists\x12!\n" +

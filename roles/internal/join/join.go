@@ -63,6 +63,7 @@ func (h *host) join(ctx context.Context, r request, dry bool) error {
 		err = remove(tokenPath)
 	}
 	h.advise(p)
+	h.advisePermissions(ctx, p)
 	return err
 }
 

@@ -23,7 +23,9 @@ import (
 type Checker struct {
 	// Disabled says that owners and modes do not count. Limited callers still may not administrate, and neighbors get no more of a
 	// folder of this host than they have on the host.
-	Disabled   bool
+	Disabled bool
+	// Enforced overrides Disabled while it returns true; it may be nil.
+	Enforced   func() bool
 	Superusers auth.Superusers
 	HostGroups *auth.Groups // the numbers of a neighbor's groups
 	Namespace  Namespace
@@ -57,6 +59,9 @@ type Namespace interface {
 	List(dir int64, after string, limit int) ([]metastore.Inode, error)
 }
 
+// Off says whether owners and modes do not count now.
+func (k *Checker) Off() bool { return k.Disabled && (k.Enforced == nil || !k.Enforced()) }
+
 // ServerOptions make a gRPC server check the permissions of its calls.
 func (k *Checker) ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(k.unary), grpc.ChainStreamInterceptor(k.stream)}
@@ -70,7 +75,7 @@ func (k *Checker) callerOf(ctx context.Context) caller {
 
 func (k *Checker) callerWith(id auth.Identity) caller {
 	c := caller{id: id, user: id.User}
-	if id.User == "" || k.Disabled && !id.Neighbor() {
+	if id.User == "" || k.Off() && !id.Neighbor() {
 		return c
 	}
 	if c.super = k.Superusers.Include(id); !c.super {
@@ -83,7 +88,7 @@ func (k *Checker) callerWith(id auth.Identity) caller {
 }
 
 // exempt says that no permission of a file stops the caller.
-func (k *Checker) exempt(c caller) bool { return c.super || k.Disabled && c.neighbor == nil }
+func (k *Checker) exempt(c caller) bool { return c.super || k.Off() && c.neighbor == nil }
 
 // Allow says whether the user of ctx may make a call, for work that a master does in the user's name.
 func (k *Checker) Allow(ctx context.Context, req any) error {
@@ -139,7 +144,7 @@ func (k *Checker) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 		return &clusterpb.TreeLoaded{}, nil // the caller lists the directories one by one, as far as it may
 	}
 	reply, err := handler(ctx, req)
-	if !k.exempt(c) && !k.Disabled || c.id.Limited && !c.id.Verified() {
+	if !k.exempt(c) && !k.Off() || c.id.Limited && !c.id.Verified() {
 		removeMountOptions(reply, c.user)
 	}
 	k.hideNames(c, req, reply)
@@ -212,6 +217,11 @@ func (k *Checker) checkChange(ctx context.Context, c caller, method string, req 
 	case k.exempt(c):
 		return nil
 	case named:
+		for _, block := range blocks.GetBlockIds() {
+			if err := k.checkUnpublished(c, wire.FileID(block)); err != nil {
+				return err
+			}
+		}
 		required = k.requiredForBlocks(blocks.GetBlockIds())
 	}
 	if c.neighbor != nil && actsLater(req) && slices.ContainsFunc(required, func(r requirement) bool { return k.guardedTree(r.path) }) {
@@ -249,8 +259,8 @@ func (k *Checker) checkChange(ctx context.Context, c caller, method string, req 
 	return nil
 }
 
-// requiredForBlocks returns what the removal of blocks needs: write permission on their files. Blocks of files that do not
-// exist need none.
+// requiredForBlocks returns what the removal of blocks needs: write permission on their files. For blocks without a file
+// see [Checker.checkUnpublished].
 func (k *Checker) requiredForBlocks(blocks []int64) (required []requirement) {
 	var files []int64
 	for _, b := range blocks {

@@ -64,7 +64,7 @@ func (k *Checker) Conceal(ctx context.Context, err error) error {
 
 // reaches reports whether the caller may search all directories above a mount point. Clients need the mounts that they can use.
 func (k *Checker) reaches(c caller, mount string) bool {
-	return k.Disabled || k.checkPath(c, requirement{path: mount, action: toStat}) == nil
+	return k.Off() || k.checkPath(c, requirement{path: mount, action: toStat}) == nil
 }
 
 // hideOmitted removes [OmittedXattr] from the directories that the caller may not list.

@@ -40,7 +40,7 @@ func (k *Checker) checkChain(c caller, r requirement, chain []metastore.Inode, w
 	}
 	depth := len(names(source.At))
 	hosted := c.neighbor != nil && source.Folder != ""
-	if k.Disabled {
+	if k.Off() {
 		if !hosted {
 			return nil
 		}
@@ -76,7 +76,7 @@ func (k *Checker) guardedTree(p string) bool {
 
 // concerns says whether anything can be in the way of a requirement.
 func (k *Checker) concerns(r requirement) bool {
-	return !k.Disabled || k.sourceAt(clean(r.path)).guarded() || r.recursive && k.guardedTree(r.path)
+	return !k.Off() || k.sourceAt(clean(r.path)).guarded() || r.recursive && k.guardedTree(r.path)
 }
 
 func clean(p string) string { return path.Clean("/" + p) }
@@ -118,6 +118,18 @@ func (k *Checker) checkReserved(c caller, id int64) error {
 	}
 	if holder, known := k.HolderOf(id); known && holder != c.user {
 		return permissionError(requirement{op: "write", path: "a new file"}, syscall.EACCES, "user=%s, the id %d is reserved for %s", c.user, id, cmp.Or(holder, "others"))
+	}
+	return nil
+}
+
+// checkUnpublished is [Checker.checkReserved] for an id that may belong to a file by now, whose permissions then count.
+func (k *Checker) checkUnpublished(c caller, id int64) error {
+	refusal := k.checkReserved(c, id)
+	if refusal == nil {
+		return nil
+	}
+	if _, reserved, err := k.FileOf(id); reserved || err != nil && !absent(err) {
+		return refusal
 	}
 	return nil
 }

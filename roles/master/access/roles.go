@@ -13,7 +13,7 @@ import (
 // checkRole checks a call that is not open and names no path. It is for workers, or for superusers. Without permissions, everybody
 // is a superuser who is not limited.
 func (k *Checker) checkRole(c caller, method string) error {
-	ok, role := !c.id.Limited && (k.Disabled || c.super), auth.Client
+	ok, role := !c.id.Limited && (k.Off() || c.super), auth.Client
 	switch {
 	case ofWorkers(method):
 		role = auth.Worker

@@ -14,7 +14,7 @@ import (
 // that. Imports and snapshots of the past stay with superusers: they can show files that the namespace has no rights for.
 func (k *Checker) checkRoleOrOwner(ctx context.Context, c caller, method string, req any) error {
 	refusal := k.checkRole(c, method)
-	if refusal == nil || k.Disabled || c.super || c.user == "" {
+	if refusal == nil || k.Off() || c.super || c.user == "" {
 		return refusal
 	}
 	var p string

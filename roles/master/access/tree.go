@@ -43,7 +43,7 @@ func (k *Checker) checkChildren(ctx context.Context, c caller, r requirement, di
 	if !dir.Dir {
 		return nil
 	}
-	if !k.Disabled {
+	if !k.Off() {
 		if err := checkDescent(c, r, dir, p); err != nil {
 			return err
 		}
@@ -75,7 +75,7 @@ func (k *Checker) checkChild(c caller, r requirement, dir, n *metastore.Inode, a
 	if r.action == toRead && !n.Dir {
 		return nil
 	}
-	if !k.Disabled {
+	if !k.Off() {
 		if err := checkSticky(c, r, dir, n, at); err != nil {
 			return err
 		}

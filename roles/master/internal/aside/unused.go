@@ -1,6 +1,11 @@
 package aside
 
-import "goosefs/metastore"
+import (
+	"maps"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+)
 
 // Unused reports whether a namespace holds only what a master puts there by itself: an empty root, which belongs to the master's user or
 // shows the configured under file system. When in doubt, it is used.
@@ -15,8 +20,10 @@ func Unused(store *metastore.Store, user, rootUFS string) bool {
 			return false
 		}
 	}
+	xattr := maps.Clone(root.Xattr)
+	delete(xattr, core.PermissionsXattr)
 	return root.Children == 0 && stats.Files == 0 &&
 		root.Mode == 0o755 && (root.Owner == user && root.Group == user || root.Owner == "") &&
-		len(root.Xattr)+len(root.ACL)+len(root.DefaultACL) == 0 && // settings, quotas and revocations are extended attributes
+		len(xattr)+len(root.ACL)+len(root.DefaultACL) == 0 && // settings, quotas and revocations are extended attributes
 		len(store.AccessKeys()) == 0 && len(store.Multiparts("/", "", 0, 1)) == 0
 }

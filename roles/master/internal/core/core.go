@@ -68,7 +68,6 @@ type Options struct {
 	Heartbeat       time.Duration
 	CacheShares     []shares.Share
 	Auth            auth.Options
-	Permissions     bool
 	Supergroup      string
 	User            string
 	Release         string
@@ -87,6 +86,8 @@ type Core struct {
 	Keys     *sealing.Keyring
 	Workers  *workers.Registry
 	Settings *Settings
+
+	Permissions Enforcement
 
 	// The master sets these while it joins its cluster.
 	Quorum   *membership.Quorum

@@ -20,7 +20,8 @@ import (
 // newChecker decides who may call what.
 func (co *Core) newChecker() *access.Checker {
 	return &access.Checker{
-		Disabled:   !co.Options.Permissions,
+		Disabled:   true,
+		Enforced:   co.Permissions.On,
 		Superusers: auth.Superusers{User: co.Options.User, Group: co.Options.Supergroup, Groups: co.Options.Auth.Groups},
 		HostGroups: auth.NewGroups(auth.HostGroupIDs, time.Minute),
 		Namespace:  co.Store,

@@ -149,7 +149,7 @@ func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clust
 		return nil, err
 	}
 	head := t.HeaderOf(ctx, nil)
-	if t.job.Kind == metastore.MoveJob && (t.Rights.Disabled || t.Rights.Superusers.Has(t.job.User)) {
+	if t.job.Kind == metastore.MoveJob && (t.Rights.Off() || t.Rights.Superusers.Has(t.job.User)) {
 		head.User, head.Group = n.Owner, n.Group
 	}
 	if ctx.Err() != nil {

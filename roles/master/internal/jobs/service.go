@@ -55,7 +55,7 @@ func (s *Service) job(ctx context.Context, id int64) (*clusterpb.Job, error) {
 // maySee says whether the caller started a job, or is a superuser; or whether nobody asks who does what.
 func (s *Service) maySee(ctx context.Context, j metastore.Job) bool {
 	caller, known := auth.Of(ctx)
-	return s.Rights.Disabled || known && (caller.User == j.User || s.Rights.IsSuperuser(ctx))
+	return s.Rights.Off() || known && (caller.User == j.User || s.Rights.IsSuperuser(ctx))
 }
 
 // ListJobs lists the jobs that the caller may see.

@@ -75,7 +75,7 @@ func (s *Service) CreateSnapshot(ctx context.Context, req *clusterpb.CreateSnaps
 		}
 	}
 	reply := &clusterpb.CreatedSnapshot{
-		Flaws: c.flaws[:min(len(c.flaws), mostNamed)], Unversioned: c.whyNot, Private: !of.Instant.IsZero() && !s.Access.Disabled,
+		Flaws: c.flaws[:min(len(c.flaws), mostNamed)], Unversioned: c.whyNot, Private: !of.Instant.IsZero() && !s.Access.Off(),
 	}
 	if err := s.guardRoot(ctx, &c.items[0], dir.Path, reply.Private); err != nil {
 		return nil, err

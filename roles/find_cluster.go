@@ -15,6 +15,7 @@ import (
 	"goosefs/accounts"
 	"goosefs/conf"
 	"goosefs/roles/internal/discovery"
+	"goosefs/roles/internal/ownstate"
 	"goosefs/wire"
 )
 
@@ -44,6 +45,9 @@ func recordOf(role conf.Role, c *conf.Conf) discovery.Record {
 		r.Folder, _ = filepath.Abs(c.String("goosefs.master.journal.folder"))
 	case conf.RoleWorker:
 		r.Folder, _ = filepath.Abs(c.String("goosefs.worker.data.folder"))
+	}
+	if r.Folder != "" {
+		r.State = ownstate.Places(c)
 	}
 	if c.File() != "" {
 		r.File = discovery.RealPath(c.File())

@@ -3,6 +3,7 @@ package certs
 import (
 	"errors"
 	"io/fs"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -79,4 +80,30 @@ func TestHostGetsItsOwnNameInPlaceOfRoots(t *testing.T) {
 	s.says("mount/c1", "c1", s.run("m0", "", "token", "mount"), "join", "--name", "c1")
 	s.says("are revoked", "m0", "", "revoke", "root")
 	s.check(s.read(t.Context(), f))
+}
+
+func TestNoSourceShowsTheServersKeys(t *testing.T) {
+	t.Parallel()
+	s, ctx := small(t), t.Context()
+	f := s.client("m0", "REQUIRED")
+	for _, source := range []string{s.folder("m0"), "file://" + filepath.Join(s.dir, "m0", "journal"), "/proc/self/fd"} {
+		if err := f.Mount(ctx, "/keys", source, client.MountOptions{}); !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "no source may show") {
+			t.Errorf("%s: %v", source, err)
+		}
+	}
+	s.check(f.Mount(ctx, "/all", s.dir, client.MountOptions{}))
+	read := func(path string) error {
+		file, err := f.Open(ctx, path)
+		if err == nil {
+			defer file.Close()
+			_, err = file.ReadAt(ctx, make([]byte, 1), 0)
+		}
+		return err
+	}
+	s.check(read("/all/root/file"))
+	for _, path := range []string{"/all/m0/tls/ca.key", "/all/w0/tls/tls.key"} { // only the worker knows of the second
+		if err := read(path); !errors.Is(err, fs.ErrPermission) {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 
+	"goosefs/internal/hidden"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/membership"
@@ -26,8 +27,8 @@ import (
 // so a history of its own: what workers and mounts have cached since the backup is not mistaken for what the new cluster has.
 
 const (
-	backupPrefix = "goosefs-backup-"
-	backupSuffix = ".gz"
+	backupPrefix = hidden.BackupPrefix
+	backupSuffix = hidden.BackupSuffix
 )
 
 // backupDone is a backup that is on the disk.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"goosefs/conf"
+	"goosefs/internal/hidden"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/fserr"
@@ -52,6 +53,9 @@ func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error
 		if locked, err := s.unlock(ctx, mount); locked {
 			return err
 		}
+		if err := refuseState(s.core.Options.State, mount); err != nil {
+			return err
+		}
 		kind, options, err := s.probe(ctx, mount)
 		if err != nil {
 			return err
@@ -68,6 +72,21 @@ func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error
 		}
 	}
 	return s.core.AddMount(ctx, mount)
+}
+
+// refuseState refuses a new mount of a folder of the servers. One that is shared still opens, for the mounts that exist.
+func refuseState(state *hidden.Set, mount metastore.AddMount) error {
+	folder := scheme.Folder(mount.UFS)
+	if folder == "" {
+		return nil
+	}
+	place, is := state.Now().Is(folder)
+	if !is {
+		return nil
+	}
+	return &metastore.Error{
+		Text: fmt.Sprintf("cannot mount %s at %s: %s", mount.UFS, mount.Path, hidden.Refusal(place)), Err: fserr.Path("mount", mount.Path, syscall.EACCES),
+	}
 }
 
 // probe looks whether the root of a mount to be can be read, and returns the options to store with it.

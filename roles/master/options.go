@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"goosefs/conf"
+	"goosefs/internal/hidden"
 	"goosefs/internal/limits"
 	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/raftlog"
+	"goosefs/roles/internal/ownstate"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/sources"
@@ -128,6 +130,8 @@ type Options struct {
 	Network wire.Network
 	Log     *slog.Logger
 	Conf    *conf.Conf // what administrators are shown; nil in tests
+
+	state *hidden.Set // what Conf has the servers of this host keep
 }
 
 // WithDefaults fills in what is zero.
@@ -173,9 +177,12 @@ func (o Options) WithDefaults() Options {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	o.Auth.Log = o.Log
+	if o.state == nil {
+		o.state = ownstate.New(o.Conf)
+	}
 	if o.OpenUFS == nil {
 		o.OpenUFS = func(uri string, options map[string]string) (ufs.UFS, string, error) {
-			return scheme.OpenLogged(uri, options, o.Log)
+			return scheme.OpenHiding(uri, options, o.Log, o.state)
 		}
 	}
 	return o
@@ -371,7 +378,7 @@ type OpenUFS func(uri string, options map[string]string) (u ufs.UFS, kind string
 // coreOptions are those that the core and the services read.
 func (o Options) coreOptions(self Member) core.Options {
 	return core.Options{
-		Address: self.Address, Log: o.Log, NamesMax: o.NamesMax, NamesUnused: o.NamesUnused,
+		Address: self.Address, Log: o.Log, State: o.state, NamesMax: o.NamesMax, NamesUnused: o.NamesUnused,
 		Sources: sources.Options{
 			OpenUFS: o.OpenUFS, UFSOptions: o.UFSOptions, UFSCalls: o.UFSCalls, UFSTimeout: o.UFSTimeout, OutageWait: o.OutageWait, KeyFile: o.KeyFile,
 		},

@@ -11,6 +11,7 @@ import (
 	"goosefs/conf"
 	"goosefs/internal/limits"
 	"goosefs/internal/memory"
+	"goosefs/roles/internal/ownstate"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 	"goosefs/wire"
@@ -78,8 +79,9 @@ func (o Options) WithDefaults() Options {
 	o.FillRange = cmp.Or(max(o.FillRange, 0), o.budget().Range)
 	o.FillConcurrency = cmp.Or(max(o.FillConcurrency, 0), d.FillConcurrency)
 	if o.OpenUFS == nil {
+		state := ownstate.New(o.Conf)
 		o.OpenUFS = func(uri string, options map[string]string) (ufs.UFS, string, error) {
-			return scheme.OpenLogged(uri, options, o.Log)
+			return scheme.OpenHiding(uri, options, o.Log, state)
 		}
 	}
 	return o

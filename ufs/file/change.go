@@ -21,7 +21,7 @@ var (
 )
 
 // change runs f on a name that is to be changed. f gets it with the links above it resolved, and never one in its last element.
-func (u *UFS) change(ctx context.Context, op, name string, f func(root *os.Root, name string) error) error {
+func (u *UFS) change(ctx context.Context, op, name string, f func(root *tree, name string) error) error {
 	name, err := u.cleanTarget(op, name)
 	if err != nil {
 		return err
@@ -45,8 +45,8 @@ func (u *UFS) change(ctx context.Context, op, name string, f func(root *os.Root,
 	return u.explain(op, name, err)
 }
 
-// resolved is a name without the absolute links above it, which [os.Root] refuses.
-func (u *UFS) resolved(root *os.Root, name string) string {
+// resolved is a name without the absolute links above it, which a [tree] refuses.
+func (u *UFS) resolved(root *tree, name string) string {
 	if _, err := root.Stat(localParent(name)); leadsOut(err) {
 		if dir, ok := u.inside(root, ufs.Parent(name)); ok {
 			return path.Join(dir, ufs.Base(name))
@@ -61,7 +61,7 @@ func missing(err error) bool {
 }
 
 // look describes what has a name, a link as such; nil if nothing does.
-func look(root *os.Root, name string) (fs.FileInfo, error) {
+func look(root *tree, name string) (fs.FileInfo, error) {
 	found, err := root.Lstat(name)
 	if missing(err) {
 		return nil, nil
@@ -72,7 +72,7 @@ func look(root *os.Root, name string) (fs.FileInfo, error) {
 func isLink(found fs.FileInfo) bool { return found.Mode()&fs.ModeSymlink != 0 }
 
 // follow describes what was found under a name as a listing does. A link that leads nowhere is itself.
-func (u *UFS) follow(root *os.Root, name string, found fs.FileInfo) (string, fs.FileInfo) {
+func (u *UFS) follow(root *tree, name string, found fs.FileInfo) (string, fs.FileInfo) {
 	if isLink(found) {
 		if target, ok := u.inside(root, name); ok {
 			if info, err := root.Stat(target); err == nil {
@@ -84,7 +84,7 @@ func (u *UFS) follow(root *os.Root, name string, found fs.FileInfo) (string, fs.
 }
 
 // is says whether what was found under a name has a version. A link has its own, and that of the file which it leads to.
-func (u *UFS) is(root *os.Root, name string, found fs.FileInfo, v ufs.Version) bool {
+func (u *UFS) is(root *tree, name string, found fs.FileInfo, v ufs.Version) bool {
 	if !found.IsDir() && u.equal(versionOf(found), v) {
 		return true
 	}
@@ -112,7 +112,7 @@ func (u *UFS) describeEntry(name string, found fs.FileInfo) ufs.Info {
 }
 
 // describeMoved describes a file that has just got a name. What another program has made of it since is not taken for it.
-func (u *UFS) describeMoved(root *os.Root, name string, before fs.FileInfo) ufs.Info {
+func (u *UFS) describeMoved(root *tree, name string, before fs.FileInfo) ufs.Info {
 	if after, err := root.Lstat(name); err == nil {
 		if !isLink(before) {
 			_, after = u.follow(root, name, after)
@@ -126,7 +126,7 @@ func (u *UFS) describeMoved(root *os.Root, name string, before fs.FileInfo) ufs.
 
 // PutDir implements [ufs.Changer].
 func (u *UFS) PutDir(ctx context.Context, name string, mode fs.FileMode) error {
-	return u.change(ctx, "mkdir", name, func(root *os.Root, name string) error {
+	return u.change(ctx, "mkdir", name, func(root *tree, name string) error {
 		found, err := look(root, name)
 		if err != nil {
 			return err
@@ -142,7 +142,7 @@ func (u *UFS) PutDir(ctx context.Context, name string, mode fs.FileMode) error {
 }
 
 // makeDirs makes a folder, and those above it with permissions 0755, where they are missing.
-func makeDirs(root *os.Root, name string, mode fs.FileMode) error {
+func makeDirs(root *tree, name string, mode fs.FileMode) error {
 	if name == "" {
 		return nil
 	}
@@ -171,7 +171,7 @@ func makeDirs(root *os.Root, name string, mode fs.FileMode) error {
 
 // SetAttributes implements [ufs.Attributer]. A link that is named by its own version keeps its permissions.
 func (u *UFS) SetAttributes(ctx context.Context, o ufs.Object, mode *fs.FileMode, modified time.Time) (info ufs.Info, err error) {
-	set := func(root *os.Root, name string) error {
+	set := func(root *tree, name string) error {
 		found, err := root.Lstat(name)
 		if err != nil {
 			return err
@@ -211,7 +211,7 @@ func (u *UFS) SetAttributes(ctx context.Context, o ufs.Object, mode *fs.FileMode
 }
 
 // touch sets the time of the last change, unless it is zero. It follows no link.
-func touch(root *os.Root, name string, modified time.Time) error {
+func touch(root *tree, name string, modified time.Time) error {
 	if modified.IsZero() {
 		return nil
 	}
@@ -219,10 +219,5 @@ func touch(root *os.Root, name string, modified time.Time) error {
 	if err != nil {
 		return err
 	}
-	dir, err := root.Open(localParent(name))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return unix.UtimesNanoAt(int(dir.Fd()), ufs.Base(name), []unix.Timespec{{Nsec: unix.UTIME_OMIT}, at}, unix.AT_SYMLINK_NOFOLLOW)
+	return root.Touch(name, at)
 }

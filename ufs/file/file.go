@@ -1,8 +1,8 @@
 // Package file is the under file system of a folder on this host, or on a file
 // system that this host has mounted (NFS, CephFS, …).
 //
-// Nothing outside the folder can be reached: every name is resolved by [os.Root],
-// which follows symbolic links only as long as they stay inside. Absolute links into
+// Nothing outside the folder can be reached: every name is resolved by a tree (tree.go), which follows
+// symbolic links only as long as they stay inside, and keeps out of the state of the host's servers. Absolute links into
 // the folder are followed, too (links.go). Fifos, devices and
 // sockets are EACCES, and opening one never blocks or touches it.
 //
@@ -28,6 +28,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/hidden"
 	"goosefs/internal/hostmode"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/escape"
@@ -36,6 +37,7 @@ import (
 // Options are the settings of one mount.
 type Options struct {
 	Logger *slog.Logger // nil: none
+	Hidden *hidden.Set  // what is neither shown nor changed; nil: nothing
 }
 
 // UFS is one mounted folder. Make it with New.
@@ -49,7 +51,7 @@ type UFS struct {
 
 	mu struct {
 		sync.RWMutex
-		root *os.Root
+		root *tree
 		info fs.FileInfo // of the folder that root holds
 	}
 }
@@ -72,16 +74,20 @@ func New(path string, opt Options) (*UFS, error) {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
 	u := &UFS{base: filepath.Clean(path), log: opt.Logger}
-	root, info, err := openBase(u.base)
+	root, info, err := openBase(u.base, opt.Hidden)
 	if err != nil {
 		return nil, &fs.PathError{Op: "mount", Path: u.base, Err: ufs.Errno(err)}
+	}
+	if err := checkBase(root); err != nil {
+		root.Close()
+		return nil, u.explain("mount", "", err)
 	}
 	u.mu.root, u.mu.info = root, info
 	u.inventsInodes = inventsInodes(u.base)
 	return u, nil
 }
 
-func openBase(path string) (*os.Root, fs.FileInfo, error) {
+func openBase(path string, places *hidden.Set) (*tree, fs.FileInfo, error) {
 	if info, err := os.Stat(path); err != nil {
 		return nil, nil, err
 	} else if !info.IsDir() {
@@ -96,19 +102,21 @@ func openBase(path string) (*os.Root, fs.FileInfo, error) {
 		root.Close()
 		return nil, nil, err
 	}
-	return root, info, nil
+	return &tree{root, info, places}, info, nil
 }
 
-// openFolder is root.OpenRoot, with ENOTDIR where that has no errno.
-func openFolder(root *os.Root, local string) (*os.Root, error) {
-	info, err := root.Stat(local)
+// checkBase refuses a folder that is a hidden place, or lies in one.
+func checkBase(t *tree) error {
+	dir, err := t.root.Open(".")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if !info.IsDir() {
-		return nil, syscall.ENOTDIR
+	defer dir.Close()
+	place, found, err := t.hidden.Now().Around(dir)
+	if found {
+		return &ufs.Reason{Errno: syscall.EACCES, Text: hidden.Refusal(place)}
 	}
-	return root.OpenRoot(local)
+	return err
 }
 
 // Close gives the folder back. Readers and writers that are open go on.
@@ -134,7 +142,7 @@ func (u *UFS) Capacity(context.Context) (total, used int64, err error) {
 // within runs f on the folder. If f finds something missing, it is made sure that
 // the folder itself is still the one that was mounted; if it was made anew
 // meanwhile, f runs once more in the new one.
-func (u *UFS) within(ctx context.Context, op, name string, f func(root *os.Root, name string) error) error {
+func (u *UFS) within(ctx context.Context, op, name string, f func(root *tree, name string) error) error {
 	if err := ctx.Err(); err != nil {
 		return ufs.Ended(op, u.path(name), err)
 	}
@@ -166,10 +174,10 @@ func (u *UFS) within(ctx context.Context, op, name string, f func(root *os.Root,
 
 // renew checks that the mounted folder is still there under its path, and opens it
 // again if it was made anew.
-func (u *UFS) renew(op string) (*os.Root, error) {
+func (u *UFS) renew(op string) (*tree, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	root, info, err := openBase(u.base)
+	root, info, err := openBase(u.base, u.mu.root.hidden)
 	if err != nil {
 		return nil, &fs.PathError{Op: op, Path: u.base, Err: &ufs.Reason{Errno: syscall.EIO,
 			Text: "the mounted folder cannot be opened (" + ufs.Errno(err).Error() + ")", Temporary: true}}
@@ -182,6 +190,10 @@ func (u *UFS) renew(op string) (*os.Root, error) {
 		root.Close()
 		return nil, &fs.PathError{Op: op, Path: u.base, Err: &ufs.Reason{Errno: syscall.EIO,
 			Text: "the mounted folder is on another file system than before (was a disk unmounted?)", Temporary: true}}
+	}
+	if err := checkBase(root); err != nil {
+		root.Close()
+		return nil, u.explain(op, "", err)
 	}
 	u.mu.root.Close()
 	u.mu.root, u.mu.info = root, info
@@ -201,12 +213,15 @@ func (u *UFS) explain(op, name string, err error) error {
 	if errors.As(err, &reason) && errors.As(err, &known) {
 		return err
 	}
+	if reason != nil && reason.Text != "" {
+		return &fs.PathError{Op: op, Path: u.path(name), Err: reason}
+	}
 	var errno syscall.Errno
 	if errors.Is(err, fs.ErrClosed) {
 		return &fs.PathError{Op: op, Path: u.path(name), Err: syscall.EBADF}
 	}
 	if !errors.As(err, &errno) {
-		// os.Root's own refusals have no errno: the only one that valid names can meet is this.
+		// A tree's own refusals have no errno: the only one that valid names can meet is this.
 		return &fs.PathError{Op: op, Path: u.path(name), Err: &ufs.Reason{Errno: syscall.EACCES, Text: "a symbolic link leads out of the mounted folder"}}
 	}
 	return &fs.PathError{Op: op, Path: u.path(name), Err: errno}
@@ -272,8 +287,8 @@ func (u *UFS) warn(kind string, args ...any) {
 
 // Sweep removes unfinished objects that have not been written to for age.
 func (u *UFS) Sweep(ctx context.Context, age time.Duration) (swept int, err error) {
-	err = u.within(ctx, "sweep", "", func(root *os.Root, _ string) error {
-		return fs.WalkDir(root.FS(), ".", func(path string, d fs.DirEntry, err error) error {
+	err = u.within(ctx, "sweep", "", func(root *tree, _ string) error {
+		return fs.WalkDir(walkable{root}, ".", func(path string, d fs.DirEntry, err error) error {
 			if ctx.Err() != nil {
 				return ufs.Ended("sweep", u.base, ctx.Err())
 			}

@@ -15,7 +15,7 @@ import (
 	"goosefs/ufs/internal/escape"
 )
 
-// leadsOut reports the error by which [os.Root] refuses a link that leaves it: the only one without an errno.
+// leadsOut reports the error by which a [tree] refuses a link that leaves it: the only one without an errno.
 func leadsOut(err error) bool {
 	var errno syscall.Errno
 	var reason *ufs.Reason
@@ -24,9 +24,9 @@ func leadsOut(err error) bool {
 
 const maxLinks = 40 // as the kernel's
 
-// inside resolves the links of a name itself. [os.Root] takes every absolute link for one that leaves the folder; this gives the
-// name that such a link means if it leads into the folder, which os.Root then checks like any other.
-func (u *UFS) inside(root *os.Root, name string) (string, bool) {
+// inside resolves the links of a name itself. A [tree] takes every absolute link for one that leaves the folder; this gives the
+// name that such a link means if it leads into the folder, which the tree then checks like any other.
+func (u *UFS) inside(root *tree, name string) (string, bool) {
 	done, rest := "", name
 	for range maxLinks {
 		for {
@@ -89,7 +89,7 @@ func (u *UFS) modeOfLink(name string, target fs.FileInfo) fs.FileMode {
 
 // targetOf returns the [ufs.Info.FollowedLink] of a link. That is its own text, if that leads to the same place for somebody who takes
 // the other links on the way for directories.
-func (u *UFS) targetOf(root *os.Root, name string) string {
+func (u *UFS) targetOf(root *tree, name string) string {
 	place, _ := u.inside(root, name)
 	if text, err := root.Readlink(name); err == nil && !path.IsAbs(text) {
 		if joined, ok := u.inside(root, path.Join(ufs.Parent(name), text)); ok && joined == place {
@@ -103,7 +103,7 @@ var _ ufs.LinkFollower = (*UFS)(nil)
 
 // ReadLink implements [ufs.LinkFollower].
 func (u *UFS) ReadLink(ctx context.Context, name string) (info ufs.Info, err error) {
-	err = u.change(ctx, "readlink", name, func(root *os.Root, name string) error {
+	err = u.change(ctx, "readlink", name, func(root *tree, name string) error {
 		found, err := root.Lstat(name)
 		if err != nil {
 			return err

@@ -19,7 +19,7 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 	if to.Name, err = u.cleanTarget(op, to.Name); err != nil {
 		return info, err
 	}
-	err = u.change(ctx, op, from.Name, func(root *os.Root, name string) error {
+	err = u.change(ctx, op, from.Name, func(root *tree, name string) error {
 		fresh := u.resolved(root, to.Name)
 		source, err := look(root, name)
 		if err != nil {
@@ -69,14 +69,14 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 
 // Moved tells what a file of version v is called at its new name.
 func (u *UFS) Moved(ctx context.Context, to string, v ufs.Version) (info ufs.Info, err error) {
-	err = u.change(ctx, "rename", to, func(root *os.Root, name string) (err error) {
+	err = u.change(ctx, "rename", to, func(root *tree, name string) (err error) {
 		info, err = u.moved(root, name, v)
 		return err
 	})
 	return info, err
 }
 
-func (u *UFS) moved(root *os.Root, name string, v ufs.Version) (ufs.Info, error) {
+func (u *UFS) moved(root *tree, name string, v ufs.Version) (ufs.Info, error) {
 	found, err := root.Lstat(name)
 	if err != nil {
 		return ufs.Info{}, err
@@ -100,7 +100,7 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 	if err := step.Report(0); err != nil {
 		return err
 	}
-	return u.change(ctx, op, from, func(root *os.Root, name string) error {
+	return u.change(ctx, op, from, func(root *tree, name string) error {
 		fresh := u.resolved(root, to)
 		source, err := look(root, name)
 		if err != nil {

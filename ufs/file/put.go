@@ -16,8 +16,8 @@ import (
 
 // PutFile implements [ufs.Changer].
 func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
-	same := func(root *os.Root, name string, found fs.FileInfo) bool { return holds(root, name, found, content) }
-	return u.put(ctx, d, same, func(root *os.Root, hidden string) error {
+	same := func(root *tree, name string, found fs.FileInfo) bool { return holds(root, name, found, content) }
+	return u.put(ctx, d, same, func(root *tree, hidden string) error {
 		f, err := root.OpenFile(hidden, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
 			return err
@@ -42,11 +42,11 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Inf
 // PutLink implements [ufs.Linker].
 func (u *UFS) PutLink(ctx context.Context, d ufs.Draft, target string) (ufs.Version, error) {
 	target = escape.Raw(target)
-	same := func(root *os.Root, name string, _ fs.FileInfo) bool {
+	same := func(root *tree, name string, _ fs.FileInfo) bool {
 		now, err := root.Readlink(name)
 		return err == nil && now == target
 	}
-	info, err := u.put(ctx, d, same, func(root *os.Root, hidden string) error {
+	info, err := u.put(ctx, d, same, func(root *tree, hidden string) error {
 		if err := root.Symlink(target, hidden); err != nil {
 			return err
 		}
@@ -56,8 +56,8 @@ func (u *UFS) PutLink(ctx context.Context, d ufs.Draft, target string) (ufs.Vers
 }
 
 // put has write make a hidden file, and gives that the draft's name. same tells the result of an earlier try.
-func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*os.Root, string, fs.FileInfo) bool, write func(*os.Root, string) error) (info ufs.Info, err error) {
-	err = u.change(ctx, "put", d.Name, func(root *os.Root, name string) (err error) {
+func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*tree, string, fs.FileInfo) bool, write func(*tree, string) error) (info ufs.Info, err error) {
+	err = u.change(ctx, "put", d.Name, func(root *tree, name string) (err error) {
 		d.Name = name
 		hidden, err := ufs.StagedFor(d)
 		if err != nil {
@@ -90,7 +90,7 @@ func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*os.Root, string, 
 }
 
 // holds says whether a file has exactly these bytes.
-func holds(root *os.Root, name string, found fs.FileInfo, content []byte) bool {
+func holds(root *tree, name string, found fs.FileInfo, content []byte) bool {
 	if !found.Mode().IsRegular() || found.Size() != int64(len(content)) {
 		return false
 	}
@@ -104,7 +104,7 @@ func holds(root *os.Root, name string, found fs.FileInfo, content []byte) bool {
 }
 
 // makeRoom makes the folders above a hidden name, and removes what an earlier try left under it.
-func makeRoom(root *os.Root, hidden string) error {
+func makeRoom(root *tree, hidden string) error {
 	if err := makeDirs(root, ufs.Parent(hidden), 0o755); err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func makeRoom(root *os.Root, hidden string) error {
 }
 
 // discard removes a hidden file for good: a power cut does not bring it back.
-func discard(root *os.Root, hidden string) error {
+func discard(root *tree, hidden string) error {
 	if err := root.Remove(hidden); err != nil {
 		return err
 	}
@@ -123,8 +123,8 @@ func discard(root *os.Root, hidden string) error {
 }
 
 // dress gives a file the permissions and the time of a draft.
-func dress(root *os.Root, name string, d ufs.Draft) error {
-	if err := chmod(root, name, d.Mode.Perm()); err != nil {
+func dress(root *tree, name string, d ufs.Draft) error {
+	if err := root.Chmod(name, d.Mode.Perm()); err != nil {
 		return err
 	}
 	return touch(root, name, d.ModTime)
@@ -137,7 +137,7 @@ func hasName(f *os.File) bool {
 }
 
 // place gives a hidden file the name of a draft, in one step.
-func (u *UFS) place(ctx context.Context, root *os.Root, hidden string, d ufs.Draft) (ufs.Info, error) {
+func (u *UFS) place(ctx context.Context, root *tree, hidden string, d ufs.Draft) (ufs.Info, error) {
 	before, err := root.Lstat(hidden)
 	if err != nil {
 		return ufs.Info{}, err
@@ -162,7 +162,7 @@ func (u *UFS) place(ctx context.Context, root *os.Root, hidden string, d ufs.Dra
 
 // exchange puts a hidden file in the place of the one that was found. Where the file system can swap two names, it looks at what it
 // has taken away, and puts that back if another program was quicker.
-func (u *UFS) exchange(root *os.Root, hidden, name string, found fs.FileInfo) error {
+func (u *UFS) exchange(root *tree, hidden, name string, found fs.FileInfo) error {
 	switch err := renameUnsynced(root, hidden, name, unix.RENAME_EXCHANGE); err {
 	case nil:
 	case unix.EINVAL, unix.ENOSYS, unix.EOPNOTSUPP:

@@ -2,6 +2,7 @@ package file
 
 import (
 	"context"
+	"errors"
 	"io"
 	"io/fs"
 	"iter"
@@ -19,7 +20,7 @@ func (u *UFS) Stat(ctx context.Context, name string) (info ufs.Info, err error) 
 	if err != nil {
 		return ufs.Info{}, err
 	}
-	err = u.within(ctx, "stat", name, func(root *os.Root, local string) error {
+	err = u.within(ctx, "stat", name, func(root *tree, local string) error {
 		found, err := root.Stat(local)
 		if err != nil {
 			return err
@@ -77,8 +78,8 @@ func (u *UFS) List(ctx context.Context, name string) iter.Seq2[ufs.Info, error] 
 type folder struct {
 	u     *UFS
 	name  string
-	base  *os.Root // the mount
-	here  *os.Root // the folder itself: its entries are one step away
+	base  *tree // the mount
+	here  *tree // the folder itself: its entries are one step away
 	file  *os.File
 	above []fs.FileInfo // the folder and those above it
 }
@@ -93,8 +94,8 @@ func (u *UFS) openDir(ctx context.Context, name string) (*folder, error) {
 		return nil, err
 	}
 	d := &folder{u: u, name: name}
-	err = u.within(ctx, "list", name, func(root *os.Root, local string) error {
-		here, err := openFolder(root, local)
+	err = u.within(ctx, "list", name, func(root *tree, local string) error {
+		here, err := root.OpenFolder(local)
 		if err != nil {
 			return err
 		}
@@ -155,6 +156,10 @@ func (d *folder) look(entry fs.DirEntry) (info ufs.Info, skip bool, err error) {
 			info.Mode, info.FollowedLink = d.u.modeOfLink(name, found), d.u.targetOf(d.base, name)
 		}
 		return info, false, nil
+	}
+	if errors.Is(err, errHidden) { // as ENOENT, so that what is known of it is dropped
+		gone := &ufs.Reason{Errno: syscall.ENOENT, Text: errHidden.Text, Object: true}
+		return ufs.Info{Name: shown, Omitted: &fs.PathError{Op: "list", Path: d.u.path(name), Err: gone}}, false, nil
 	}
 	err = d.u.explain("list", name, err)
 	switch ufs.Errno(err) {
@@ -222,7 +227,7 @@ func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n 
 	if v == "" {
 		return nil, &fs.PathError{Op: op, Path: u.path(name), Err: &ufs.Reason{Errno: syscall.EINVAL, Text: "no version was asked for"}}
 	}
-	err = u.within(ctx, op, name, func(root *os.Root, local string) error {
+	err = u.within(ctx, op, name, func(root *tree, local string) error {
 		file, err = u.openRegular(root, name, local)
 		return err
 	})
@@ -255,7 +260,7 @@ func (u *UFS) still(name string, v ufs.Version, file *os.File) error {
 // openRegular opens a file, and nothing else. It looks before it opens, because to
 // open a device may do something; and again after, because the name may have
 // changed hands. O_NONBLOCK keeps a fifo from waiting for its writer.
-func (u *UFS) openRegular(root *os.Root, name, local string) (*os.File, error) {
+func (u *UFS) openRegular(root *tree, name, local string) (*os.File, error) {
 	check := func(info fs.FileInfo, err error) error {
 		switch {
 		case err != nil:

@@ -3,7 +3,6 @@ package file
 import (
 	"context"
 	"io/fs"
-	"os"
 	"syscall"
 
 	"goosefs/ufs"
@@ -17,7 +16,7 @@ func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
 	for i, o := range files {
 		names[i] = o.Name
 	}
-	return u.removeAll(ctx, names, func(root *os.Root, i int, name string, found fs.FileInfo) error {
+	return u.removeAll(ctx, names, func(root *tree, i int, name string, found fs.FileInfo) error {
 		if !u.is(root, name, found, files[i].Version) {
 			return syscall.ESTALE
 		}
@@ -27,7 +26,7 @@ func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
 
 // RemoveDirs implements [ufs.Changer]. A link to a folder is removed as a link.
 func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
-	return u.removeAll(ctx, names, func(root *os.Root, _ int, name string, found fs.FileInfo) error {
+	return u.removeAll(ctx, names, func(root *tree, _ int, name string, found fs.FileInfo) error {
 		if _, target := u.follow(root, name, found); !target.IsDir() {
 			return nil
 		}
@@ -42,10 +41,10 @@ func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
 }
 
 // removeAll calls remove for each name that is there, and then flushes each of their folders once.
-func (u *UFS) removeAll(ctx context.Context, names []string, remove func(root *os.Root, i int, name string, found fs.FileInfo) error) []error {
+func (u *UFS) removeAll(ctx context.Context, names []string, remove func(root *tree, i int, name string, found fs.FileInfo) error) []error {
 	errs := make([]error, len(names))
 	for i, name := range names {
-		errs[i] = u.change(ctx, "remove", name, func(root *os.Root, name string) error {
+		errs[i] = u.change(ctx, "remove", name, func(root *tree, name string) error {
 			found, err := look(root, name)
 			if found != nil {
 				err = remove(root, i, name, found)
@@ -62,7 +61,7 @@ func (u *UFS) removeAll(ctx context.Context, names []string, remove func(root *o
 			continue
 		}
 		if _, done := flushed[ufs.Parent(name)]; !done {
-			flushed[ufs.Parent(name)] = u.change(context.WithoutCancel(ctx), "remove", name, func(root *os.Root, name string) error {
+			flushed[ufs.Parent(name)] = u.change(context.WithoutCancel(ctx), "remove", name, func(root *tree, name string) error {
 				if err := syncParent(root, name); !missing(err) {
 					return err
 				}
@@ -75,7 +74,7 @@ func (u *UFS) removeAll(ctx context.Context, names []string, remove func(root *o
 }
 
 // unlink removes a file or, with AT_REMOVEDIR, a folder, but never the one in place of the other.
-func unlink(root *os.Root, name string, flags int) error {
+func unlink(root *tree, name string, flags int) error {
 	dir, err := root.Open(localParent(name))
 	if err != nil {
 		return err

@@ -44,7 +44,7 @@ func parseUpload(handle string) (up upload, err error) {
 func inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
 
 // locate finds the hidden file of an upload: beside its target, which it follows when a folder above is renamed, or where it was begun.
-func (u *UFS) locate(root *os.Root, name string, up upload) (string, fs.FileInfo, error) {
+func (u *UFS) locate(root *tree, name string, up upload) (string, fs.FileInfo, error) {
 	for _, hidden := range []string{path.Join(ufs.Parent(name), ufs.Base(up.hidden)), up.hidden} {
 		found, err := look(root, hidden)
 		if err != nil {
@@ -59,7 +59,7 @@ func (u *UFS) locate(root *os.Root, name string, up upload) (string, fs.FileInfo
 
 // Begin implements [ufs.Changer].
 func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (handle string, err error) {
-	err = u.change(ctx, "begin", d.Name, func(root *os.Root, name string) (err error) {
+	err = u.change(ctx, "begin", d.Name, func(root *tree, name string) (err error) {
 		d.Name = name
 		up := upload{proof: rand.Text()}
 		if up.hidden, err = ufs.StagedFor(d); err != nil {
@@ -93,7 +93,7 @@ func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (handle string, err error)
 
 // Fill implements [ufs.Changer].
 func (u *UFS) Fill(ctx context.Context, name, handle string) (filling ufs.Filler, err error) {
-	err = u.change(ctx, "fill", name, func(root *os.Root, name string) error {
+	err = u.change(ctx, "fill", name, func(root *tree, name string) error {
 		up, err := parseUpload(handle)
 		if err != nil {
 			return err
@@ -182,7 +182,7 @@ func (f *filler) explain(op string, err error) error {
 
 // Complete implements [ufs.Changer].
 func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string) (info ufs.Info, err error) {
-	err = u.change(ctx, "complete", d.Name, func(root *os.Root, name string) error {
+	err = u.change(ctx, "complete", d.Name, func(root *tree, name string) error {
 		d.Name = name
 		up, err := parseUpload(handle)
 		if err != nil {
@@ -216,7 +216,7 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string)
 }
 
 // reopen describes a file that another host may have written: opening it makes NFS ask its server.
-func reopen(root *os.Root, name string, found fs.FileInfo) (fs.FileInfo, error) {
+func reopen(root *tree, name string, found fs.FileInfo) (fs.FileInfo, error) {
 	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if ufs.Errno(err) == syscall.EACCES {
 		return found, nil // an earlier try has set its permissions
@@ -228,7 +228,7 @@ func reopen(root *os.Root, name string, found fs.FileInfo) (fs.FileInfo, error) 
 }
 
 // removeReplaced removes the version that an exchange has put under a hidden name, if its process died then.
-func (u *UFS) removeReplaced(root *os.Root, hidden string, over ufs.Version) {
+func (u *UFS) removeReplaced(root *tree, hidden string, over ufs.Version) {
 	if found, _ := look(root, hidden); found != nil && u.is(root, hidden, found, over) {
 		_ = discard(root, hidden) // or Sweep does
 	}
@@ -236,7 +236,7 @@ func (u *UFS) removeReplaced(root *os.Root, hidden string, over ufs.Version) {
 
 // Landed implements [ufs.Changer]. It cannot tell the file of a PutFile.
 func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (info ufs.Info, err error) {
-	err = u.change(ctx, "stat", d.Name, func(root *os.Root, name string) (err error) {
+	err = u.change(ctx, "stat", d.Name, func(root *tree, name string) (err error) {
 		d.Name = name
 		info, err = u.landed(root, d, receipt)
 		return err
@@ -245,7 +245,7 @@ func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (info ufs
 }
 
 // landed also does what the process that placed the file may not have lived to do.
-func (u *UFS) landed(root *os.Root, d ufs.Draft, receipt string) (ufs.Info, error) {
+func (u *UFS) landed(root *tree, d ufs.Draft, receipt string) (ufs.Info, error) {
 	found, err := look(root, d.Name)
 	if err != nil {
 		return ufs.Info{}, err
@@ -278,7 +278,7 @@ func (u *UFS) retimed(now, earlier ufs.Version, modified time.Time) bool {
 
 // Cancel implements [ufs.Changer].
 func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, handle string) error {
-	return u.change(ctx, "cancel", d.Name, func(root *os.Root, name string) error {
+	return u.change(ctx, "cancel", d.Name, func(root *tree, name string) error {
 		d.Name = name
 		hidden, err := ufs.StagedFor(d)
 		if handle != "" {
@@ -300,7 +300,7 @@ func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, handle string) error {
 
 // Adopt implements [ufs.Changer].
 func (u *UFS) Adopt(ctx context.Context, staged string) (handle, receipt string, size int64, err error) {
-	err = u.change(ctx, "adopt", staged, func(root *os.Root, name string) error {
+	err = u.change(ctx, "adopt", staged, func(root *tree, name string) error {
 		found, err := look(root, name)
 		if err != nil {
 			return err

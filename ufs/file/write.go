@@ -3,7 +3,6 @@ package file
 import (
 	"context"
 	"io/fs"
-	"os"
 	"syscall"
 
 	"goosefs/ufs"
@@ -24,7 +23,7 @@ func (u *UFS) Mkdir(ctx context.Context, name string, mode fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	return u.within(ctx, op, name, func(root *os.Root, local string) error {
+	return u.within(ctx, op, name, func(root *tree, local string) error {
 		if err := root.Mkdir(local, mode.Perm()); err != nil {
 			return err
 		}
@@ -43,7 +42,7 @@ func (u *UFS) Remove(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return u.within(ctx, op, name, func(root *os.Root, local string) error {
+	return u.within(ctx, op, name, func(root *tree, local string) error {
 		err := root.Remove(local)
 		if ufs.Errno(err) == syscall.ENOTEMPTY && removeTemps(root, local) {
 			err = root.Remove(local)
@@ -56,7 +55,7 @@ func (u *UFS) Remove(ctx context.Context, name string) error {
 }
 
 // removeTemps empties a folder that holds nothing but unfinished objects; false if it holds more.
-func removeTemps(root *os.Root, local string) bool {
+func removeTemps(root *tree, local string) bool {
 	dir, err := root.Open(local)
 	if err != nil {
 		return false
@@ -106,38 +105,26 @@ func (u *UFS) rename(ctx context.Context, from, to string, flags uint) error {
 	if err != nil {
 		return err
 	}
-	return u.within(ctx, op, from, func(root *os.Root, _ string) error { return renameIn(root, from, to, flags) })
+	return u.within(ctx, op, from, func(root *tree, _ string) error { return renameIn(root, from, to, flags) })
 }
 
 // renameIn renames with the flags of renameat2, and flushes the folders.
-func renameIn(root *os.Root, from, to string, flags uint) error {
+func renameIn(root *tree, from, to string, flags uint) error {
 	if err := renameUnsynced(root, from, to, flags); err != nil {
 		return err
 	}
 	return syncRename(root, from, to)
 }
 
-func syncRename(root *os.Root, from, to string) error {
+func syncRename(root *tree, from, to string) error {
 	if err := syncParent(root, to); err != nil || ufs.Parent(from) == ufs.Parent(to) {
 		return err
 	}
 	return syncParent(root, from)
 }
 
-func renameUnsynced(root *os.Root, from, to string, flags uint) error {
-	source, err := root.Open(localParent(from))
-	if err != nil {
-		return err
-	}
-	defer source.Close()
-	target, err := root.Open(localParent(to))
-	if err != nil {
-		return err
-	}
-	defer target.Close()
-	// A rename does not follow links in its last element, so two open folders and
-	// two plain elements cannot leave the mount.
-	err = unix.Renameat2(int(source.Fd()), ufs.Base(from), int(target.Fd()), ufs.Base(to), flags)
+func renameUnsynced(root *tree, from, to string, flags uint) error {
+	err := root.Rename(from, to, flags)
 	if flags == unix.RENAME_NOREPLACE && (err == unix.EINVAL || err == unix.ENOSYS) {
 		err = renameSlowly(root, from, to, err)
 	}
@@ -166,7 +153,7 @@ func (u *UFS) Move(ctx context.Context, from, to string, v ufs.Version) (ufs.Inf
 
 // renameSlowly is for file systems without RENAME_NOREPLACE, which say EINVAL to it
 // as they do to moving a folder into itself.
-func renameSlowly(root *os.Root, from, to string, why error) error {
+func renameSlowly(root *tree, from, to string, why error) error {
 	if len(to) > len(from) && to[:len(from)] == from && to[len(from)] == '/' {
 		return why
 	}
@@ -178,7 +165,7 @@ func renameSlowly(root *os.Root, from, to string, why error) error {
 	} else if ufs.Errno(err) != syscall.ENOENT {
 		return err
 	}
-	return root.Rename(from, to)
+	return root.Rename(from, to, 0)
 }
 
 // cleanTarget is clean for a name that is to be changed: the base is not.
@@ -197,7 +184,7 @@ func localParent(name string) string {
 	return "."
 }
 
-func syncParent(root *os.Root, name string) error {
+func syncParent(root *tree, name string) error {
 	dir, err := root.Open(localParent(name))
 	if err != nil {
 		return err

@@ -24,6 +24,7 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/hidden"
 	"goosefs/ufs"
 	"goosefs/ufs/address"
 	"goosefs/ufs/cosn"
@@ -75,17 +76,25 @@ func Open(uri string, options map[string]string) (u ufs.UFS, kind string, err er
 
 // OpenLogged is Open for an under file system that logs what it leaves out; nil logs nothing.
 func OpenLogged(uri string, options map[string]string, log *slog.Logger) (u ufs.UFS, kind string, err error) {
+	return OpenHiding(uri, options, log, nil)
+}
+
+// OpenHiding is OpenLogged for a server, whose state no source may show.
+func OpenHiding(uri string, options map[string]string, log *slog.Logger, state *hidden.Set) (u ufs.UFS, kind string, err error) {
+	if err := checkTokenFiles(uri, options, state); err != nil {
+		return nil, "", err
+	}
 	scheme, rest, found := strings.Cut(uri, "://")
 	switch scheme = strings.ToLower(scheme); {
 	case strings.HasPrefix(uri, "/"):
-		u, err = file.New(uri, file.Options{Logger: log})
+		u, err = file.New(uri, file.Options{Logger: log, Hidden: state})
 		kind = KindLocal
 	case found && (scheme == "file" || scheme == "local"):
 		path, pathErr := localPath(uri, rest)
 		if pathErr != nil {
 			return nil, "", pathErr
 		}
-		u, err = file.New(path, file.Options{Logger: log})
+		u, err = file.New(path, file.Options{Logger: log, Hidden: state})
 		kind = KindLocal
 	case found && (scheme == "http" || scheme == "https"):
 		opt, optErr := webOptions(uri, options)
@@ -136,6 +145,19 @@ func OpenLogged(uri string, options map[string]string, log *slog.Logger) (u ufs.
 		return nil, "", err
 	}
 	return u, kind, nil
+}
+
+// checkTokenFiles refuses an option that would have a key of the server sent to an endpoint, as the token of an identity.
+func checkTokenFiles(uri string, options map[string]string, state *hidden.Set) error {
+	for key, path := range options {
+		if !strings.Contains(key, ".token.file") {
+			continue
+		}
+		if place, is := state.View().Is(strings.TrimSpace(path)); is {
+			return badOption(uri, options, key, place+" is part of the state of goosefs's servers, and no token of an identity")
+		}
+	}
+	return nil
 }
 
 // Folder is the path of the folder of this host that uri names; "" if it names none.

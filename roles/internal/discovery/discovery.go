@@ -18,6 +18,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"goosefs/internal/hidden"
 )
 
 // A Record says how a process reaches its cluster.
@@ -28,6 +30,7 @@ type Record struct {
 	Properties map[string]string `json:"properties,omitempty"` // what else a client needs
 	File       string            `json:"file,omitempty"`       // its properties file; for goosefs up, that of its clients
 	Folder     string            `json:"folder,omitempty"`     // a master's journal, or a worker's own folder
+	State      []hidden.Place    `json:"state,omitempty"`      // what a master or a worker keeps on this host
 	PID        int               `json:"-"`                    // as the kernel says; only in what [Registry.List] returns
 
 	// Only a record of [Mounts] has these.

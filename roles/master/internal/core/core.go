@@ -23,6 +23,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"goosefs/internal/hidden"
 	"goosefs/internal/history"
 	"goosefs/internal/shares"
 	"goosefs/metastore"
@@ -40,6 +41,7 @@ import (
 type Options struct {
 	Address string // of this master, for clients
 	Sources sources.Options
+	State   *hidden.Set // of the servers of this host
 	Log     *slog.Logger
 
 	NamesMax    int64

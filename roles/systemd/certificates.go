@@ -50,15 +50,19 @@ func (c cluster) issues() bool {
 
 func (c cluster) secured() bool { return c.tls != "" && c.tls != "OFF" }
 
-// nameOf is the name in a host's certificate. A mount is root's.
-func (c cluster) nameOf(host string) pki.Name {
-	switch {
+// nameOf is the name in a host's certificate, given the files that it had. One that only mounts keeps the name that release 0.6 gave it,
+// which the servers of that release need.
+func (c cluster) nameOf(host string, had pki.Files) pki.Name {
+	root := pki.Name{Role: pki.Client, User: "root"}
+	switch old, err := had.Parse(); {
 	case slices.Contains(c.masters, host):
 		return pki.Name{Role: pki.Master, User: host}
 	case slices.Contains(c.workers, host):
 		return pki.Name{Role: pki.Worker, User: host}
+	case err == nil && old.Name == root:
+		return root
 	}
-	return pki.Name{Role: pki.Client, User: "root"}
+	return pki.Name{Role: pki.Mount, User: host}
 }
 
 // certificates makes the files of the authority and of each host. What an earlier call wrote to out stays as far as it still fits.
@@ -91,7 +95,7 @@ func (c cluster) certificates(out string, now time.Time) (files []file, err erro
 	for _, host := range c.hosts() {
 		had, err := pki.Read(filepath.Join(out, host, tlsFolder))
 		if err == nil {
-			had, err = authority.Refresh(had, c.nameOf(host), now)
+			had, err = authority.Refresh(had, c.nameOf(host, had), now)
 		}
 		if err != nil {
 			return nil, err

@@ -13,6 +13,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/pki"
+	"goosefs/internal/pki/pkitest"
 
 	"github.com/urfave/cli/v2"
 )
@@ -54,9 +55,15 @@ func filesIn(t *testing.T, path ...string) pki.Files {
 	return files
 }
 
+func TestHostThatMountsKeepsRootsName(t *testing.T) {
+	if name := (cluster{}).nameOf("h", pkitest.New(t).Files(pki.Client, "root", 0)); name.String() != "client/root" {
+		t.Errorf("it becomes %s", name)
+	}
+}
+
 func TestNewClusterHasCertificates(t *testing.T) {
 	out := rendered(t, filepath.Join(t.TempDir(), "new"))
-	for host, want := range map[string]string{"m": "master/m", "w": "worker/w", "h": "client/root"} {
+	for host, want := range map[string]string{"m": "master/m", "w": "worker/w", "h": "mount/h"} {
 		root := t.TempDir()
 		if says := installOn(t, root, filepath.Join(out, host)); says != "" {
 			t.Fatal(says)

@@ -176,7 +176,7 @@ func (s *site) start(host, mode string) {
 	}
 	n, dir := s.network(host, mode, roleOf(host)), filepath.Join(s.dir, host)
 	gate := auth.Options{Scheme: auth.SIMPLE, NoKernel: s.remote}
-	settings := s.settings()
+	settings := s.settings(host)
 	var p io.Closer
 	var err error
 	if roleOf(host) == pki.Master {

@@ -3,6 +3,7 @@ package certs
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -91,7 +92,10 @@ func TestNoSourceShowsTheServersKeys(t *testing.T) {
 			t.Errorf("%s: %v", source, err)
 		}
 	}
-	s.check(f.Mount(ctx, "/all", s.dir, client.MountOptions{}))
+	for _, host := range []string{"m0", "w0"} {
+		s.check(f.Mount(ctx, "/"+host, filepath.Join(s.dir, host), client.MountOptions{}))
+	}
+	s.check(os.WriteFile(filepath.Join(s.dir, "m0", "mine"), s.data, 0o644))
 	read := func(path string) error {
 		file, err := f.Open(ctx, path)
 		if err == nil {
@@ -100,8 +104,8 @@ func TestNoSourceShowsTheServersKeys(t *testing.T) {
 		}
 		return err
 	}
-	s.check(read("/all/root/file"))
-	for _, path := range []string{"/all/m0/tls/ca.key", "/all/w0/tls/tls.key"} { // only the worker knows of the second
+	s.check(read("/m0/mine"))
+	for _, path := range []string{"/m0/tls/ca.key", "/w0/tls/tls.key"} { // only the worker knows of the second
 		if err := read(path); !errors.Is(err, fs.ErrPermission) {
 			t.Errorf("%s: %v", path, err)
 		}

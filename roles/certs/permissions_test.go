@@ -18,11 +18,11 @@ import (
 
 const permissionsProperty = "goosefs.security.authorization.permission.enabled"
 
-// settings are the configuration of a process that starts now.
-func (s *site) settings() *conf.Conf {
-	var args []string
+// settings are the configuration of a host's process that starts now.
+func (s *site) settings(host string) *conf.Conf {
+	args := []string{folderProperty + "=" + s.folder(host), "goosefs.master.journal.folder=" + s.dir + "/" + host + "/journal"}
 	if s.permissions != "" {
-		args = []string{permissionsProperty + "=" + s.permissions}
+		args = append(args, permissionsProperty+"="+s.permissions)
 	}
 	c, _, err := conf.Load(conf.Input{Args: args, Env: func(string) string { return "" }, EtcDir: "/nonexistent"})
 	s.check(err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/portcheck"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -29,6 +30,20 @@ func (f *FS) Process(ctx context.Context, addr string) (Process, error) {
 		p.Properties = append(p.Properties, Property{x.GetName(), x.GetValue(), x.GetSource()})
 	}
 	return p, err
+}
+
+// CheckPorts has the master or worker at addr connect to some host:port of the cluster, or does so itself if addr is empty. closed says why that
+// failed, by address. webPort is that of the process at addr; 0 if it has none for other hosts.
+func (f *FS) CheckPorts(ctx context.Context, addr string, targets []string) (closed map[string]string, webPort int, err error) {
+	if addr == "" {
+		network := f.cfg.Network
+		if timed, ok := network.(timeoutNetwork); ok { // it would hide that the network has TLS, which web ports lack
+			network = timed.Network
+		}
+		return portcheck.Closed(ctx, network, targets), 0, nil
+	}
+	reply, err := clusterpb.NewProcessClient(f.toProcess("check ports", addr)).CheckPorts(ctx, &clusterpb.CheckPortsRequest{Addresses: targets})
+	return reply.GetClosed(), int(reply.GetWebPort()), err
 }
 
 // SetLogLevel changes what the master or worker at addr logs, until it is started again. It returns the level before.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"syscall"
 
 	"go.etcd.io/raft/v3"
@@ -51,6 +52,13 @@ func (l *Log) Members() []Member {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.membership.present()
+}
+
+// EverMembers are the present members and those that were removed.
+func (l *Log) EverMembers() []Member {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.mu.membership.book)
 }
 
 // Removed says whether a member was removed, as far as this one has applied the log.

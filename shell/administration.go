@@ -13,6 +13,7 @@ type administration interface {
 	CheckConsistency(ctx context.Context, path string) ([]string, error)
 
 	Process(ctx context.Context, addr string) (client.Process, error)
+	CheckPorts(ctx context.Context, addr string, targets []string) (closed map[string]string, webPort int, err error)
 	SetLogLevel(ctx context.Context, addr, level string) (was string, err error)
 	HotFiles(ctx context.Context, addr string) (map[int64]int64, error)
 	FilePath(ctx context.Context, id int64) (string, error)

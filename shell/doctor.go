@@ -122,10 +122,12 @@ func checkMasters(ctx context.Context, s *session, c cluster) (healthy bool, err
 			for _, line := range standby.Problems {
 				s.findingLine("masters", line)
 			}
+			s.printClosedPorts(ctx, c, "master", standby.Masters, nil)
 		}
 		return false, err
 	}
-	if len(state.Problems) == 0 {
+	workers, _ := c.Workers(ctx) // their own check says if that fails
+	if open := s.printClosedPorts(ctx, c, "master", state.Masters, workers); open && len(state.Problems) == 0 {
 		return true, s.allWell("All masters are in working state.")
 	}
 	for _, line := range state.Problems {
@@ -144,11 +146,13 @@ func checkWorkers(ctx context.Context, s *session, c cluster) (healthy bool, err
 	if err != nil {
 		return false, err
 	}
-	if healthy, err = s.printFaults(ctx, c, "workers", "data_at_risk", "silent_worker"); err != nil {
+	if healthy, err = s.printFaults(ctx, c, "workers", "data_at_risk", "silent_worker", "cloned_worker"); err != nil {
 		return false, err
 	}
 	live, lost := byLife(workers)
 	healthy = s.printUnreachable(ctx, c, live) && healthy
+	state, _ := c.Cluster(ctx) // the check of the masters says if that fails
+	healthy = s.printClosedPorts(ctx, c, "worker", state.Masters, live) && healthy
 	for _, addr := range onLoopbackAmongOthers(live) {
 		healthy = false
 		s.findingLine("workers", "Worker "+addr+" has a loopback address, which the other hosts cannot reach. Set goosefs.worker.hostname to its host's name or address, and restart it.")

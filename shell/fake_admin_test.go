@@ -84,6 +84,11 @@ func (f *fakeCluster) Process(_ context.Context, addr string) (client.Process, e
 	return p, nil
 }
 
+// CheckPorts finds all ports open.
+func (f *fakeCluster) CheckPorts(context.Context, string, []string) (map[string]string, int, error) {
+	return nil, 0, nil
+}
+
 func (f *fakeCluster) ConsoleLink(_ context.Context, master string) (client.ConsoleLink, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/hostcheck"
+	"goosefs/internal/portcheck"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -20,15 +21,27 @@ import (
 // Register has a server answer about its process: its configuration, which may change, the name under which others reach it, its log
 // (see [WithLevel]) and, of a worker, the files that are read most.
 func Register(server *grpc.Server, c func() *conf.Conf, host string, log *slog.Logger, hot func() []*clusterpb.HotFile) {
-	clusterpb.RegisterProcessServer(server, &service{conf: c, host: host, log: log, hot: hot})
+	RegisterWithPorts(server, c, host, log, hot, portcheck.Prober{})
+}
+
+// RegisterWithPorts is [Register] for a process that also checks the ports of others.
+func RegisterWithPorts(server *grpc.Server, c func() *conf.Conf, host string, log *slog.Logger, hot func() []*clusterpb.HotFile, ports portcheck.Prober) {
+	clusterpb.RegisterProcessServer(server, &service{conf: c, host: host, log: log, hot: hot, ports: ports})
 }
 
 type service struct {
 	clusterpb.UnimplementedProcessServer
-	conf func() *conf.Conf
-	host string
-	log  *slog.Logger
-	hot  func() []*clusterpb.HotFile // nil: there are none
+	conf  func() *conf.Conf
+	host  string
+	ports portcheck.Prober
+	log   *slog.Logger
+	hot   func() []*clusterpb.HotFile // nil: there are none
+}
+
+// CheckPorts tells which ports of the cluster this process cannot connect to.
+func (s *service) CheckPorts(ctx context.Context, req *clusterpb.CheckPortsRequest) (*clusterpb.CheckedPorts, error) {
+	c := s.conf()
+	return &clusterpb.CheckedPorts{Closed: s.ports.Closed(ctx, c, req.GetAddresses()), WebPort: int32(s.ports.WebPort(c))}, nil
 }
 
 // HotFiles tells what is read most.

@@ -69,7 +69,8 @@ func TestUnusedMastersJoin(t *testing.T) {
 				if q.start(i, nil, 0, 1, 2); i != used {
 					q.restartToJoin(i)
 				} else if i == 0 {
-					q.awaitProblem(f, "Master q1:9202 is listed, but has not joined q0:9202. Start or restart it with the same list of masters.")
+					q.awaitProblem(f, "Master q1:9202 is listed, but has not joined q0:9202. Start or restart it with the same list of masters. "+
+						"If it runs, see its log, and open that port for the other masters. If it is not to come, take it off their lists.")
 				}
 			}
 			q.awaitVoters(f, 0, 1, 2)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"syscall"
+	"time"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
@@ -25,6 +26,7 @@ func (m *Master) newHealth() *health.Service {
 			return err
 		},
 		Workers:        func() []*clusterpb.WorkerStatus { return m.core.Workers.Status(m.core.Now()) },
+		Clones:         func() map[string]string { return m.core.Workers.Clones(time.Now()) },
 		Mounts:         func() []metastore.Mount { return m.core.Store.Mounts() },
 		Probe:          m.core.Sources.Probe,
 		ProbeOnWorkers: m.probeOnWorkers,
@@ -50,6 +52,17 @@ func (m *Master) newHealth() *health.Service {
 		Changes: func() int64 { return int64(m.core.Raft.CommitLatency().Count) },
 		Go:      func(work func(context.Context)) { m.wg.Go(func() { work(m.ctx) }) },
 	})
+}
+
+// knownAddresses are those of the masters and workers.
+func knownAddresses(co *core.Core) (addrs []string) {
+	for _, member := range co.Raft.Members() {
+		addrs = append(addrs, member.Address, co.Quorum.ClientAddress(member))
+	}
+	for _, w := range co.Workers.Status(co.Now()) {
+		addrs = append(addrs, wire.HostPort(w.GetHost(), int(w.GetRpcPort())))
+	}
+	return addrs
 }
 
 // probeOnWorkers leaves out sources that are closed on purpose, and frozen states, which consist of other sources' files.

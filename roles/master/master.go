@@ -19,6 +19,7 @@ import (
 	"goosefs/conf"
 	"goosefs/internal/history"
 	"goosefs/internal/limits"
+	"goosefs/internal/portcheck"
 	"goosefs/internal/visitors"
 	"goosefs/roles/inspect"
 	"goosefs/roles/master/internal/audit"
@@ -172,7 +173,9 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterAccessServer(services, &accessService{core: m.core})
 	clusterpb.RegisterAdminServer(services, &adminService{Master: m})
 	clusterpb.RegisterPathsServer(services, &pathsService{core: m.core})
-	inspect.Register(server, m.confInForce, hostOf(m.self.Address), m.log, nil)
+	inspect.RegisterWithPorts(server, m.confInForce, hostOf(m.self.Address), m.log, nil, portcheck.Prober{
+		Role: conf.RoleMaster, Network: m.options.Network, Known: func(context.Context) []string { return knownAddresses(m.core) },
+	})
 	clusterpb.RegisterJobsServer(services, m.jobs)
 	clusterpb.RegisterWritesServer(services, &writesService{fileService: &fileService{core: m.core, unfenced: m.unfenced}})
 	clusterpb.RegisterWritebackServer(services, &writebackService{core: m.core})

@@ -113,7 +113,7 @@ func admitted() map[string]string {
 		{"Failovers", owners, "CheckSource"},
 		{"Health", users, "CheckHealth"},
 		{"Health", workers, "ReportProxy"},
-		{"Process", users, "Describe HotFiles"},
+		{"Process", users, "Describe HotFiles CheckPorts"},
 		{"Process", superusers, "SetLogLevel"},
 		{"Raft", masters, "Messages Snapshot Meet"},
 		{"SnapshotChecks", owners, "FindOmitted"},

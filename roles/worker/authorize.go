@@ -27,7 +27,7 @@ func needOf(method string) need {
 	switch method {
 	case pb.SaslAuthenticationService_Authenticate_FullMethodName, pb.BlockWorker_CheckBlocks_FullMethodName, clusterpb.Prefetch_PrefetchFiles_FullMethodName,
 		clusterpb.Prefetch_NoteUses_FullMethodName, clusterpb.Process_Describe_FullMethodName, clusterpb.Process_HotFiles_FullMethodName, clusterpb.Probe_Ping_FullMethodName,
-		clusterpb.Failovers_NoteFailover_FullMethodName,
+		clusterpb.Failovers_NoteFailover_FullMethodName, clusterpb.Process_CheckPorts_FullMethodName,
 		pb.BlockWorker_CreateLocalBlock_FullMethodName, pb.BlockWorker_AvoidBlockDeadLock_FullMethodName: // official clients must hear that these two are not built
 		return needNothing
 	case pb.BlockWorker_ReadBlock_FullMethodName, pb.BlockWorker_WriteBlock_FullMethodName, pb.BlockWorker_OpenLocalBlock_FullMethodName,

@@ -22,6 +22,7 @@ import (
 	"goosefs/internal/limits"
 	"goosefs/internal/memory"
 	"goosefs/internal/pagecache"
+	"goosefs/internal/portcheck"
 	"goosefs/roles/inspect"
 	"goosefs/roles/metrics"
 	"goosefs/wire"
@@ -146,7 +147,8 @@ func (w *Worker) start() (err error) {
 	clusterpb.RegisterHintsServer(services, hintService{worker: w})
 	clusterpb.RegisterProbeServer(services, probeService{})
 	clusterpb.RegisterFailoversServer(services, failoverService{worker: w})
-	inspect.Register(w.server, w.confInForce, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) })
+	inspect.RegisterWithPorts(w.server, w.confInForce, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) },
+		portcheck.Prober{Role: conf.RoleWorker, Network: o.Network, Known: w.knownAddresses})
 	w.wg.Go(func() {
 		if err := w.server.Serve(listener); err != nil && w.ctx.Err() == nil {
 			w.log.Error("gRPC server stopped", "err", err)

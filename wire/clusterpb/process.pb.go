@@ -23,6 +23,102 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type CheckPortsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Addresses     []string               `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"` // host:port
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckPortsRequest) Reset() {
+	*x = CheckPortsRequest{}
+	mi := &file_cluster_process_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckPortsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckPortsRequest) ProtoMessage() {}
+
+func (x *CheckPortsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_process_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckPortsRequest.ProtoReflect.Descriptor instead.
+func (*CheckPortsRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_process_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *CheckPortsRequest) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+type CheckedPorts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Closed        map[string]string      `protobuf:"bytes,1,rep,name=closed,proto3" json:"closed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by address: why no connection came about
+	WebPort       int32                  `protobuf:"varint,2,opt,name=web_port,json=webPort,proto3" json:"web_port,omitempty"`                                                         // of the answering process; 0: it has none for other hosts
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckedPorts) Reset() {
+	*x = CheckedPorts{}
+	mi := &file_cluster_process_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckedPorts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckedPorts) ProtoMessage() {}
+
+func (x *CheckedPorts) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_process_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckedPorts.ProtoReflect.Descriptor instead.
+func (*CheckedPorts) Descriptor() ([]byte, []int) {
+	return file_cluster_process_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CheckedPorts) GetClosed() map[string]string {
+	if x != nil {
+		return x.Closed
+	}
+	return nil
+}
+
+func (x *CheckedPorts) GetWebPort() int32 {
+	if x != nil {
+		return x.WebPort
+	}
+	return 0
+}
+
 type HotFilesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -31,7 +127,7 @@ type HotFilesRequest struct {
 
 func (x *HotFilesRequest) Reset() {
 	*x = HotFilesRequest{}
-	mi := &file_cluster_process_proto_msgTypes[0]
+	mi := &file_cluster_process_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -43,7 +139,7 @@ func (x *HotFilesRequest) String() string {
 func (*HotFilesRequest) ProtoMessage() {}
 
 func (x *HotFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_process_proto_msgTypes[0]
+	mi := &file_cluster_process_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -56,7 +152,7 @@ func (x *HotFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotFilesRequest.ProtoReflect.Descriptor instead.
 func (*HotFilesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_process_proto_rawDescGZIP(), []int{0}
+	return file_cluster_process_proto_rawDescGZIP(), []int{2}
 }
 
 type HotFileList struct {
@@ -68,7 +164,7 @@ type HotFileList struct {
 
 func (x *HotFileList) Reset() {
 	*x = HotFileList{}
-	mi := &file_cluster_process_proto_msgTypes[1]
+	mi := &file_cluster_process_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -80,7 +176,7 @@ func (x *HotFileList) String() string {
 func (*HotFileList) ProtoMessage() {}
 
 func (x *HotFileList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_process_proto_msgTypes[1]
+	mi := &file_cluster_process_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -93,7 +189,7 @@ func (x *HotFileList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotFileList.ProtoReflect.Descriptor instead.
 func (*HotFileList) Descriptor() ([]byte, []int) {
-	return file_cluster_process_proto_rawDescGZIP(), []int{1}
+	return file_cluster_process_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HotFileList) GetFiles() []*HotFile {
@@ -113,7 +209,7 @@ type HotFile struct {
 
 func (x *HotFile) Reset() {
 	*x = HotFile{}
-	mi := &file_cluster_process_proto_msgTypes[2]
+	mi := &file_cluster_process_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -125,7 +221,7 @@ func (x *HotFile) String() string {
 func (*HotFile) ProtoMessage() {}
 
 func (x *HotFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_process_proto_msgTypes[2]
+	mi := &file_cluster_process_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -138,7 +234,7 @@ func (x *HotFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotFile.ProtoReflect.Descriptor instead.
 func (*HotFile) Descriptor() ([]byte, []int) {
-	return file_cluster_process_proto_rawDescGZIP(), []int{2}
+	return file_cluster_process_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HotFile) GetFileId() int64 {
@@ -163,7 +259,7 @@ type DescribeRequest struct {
 
 func (x *DescribeRequest) Reset() {
 	*x = DescribeRequest{}
-	mi := &file_cluster_process_proto_msgTypes[3]
+	mi := &file_cluster_process_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -175,7 +271,7 @@ func (x *DescribeRequest) String() string {
 func (*DescribeRequest) ProtoMessage() {}
 
 func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_process_proto_msgTypes[3]
+	mi := &file_cluster_process_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -188,7 +284,7 @@ func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_process_proto_rawDescGZIP(), []int{3}
+	return file_cluster_process_proto_rawDescGZIP(), []int{5}
 }
 
 type ProcessDescription struct {
@@ -202,7 +298,7 @@ type ProcessDescription struct {
 
 func (x *ProcessDescription) Reset() {
 	*x = ProcessDescription{}
-	mi := &file_cluster_process_proto_msgTypes[4]
+	mi := &file_cluster_process_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -214,7 +310,7 @@ func (x *ProcessDescription) String() string {
 func (*ProcessDescription) ProtoMessage() {}
 
 func (x *ProcessDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_process_proto_msgTypes[4]
+	mi := &file_cluster_process_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -227,7 +323,7 @@ func (x *ProcessDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessDescription.ProtoReflect.Descriptor instead.
 func (*ProcessDescription) Descriptor() ([]byte, []int) {
-	return file_cluster_process_proto_rawDescGZIP(), []int{4}
+	return file_cluster_process_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ProcessDescription) GetProperties() []*ProcessProperty {
@@ -262,7 +358,7 @@ type ProcessProperty struct {
 
 func (x *ProcessProperty) Reset() {
 	*x = ProcessProperty{}
-	mi := &file_cluster_process_proto_msgTypes[5]
+	mi := &file_cluster_process_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -274,7 +370,7 @@ func (x *ProcessProperty) String() string {
 func (*ProcessProperty) ProtoMessage() {}
 
 func (x *ProcessProperty) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_process_proto_msgTypes[5]
+	mi := &file_cluster_process_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -287,7 +383,7 @@ func (x *ProcessProperty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessProperty.ProtoReflect.Descriptor instead.
 func (*ProcessProperty) Descriptor() ([]byte, []int) {
-	return file_cluster_process_proto_rawDescGZIP(), []int{5}
+	return file_cluster_process_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProcessProperty) GetName() string {
@@ -320,7 +416,7 @@ type SetLogLevelRequest struct {
 
 func (x *SetLogLevelRequest) Reset() {
 	*x = SetLogLevelRequest{}
-	mi := &file_cluster_process_proto_msgTypes[6]
+	mi := &file_cluster_process_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -332,7 +428,7 @@ func (x *SetLogLevelRequest) String() string {
 func (*SetLogLevelRequest) ProtoMessage() {}
 
 func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_process_proto_msgTypes[6]
+	mi := &file_cluster_process_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -345,7 +441,7 @@ func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_process_proto_rawDescGZIP(), []int{6}
+	return file_cluster_process_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SetLogLevelRequest) GetLevel() string {
@@ -365,7 +461,7 @@ type SetLogLevelReply struct {
 
 func (x *SetLogLevelReply) Reset() {
 	*x = SetLogLevelReply{}
-	mi := &file_cluster_process_proto_msgTypes[7]
+	mi := &file_cluster_process_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -377,7 +473,7 @@ func (x *SetLogLevelReply) String() string {
 func (*SetLogLevelReply) ProtoMessage() {}
 
 func (x *SetLogLevelReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_process_proto_msgTypes[7]
+	mi := &file_cluster_process_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -390,7 +486,7 @@ func (x *SetLogLevelReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelReply.ProtoReflect.Descriptor instead.
 func (*SetLogLevelReply) Descriptor() ([]byte, []int) {
-	return file_cluster_process_proto_rawDescGZIP(), []int{7}
+	return file_cluster_process_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SetLogLevelReply) GetLevel() string {
@@ -411,7 +507,15 @@ var File_cluster_process_proto protoreflect.FileDescriptor
 
 const file_cluster_process_proto_rawDesc = "" +
 	"\n" +
-	"\x15cluster/process.proto\x12\x12goosefs.cluster.v1\"\x11\n" +
+	"\x15cluster/process.proto\x12\x12goosefs.cluster.v1\"1\n" +
+	"\x11CheckPortsRequest\x12\x1c\n" +
+	"\taddresses\x18\x01 \x03(\tR\taddresses\"\xaa\x01\n" +
+	"\fCheckedPorts\x12D\n" +
+	"\x06closed\x18\x01 \x03(\v2,.goosefs.cluster.v1.CheckedPorts.ClosedEntryR\x06closed\x12\x19\n" +
+	"\bweb_port\x18\x02 \x01(\x05R\awebPort\x1a9\n" +
+	"\vClosedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x11\n" +
 	"\x0fHotFilesRequest\"@\n" +
 	"\vHotFileList\x121\n" +
 	"\x05files\x18\x01 \x03(\v2\x1b.goosefs.cluster.v1.HotFileR\x05files\"8\n" +
@@ -433,11 +537,13 @@ const file_cluster_process_proto_rawDesc = "" +
 	"\x05level\x18\x01 \x01(\tR\x05level\":\n" +
 	"\x10SetLogLevelReply\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\tR\x05level\x12\x10\n" +
-	"\x03was\x18\x02 \x01(\tR\x03was2\x91\x02\n" +
+	"\x03was\x18\x02 \x01(\tR\x03was2\xe8\x02\n" +
 	"\aProcess\x12W\n" +
 	"\bDescribe\x12#.goosefs.cluster.v1.DescribeRequest\x1a&.goosefs.cluster.v1.ProcessDescription\x12[\n" +
 	"\vSetLogLevel\x12&.goosefs.cluster.v1.SetLogLevelRequest\x1a$.goosefs.cluster.v1.SetLogLevelReply\x12P\n" +
-	"\bHotFiles\x12#.goosefs.cluster.v1.HotFilesRequest\x1a\x1f.goosefs.cluster.v1.HotFileListB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\bHotFiles\x12#.goosefs.cluster.v1.HotFilesRequest\x1a\x1f.goosefs.cluster.v1.HotFileList\x12U\n" +
+	"\n" +
+	"CheckPorts\x12%.goosefs.cluster.v1.CheckPortsRequest\x1a .goosefs.cluster.v1.CheckedPortsB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_process_proto_rawDescOnce sync.Once
@@ -451,31 +557,37 @@ func file_cluster_process_proto_rawDescGZIP() []byte {
 	return file_cluster_process_proto_rawDescData
 }
 
-var file_cluster_process_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_cluster_process_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_cluster_process_proto_goTypes = []any{
-	(*HotFilesRequest)(nil),    // 0: goosefs.cluster.v1.HotFilesRequest
-	(*HotFileList)(nil),        // 1: goosefs.cluster.v1.HotFileList
-	(*HotFile)(nil),            // 2: goosefs.cluster.v1.HotFile
-	(*DescribeRequest)(nil),    // 3: goosefs.cluster.v1.DescribeRequest
-	(*ProcessDescription)(nil), // 4: goosefs.cluster.v1.ProcessDescription
-	(*ProcessProperty)(nil),    // 5: goosefs.cluster.v1.ProcessProperty
-	(*SetLogLevelRequest)(nil), // 6: goosefs.cluster.v1.SetLogLevelRequest
-	(*SetLogLevelReply)(nil),   // 7: goosefs.cluster.v1.SetLogLevelReply
+	(*CheckPortsRequest)(nil),  // 0: goosefs.cluster.v1.CheckPortsRequest
+	(*CheckedPorts)(nil),       // 1: goosefs.cluster.v1.CheckedPorts
+	(*HotFilesRequest)(nil),    // 2: goosefs.cluster.v1.HotFilesRequest
+	(*HotFileList)(nil),        // 3: goosefs.cluster.v1.HotFileList
+	(*HotFile)(nil),            // 4: goosefs.cluster.v1.HotFile
+	(*DescribeRequest)(nil),    // 5: goosefs.cluster.v1.DescribeRequest
+	(*ProcessDescription)(nil), // 6: goosefs.cluster.v1.ProcessDescription
+	(*ProcessProperty)(nil),    // 7: goosefs.cluster.v1.ProcessProperty
+	(*SetLogLevelRequest)(nil), // 8: goosefs.cluster.v1.SetLogLevelRequest
+	(*SetLogLevelReply)(nil),   // 9: goosefs.cluster.v1.SetLogLevelReply
+	nil,                        // 10: goosefs.cluster.v1.CheckedPorts.ClosedEntry
 }
 var file_cluster_process_proto_depIdxs = []int32{
-	2, // 0: goosefs.cluster.v1.HotFileList.files:type_name -> goosefs.cluster.v1.HotFile
-	5, // 1: goosefs.cluster.v1.ProcessDescription.properties:type_name -> goosefs.cluster.v1.ProcessProperty
-	3, // 2: goosefs.cluster.v1.Process.Describe:input_type -> goosefs.cluster.v1.DescribeRequest
-	6, // 3: goosefs.cluster.v1.Process.SetLogLevel:input_type -> goosefs.cluster.v1.SetLogLevelRequest
-	0, // 4: goosefs.cluster.v1.Process.HotFiles:input_type -> goosefs.cluster.v1.HotFilesRequest
-	4, // 5: goosefs.cluster.v1.Process.Describe:output_type -> goosefs.cluster.v1.ProcessDescription
-	7, // 6: goosefs.cluster.v1.Process.SetLogLevel:output_type -> goosefs.cluster.v1.SetLogLevelReply
-	1, // 7: goosefs.cluster.v1.Process.HotFiles:output_type -> goosefs.cluster.v1.HotFileList
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	10, // 0: goosefs.cluster.v1.CheckedPorts.closed:type_name -> goosefs.cluster.v1.CheckedPorts.ClosedEntry
+	4,  // 1: goosefs.cluster.v1.HotFileList.files:type_name -> goosefs.cluster.v1.HotFile
+	7,  // 2: goosefs.cluster.v1.ProcessDescription.properties:type_name -> goosefs.cluster.v1.ProcessProperty
+	5,  // 3: goosefs.cluster.v1.Process.Describe:input_type -> goosefs.cluster.v1.DescribeRequest
+	8,  // 4: goosefs.cluster.v1.Process.SetLogLevel:input_type -> goosefs.cluster.v1.SetLogLevelRequest
+	2,  // 5: goosefs.cluster.v1.Process.HotFiles:input_type -> goosefs.cluster.v1.HotFilesRequest
+	0,  // 6: goosefs.cluster.v1.Process.CheckPorts:input_type -> goosefs.cluster.v1.CheckPortsRequest
+	6,  // 7: goosefs.cluster.v1.Process.Describe:output_type -> goosefs.cluster.v1.ProcessDescription
+	9,  // 8: goosefs.cluster.v1.Process.SetLogLevel:output_type -> goosefs.cluster.v1.SetLogLevelReply
+	3,  // 9: goosefs.cluster.v1.Process.HotFiles:output_type -> goosefs.cluster.v1.HotFileList
+	1,  // 10: goosefs.cluster.v1.Process.CheckPorts:output_type -> goosefs.cluster.v1.CheckedPorts
+	7,  // [7:11] is the sub-list for method output_type
+	3,  // [3:7] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_cluster_process_proto_init() }
@@ -489,7 +601,7 @@ func file_cluster_process_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_process_proto_rawDesc), len(file_cluster_process_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	Process_Describe_FullMethodName    = "/goosefs.cluster.v1.Process/Describe"
 	Process_SetLogLevel_FullMethodName = "/goosefs.cluster.v1.Process/SetLogLevel"
 	Process_HotFiles_FullMethodName    = "/goosefs.cluster.v1.Process/HotFiles"
+	Process_CheckPorts_FullMethodName  = "/goosefs.cluster.v1.Process/CheckPorts"
 )
 
 // ProcessClient is the client API for Process service.
@@ -38,6 +39,8 @@ type ProcessClient interface {
 	SetLogLevel(ctx context.Context, in *SetLogLevelRequest, opts ...grpc.CallOption) (*SetLogLevelReply, error)
 	// HotFiles tells what workers read most of lately. Masters have none.
 	HotFiles(ctx context.Context, in *HotFilesRequest, opts ...grpc.CallOption) (*HotFileList, error)
+	// CheckPorts connects to ports of other masters and workers. It leaves out addresses that it does not know as theirs.
+	CheckPorts(ctx context.Context, in *CheckPortsRequest, opts ...grpc.CallOption) (*CheckedPorts, error)
 }
 
 type processClient struct {
@@ -78,6 +81,16 @@ func (c *processClient) HotFiles(ctx context.Context, in *HotFilesRequest, opts 
 	return out, nil
 }
 
+func (c *processClient) CheckPorts(ctx context.Context, in *CheckPortsRequest, opts ...grpc.CallOption) (*CheckedPorts, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckedPorts)
+	err := c.cc.Invoke(ctx, Process_CheckPorts_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ProcessServer is the server API for Process service.
 // All implementations must embed UnimplementedProcessServer
 // for forward compatibility.
@@ -90,6 +103,8 @@ type ProcessServer interface {
 	SetLogLevel(context.Context, *SetLogLevelRequest) (*SetLogLevelReply, error)
 	// HotFiles tells what workers read most of lately. Masters have none.
 	HotFiles(context.Context, *HotFilesRequest) (*HotFileList, error)
+	// CheckPorts connects to ports of other masters and workers. It leaves out addresses that it does not know as theirs.
+	CheckPorts(context.Context, *CheckPortsRequest) (*CheckedPorts, error)
 	mustEmbedUnimplementedProcessServer()
 }
 
@@ -108,6 +123,9 @@ func (UnimplementedProcessServer) SetLogLevel(context.Context, *SetLogLevelReque
 }
 func (UnimplementedProcessServer) HotFiles(context.Context, *HotFilesRequest) (*HotFileList, error) {
 	return nil, status.Error(codes.Unimplemented, "method HotFiles not implemented")
+}
+func (UnimplementedProcessServer) CheckPorts(context.Context, *CheckPortsRequest) (*CheckedPorts, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckPorts not implemented")
 }
 func (UnimplementedProcessServer) mustEmbedUnimplementedProcessServer() {}
 func (UnimplementedProcessServer) testEmbeddedByValue()                 {}
@@ -184,6 +202,24 @@ func _Process_HotFiles_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Process_CheckPorts_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckPortsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProcessServer).CheckPorts(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Process_CheckPorts_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProcessServer).CheckPorts(ctx, req.(*CheckPortsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Process_ServiceDesc is the grpc.ServiceDesc for Process service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -202,6 +238,10 @@ var Process_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "HotFiles",
 			Handler:    _Process_HotFiles_Handler,
+		},
+		{
+			MethodName: "CheckPorts",
+			Handler:    _Process_CheckPorts_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -208,6 +208,7 @@ func open(method string) bool {
 		clusterpb.Console_Login_FullMethodName,     // the link gives the caller's own rights
 		clusterpb.Process_Describe_FullMethodName,  // without secrets
 		clusterpb.Process_HotFiles_FullMethodName,
+		clusterpb.Process_CheckPorts_FullMethodName, // only those of the cluster
 		clusterpb.Paths_ListSettings_FullMethodName,
 		clusterpb.Cluster_Invalidations_FullMethodName,
 		clusterpb.Jobs_GetJob_FullMethodName, // the jobs of others are refused by their handlers

@@ -30,6 +30,7 @@ type Registry struct {
 		ring      *ring.Ring           // of live workers; nil: to be made
 		nodes     map[string][]*worker // by host: those of the ring that tell it
 		changed   chan struct{}        // closed and replaced when places go away
+		clones    map[string]refusal   // by the address of the refused worker
 	}
 }
 

@@ -18,6 +18,7 @@ const (
 	dataAtRisk   = "data_at_risk"
 	lostWorker   = "lost_worker"
 	silentWorker = "silent_worker"
+	clonedWorker = "cloned_worker"
 	failedDisk   = "failed_disk"
 	failedSpool  = "failed_spool"
 	stalledDisk  = "stalled_disk"
@@ -30,7 +31,7 @@ const (
 // Count returns the number of faults of each kind, also of those that have none.
 func Count(faults []*clusterpb.Fault) map[string]int {
 	counts := make(map[string]int)
-	for _, kind := range []string{dataAtRisk, lostWorker, silentWorker, failedDisk, failedSpool, stalledDisk, damagedDisk, source, proxy, slowMount} {
+	for _, kind := range []string{dataAtRisk, lostWorker, silentWorker, clonedWorker, failedDisk, failedSpool, stalledDisk, damagedDisk, source, proxy, slowMount} {
 		counts[kind] = 0
 	}
 	for _, f := range faults {
@@ -83,6 +84,17 @@ func workerFaults(workers []*clusterpb.WorkerStatus) (faults []*clusterpb.Fault)
 				add(failedDisk, problem, replace)
 			}
 		}
+	}
+	return faults
+}
+
+func cloneFaults(clones map[string]string) (faults []*clusterpb.Fault) {
+	for _, at := range slices.Sorted(maps.Keys(clones)) {
+		faults = append(faults, &clusterpb.Fault{
+			Kind: clonedWorker, Subject: at,
+			Problem: fmt.Sprintf("Worker %s is refused: it has the id of worker %s, so the cache folders of one are a copy of the other's.", at, clones[at]),
+			Remedy:  "On the host that is the copy, stop the worker, run goosefs formatWorker with the same tiers, and start it again.",
+		})
 	}
 	return faults
 }

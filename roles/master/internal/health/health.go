@@ -24,6 +24,8 @@ type Leader struct {
 	Leads   func() error
 	Workers func() []*clusterpb.WorkerStatus
 	Mounts  func() []metastore.Mount
+	// Clones maps the address of each worker that is being refused to that of the worker which has its id.
+	Clones func() map[string]string
 	// Sessions describes the FUSE mounts.
 	Sessions func() []*clusterpb.MountSession
 	// Probe sends one request to the source of a mount.
@@ -76,8 +78,8 @@ func (s *Service) CheckHealth(ctx context.Context, req *clusterpb.HealthRequest)
 func (s *Service) Report() *clusterpb.HealthReport {
 	workers, mounts, atRisk := s.leader.Workers(), s.leader.Mounts(), s.leader.AtRisk()
 	return &clusterpb.HealthReport{FilesAtRisk: int64(len(atRisk)), Changes: s.leader.Changes(), Faults: slices.Concat(
-		riskFaults(atRisk), workerFaults(workers), sourceFaults(mounts, s.sources.failing(mounts), workers), s.proxies.faults(time.Now()),
-		slowMountFaults(s.leader.Sessions()), s.leader.Following().faults(),
+		riskFaults(atRisk), workerFaults(workers), cloneFaults(s.leader.Clones()), sourceFaults(mounts, s.sources.failing(mounts), workers),
+		s.proxies.faults(time.Now()), slowMountFaults(s.leader.Sessions()), s.leader.Following().faults(),
 	)}
 }
 

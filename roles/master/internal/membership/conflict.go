@@ -172,13 +172,6 @@ func (q *Quorum) conflicts() (lines []string) {
 	if yielded && len(lines) == 0 {
 		return []string{fmt.Sprintf("Master %s does not serve, because a listed master of another cluster did, which is silent now. Start that one, or restart this one if it is gone for good.", q.cfg.Self.Journal)}
 	}
-	if !yielded && q.aloneAmongOthers() && q.raft.AlwaysAlone() {
-		for _, addr := range q.otherConfigured() {
-			if foreign[addr] == nil {
-				lines = append(lines, fmt.Sprintf("Master %s is listed, but has not joined %s. Start or restart it with the same list of masters.", addr, q.cfg.Self.Journal))
-			}
-		}
-	}
 	return lines
 }
 

@@ -202,10 +202,34 @@ func (q *Quorum) Problems() (lines []string) {
 		say("Two processes run as master %s: its folder was copied. Stop the copy.", q.JournalAddress(id))
 	}
 	lines = append(lines, q.conflicts()...)
+	if q.standing.Load() != int32(clusterpb.Peer_YIELDED) {
+		for _, addr := range neverJoined(met, q.raft.EverMembers(), strangers) {
+			say("Master %s is listed, but has not joined %s. Start or restart it with the same list of masters. "+
+				"If it runs, see its log, and open that port for the other masters. If it is not to come, take it off their lists.", addr, q.cfg.Self.Journal)
+		}
+	}
 	if status.Removed || q.removed.Load() {
 		say("Master %s was removed from the cluster. To bring it back, stop it, run goosefs fsadmin journal rejoin there, and start it again.", q.cfg.Self.Journal)
 	}
 	return lines
+}
+
+// neverJoined returns the journal addresses that a member lists, and that no member ever had. Lists may still name a master that was removed.
+// Masters of other clusters are conflicts.
+func neverJoined(members map[uint64]*clusterpb.Peer, ever []raftlog.Member, strangers map[string]*clusterpb.Peer) (addrs []string) {
+	if len(ever) == 0 { // this master has yet to get the journal
+		return nil
+	}
+	joined := make(map[string]bool)
+	for _, m := range ever {
+		joined[m.Address] = true
+	}
+	for _, p := range members {
+		joined[p.GetJournalAddress()] = true // it may have moved
+		addrs = append(addrs, p.GetListed()...)
+	}
+	slices.Sort(addrs)
+	return slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return joined[addr] || strangers[addr] != nil })
 }
 
 // handleJoinRequest hears a master without a cluster that wants to come. It is taken in, on the leader, in the background.

@@ -23,9 +23,9 @@ func Command(load func(*cli.Context, conf.Role) (*conf.Conf, error)) *cli.Comman
 	return &cli.Command{
 		Name:        "systemd",
 		Usage:       "run a cluster on several hosts by systemd",
-		UsageText:   "goosefs systemd render|units|folders [options]",
+		UsageText:   "goosefs systemd render|units|folders|guard [options]",
 		Description: "Example:\n  goosefs systemd render -f dataset.yaml -f runtime.yaml --masters m1,m2,m3 --workers w1,w2,w3 --out cluster",
-		Subcommands: []*cli.Command{renderCommand(), unitsCommand(), foldersCommand(load)},
+		Subcommands: []*cli.Command{renderCommand(), unitsCommand(), foldersCommand(load), guardCommand()},
 	}
 }
 
@@ -180,7 +180,7 @@ func unitsCommand() *cli.Command {
 			if err = cmp.Or(err, os.MkdirAll(c.String("out"), 0o755)); err != nil {
 				return cli.Exit("error: "+err.Error(), 1)
 			}
-			for _, name := range []string{units.Master, units.Worker, units.Proxy, units.Fuse, units.Dataset} {
+			for _, name := range []string{units.Master, units.Worker, units.Proxy, units.Fuse, units.Guard, units.Dataset} {
 				text, err := units.Text(name, units.Options{Program: program})
 				if err == nil {
 					err = os.WriteFile(filepath.Join(c.String("out"), name), []byte(text), 0o644)

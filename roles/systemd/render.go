@@ -78,6 +78,7 @@ func (c cluster) render() ([]file, error) {
 		}
 		if slices.Contains(c.mounts, host) {
 			h.unit(units.Fuse, units.Mount(c.mountPoint))
+			h.unitFile(units.Guard)
 			h.environment("fuse", c.runtime.Fuse.Process, secret)
 		}
 		h.add("install", 0o755, []byte(installScript(host, c.program, c.tlsScript(), h.started)))
@@ -213,10 +214,15 @@ func (h *hostFiles) add(name string, mode uint32, text []byte) {
 
 // unit adds a unit, which is started under the name instance.
 func (h *hostFiles) unit(name, instance string, arguments ...string) {
+	h.unitFile(name, arguments...)
+	h.started = append(h.started, instance)
+}
+
+// unitFile adds a unit without starting it.
+func (h *hostFiles) unitFile(name string, arguments ...string) {
 	text, err := units.Text(name, units.Options{Program: h.program, Arguments: arguments})
 	h.err = errors.Join(h.err, err)
 	h.add(name, 0o644, []byte(text))
-	h.started = append(h.started, instance)
 }
 
 // environment adds the file with what only one role has: its variables, its properties, and secrets.

@@ -136,7 +136,9 @@ func TestHosts(t *testing.T) {
 		s.goesOn("with " + host + " upgraded")
 	}
 	s.run("h1", "touch /run/load-end")
-	s.run("h1", "systemctl stop "+mount+"; ! findmnt /mnt/goosefs")
+	s.run("h1", "systemctl stop "+mount+"; ! findmnt -t fuse.goosefs-fuse /mnt/goosefs")
+	s.refuses("h1", "mkdir /mnt/goosefs/logs", "not permitted|Read-only")
+	s.run("h1", "dpkg --purge goosefs < /dev/null; mkdir /mnt/goosefs/logs")
 	s.run("m3", "dpkg --purge goosefs < /dev/null; ! systemctl is-active goosefs-master; ls /var/lib/goosefs/journal /mnt/disk1/default/shared")
 }
 

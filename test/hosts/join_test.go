@@ -272,6 +272,7 @@ func TestJoinAfterForeground(t *testing.T) {
 	s.run("h1", "mkdir -p /mnt/disk1; echo '"+s.run("m1", "cat /mnt/disk1/goosefs-worker.json")+"' > /mnt/disk1/goosefs-worker.json")
 	s.refuses("h1", join+" --wait 1s", "is not ready")
 	s.eventually("h1", "journalctl -u goosefs-worker | grep 'has the same id.*formatWorker'")
+	s.eventually("m1", "goosefs fsadmin doctor workers | grep '10.213.8.14:9203 is refused'")
 	s.run("h1", "systemctl stop goosefs-worker; goosefs formatWorker; goosefs join")
 	s.says("m1", "goosefs fsadmin report", "Live Workers: 4")
 	s.says("m1", "goosefs logLevel --target h1", "^worker 10.213.8.14:9203: info$")
@@ -282,5 +283,5 @@ func TestJoinAfterForeground(t *testing.T) {
 	s.says("m1", "goosefs fs mount /local /srv/local", "Mounted.*fails the reads of worker 10.213.8.14:9203: ")
 	s.refuses("h1", join+" -o uid=nobody-knows", `^join: mount option "uid=`)
 	s.run("h1", "cmp /root/file /mnt/goosefs/data/file; mkdir /mnt/full; touch /mnt/full/file")
-	s.refuses("h1", strings.Replace(join, "/mnt/goosefs", "/mnt/full", 1), "mnt-full.service has failed: .*not empty")
+	s.refuses("h1", strings.Replace(join, "/mnt/goosefs", "/mnt/full", 1), "/mnt/full is not empty")
 }

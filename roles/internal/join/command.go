@@ -88,10 +88,11 @@ func Commands(d Deps) []*cli.Command {
 		Usage:     "take this host out of its cluster, and remove its services",
 		UsageText: "goosefs leave [--force]",
 		Description: "The mount ends, the worker hands over what only it has, and the master leaves the quorum. Cache and journal stay on the disks.\n" +
-			"The command refuses if the other masters would have no majority.\n\nExamples:\n  sudo goosefs leave",
+			"The last master or worker first waits until the sources have all pending changes. The command refuses if they cannot be stored, or if\n" +
+			"the other masters would have no majority. The host then serves as before.\n\nExamples:\n  sudo goosefs leave",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "force", Usage: "stop and remove the units without asking the cluster, for which this host then counts as failed"},
-			&cli.StringFlag{Name: "wait", Value: "5min", Usage: "fail if the worker hands over nothing for this `DURATION`"},
+			&cli.BoolFlag{Name: "force", Usage: "stop and remove the units in any case, and say what stays unstored; for the cluster this host then counts as failed"},
+			&cli.StringFlag{Name: "wait", Value: "5min", Usage: "fail if nothing is handed over or stored for this `DURATION`"},
 		},
 		Action: action(func(ctx context.Context, h *host, c *cli.Context) error { return h.leave(ctx, c.Bool("force")) }),
 	}}

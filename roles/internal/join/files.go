@@ -38,6 +38,8 @@ type service struct {
 
 func (v service) path() string { return filepath.Join(unitDir, v.name) }
 
+const unitHeader = "# Written by goosefs join, which overwrites changes. Use systemctl edit for your own.\n"
+
 const tokenArgument = "--token-file=" + tokenPath
 
 // services returns the units of a setup, in the order in which they start.
@@ -67,7 +69,7 @@ func (s *setup) services(program string) (list []service, err error) {
 		if err != nil {
 			return nil, err
 		}
-		v.text = "# Written by goosefs join, which overwrites changes. Use systemctl edit for your own.\n" + text
+		v.text = unitHeader + text
 		list = append(list, v)
 	}
 	return list, nil

@@ -47,6 +47,9 @@ func (h *host) join(ctx context.Context, r request, dry bool) error {
 		for _, v := range p.services {
 			h.say("==> %s <==\n%s", v.path(), v.text)
 		}
+		if path, text, err := p.guardUnit(); err == nil && p.Mount != "" {
+			h.say("==> %s <==\n%s", path, text)
+		}
 		return nil
 	}
 	if err := h.retireRoles(ctx, p); err != nil {
@@ -103,7 +106,7 @@ func (h *host) retireRoles(ctx context.Context, p plan) error {
 		return nil
 	}
 	if p.before.Mount != "" && p.before.Mount != p.Mount {
-		if err := h.removeUnit(p.before.unit(conf.RoleFuse)); err != nil {
+		if err := h.removeMount(p.before); err != nil {
 			return err
 		}
 	}
@@ -150,6 +153,9 @@ func (h *host) install(ctx context.Context, p plan) (map[string]string, error) {
 		maps.Copy(p.Started, p.before.Started)
 	}
 	if err := errors.Join(putSite(p.site.with(p.properties)), p.record.write()); err != nil {
+		return nil, err
+	}
+	if err := h.guardMountPoint(p); err != nil {
 		return nil, err
 	}
 	fingerprints, sum, enable := map[string]string{}, sha256.Sum256(program), []string{"enable", "--quiet", "--"}

@@ -54,20 +54,33 @@ func (h *host) leave(ctx context.Context, force bool) error {
 			return fmt.Errorf("%w%s", err, forceRemedy)
 		}
 	}
-	if r.Mount != "" { // first, because it writes to the worker
-		if err := h.removeUnit(r.unit(conf.RoleFuse)); err != nil {
-			return err
-		}
+	folders, warn := strings.Join(dataFolders(c, r), ", "), force && (r.Master || r.Worker)
+	f, unreachable := h.Open(c, nil)
+	if unreachable == nil {
+		defer f.Close()
 	}
-	if r.Worker && !force {
-		if err := h.handOver(ctx, c); err != nil {
-			return fmt.Errorf("%w; goosefs join restores this host%s", err, forceRemedy)
+	if force || unreachable != nil && !r.Master && !r.Worker { // a mount without a certificate has never served
+		_, err = h.stopMount(r)
+	} else if err = unreachable; err == nil {
+		warn, err = h.secureData(ctx, f, c, r, last)
+	}
+	if err != nil {
+		return fmt.Errorf("%w%s", err, forceRemedy)
+	}
+	if r.Mount != "" {
+		if err := h.removeMount(r); err != nil {
+			return err
 		}
 	}
 	if r.Worker {
 		if err := h.removeUnit(units.Worker); err != nil {
 			return err
 		}
+	}
+	if warn && unreachable != nil {
+		h.say("warning: cannot tell whether changes are pending, so keep %s: %v", folders, unreachable)
+	} else if warn {
+		h.sayUnstored(ctx, f, folders)
 	}
 	if r.Master {
 		if err := h.removeMaster(ctx, c, !force && !last); err != nil {
@@ -83,9 +96,65 @@ func (h *host) leave(ctx context.Context, force bool) error {
 		err = errors.Join(err, remove(sitePath))
 	}
 	if err = errors.Join(err, remove(tokenPath), remove(recordPath)); err == nil {
-		h.say("This host has left. Its data stays in %s.", strings.Join(dataFolders(c, r), ", "))
+		h.say("This host has left. Its data stays in %s.", folders)
 	}
 	return err
+}
+
+// secureData ends the mount, and returns when the sources or other hosts have all that this host has. If it fails, the host serves as before.
+// final says that no master or no worker stays.
+func (h *host) secureData(ctx context.Context, f *client.FS, c *conf.Conf, r *record, lastMaster bool) (final bool, err error) {
+	if err := checkMountMayEnd(ctx, f, r.Mount); err != nil {
+		return false, err
+	}
+	worker := 0
+	if r.Worker {
+		if worker, err = servingWorker(); err != nil {
+			return false, err
+		}
+	}
+	if final = lastMaster; worker != 0 && !final {
+		workers, err := f.Workers(ctx)
+		if err != nil {
+			return false, fmt.Errorf("the worker cannot hand over: %w", err)
+		}
+		final = !anotherWorkerStays(workers, func(w client.Worker) bool { return h.isOwnWorker(c, w) })
+	}
+	resumeMount := func() error { return nil }
+	stopMount := func() (err error) {
+		resumeMount, err = h.stopMount(r)
+		return err
+	}
+	handOver := func() error {
+		if worker == 0 {
+			return nil
+		}
+		return h.handOver(ctx, c)
+	}
+	cacheOnly := func() error {
+		if worker == 0 {
+			return nil
+		}
+		return checkCacheOnly(ctx, f)
+	}
+	drain := func() error { return h.drain(ctx, f) }
+	// What is likely to refuse comes before the end of the mount, so that programs keep their open files.
+	steps := []func() error{handOver, stopMount} // the mount writes to other workers meanwhile
+	if final {
+		steps = []func() error{cacheOnly, drain, stopMount, cacheOnly, drain, handOver}
+	}
+	if lastMaster {
+		steps = append(steps, func() error { return h.drainAll(ctx, f) })
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			if worker != 0 {
+				syscall.Kill(worker, syscall.SIGUSR1) // it stays, if it has begun to leave
+			}
+			return final, errors.Join(resumeMount(), err)
+		}
+	}
+	return final, nil
 }
 
 func dataFolders(c *conf.Conf, r *record) []string {
@@ -146,26 +215,35 @@ func (h *host) isOwnWorker(c *conf.Conf, w client.Worker) bool {
 	return w.Port == c.Int("goosefs.worker.rpc.port") && (w.Host == c.String("goosefs.worker.hostname") || h.IsLocal(w.Host))
 }
 
-// handOver returns when others have all that only this host's worker had. If it fails, the worker stays in the cluster.
-func (h *host) handOver(ctx context.Context, c *conf.Conf) (err error) {
+// servingWorker returns the process of this host's worker; 0 if an interrupted run has removed its unit.
+func servingWorker() (pid int, err error) {
 	unit, err := show(units.Worker)
 	if _, missing := os.Stat(filepath.Join(unitDir, units.Worker)); err != nil || missing != nil {
-		return err
+		return 0, err
 	}
 	if !unit.ready() {
-		return errors.New("the worker is not serving, so it cannot hand over what only it may have")
+		return 0, errors.New("the worker is not serving, so it cannot hand over what only it may have: start it with goosefs join")
+	}
+	return unit.pid, nil
+}
+
+// handOver returns when others have all that only this host's worker had. If it fails, the worker stays in the cluster.
+func (h *host) handOver(ctx context.Context, c *conf.Conf) (err error) {
+	pid, err := servingWorker()
+	if pid == 0 {
+		return err
 	}
 	f, err := h.Open(c, nil)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if err := syscall.Kill(unit.pid, syscall.SIGUSR2); err != nil {
+	if err := syscall.Kill(pid, syscall.SIGUSR2); err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
-			syscall.Kill(unit.pid, syscall.SIGUSR1)
+			syscall.Kill(pid, syscall.SIGUSR1)
 		}
 	}()
 	var before client.Worker

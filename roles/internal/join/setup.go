@@ -253,6 +253,9 @@ func (s *setup) check(before *record) error {
 	if _, err := os.Stat("/dev/fuse"); s.Mount != "" && err != nil {
 		return errors.New("--mount needs /dev/fuse: run modprobe fuse")
 	}
+	if err := s.checkMountPoint(before); err != nil {
+		return err
+	}
 	for _, role := range s.roles() {
 		c, err := s.conf(role)
 		if err != nil {

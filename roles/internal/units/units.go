@@ -19,6 +19,7 @@ const (
 	Worker  = "goosefs-worker.service"
 	Proxy   = "goosefs-proxy.service"
 	Fuse    = "goosefs-fuse@.service"
+	Guard   = "goosefs-guard@.service"
 	Dataset = "goosefs-dataset.service"
 )
 
@@ -65,8 +66,14 @@ func quote(word string) string {
 	return escaped
 }
 
-// Mount returns the name of the unit that mounts at a path. It escapes as systemd-escape --path does.
-func Mount(point string) string {
+// Mount returns the name of the unit that mounts at a path.
+func Mount(point string) string { return instance(Fuse, point) }
+
+// GuardOf returns the name of the unit that guards a mount point.
+func GuardOf(point string) string { return instance(Guard, point) }
+
+// instance escapes as systemd-escape --path does.
+func instance(template, point string) string {
 	var b strings.Builder
 	for i, c := range []byte(strings.Trim(path.Clean(point), "/")) {
 		switch {
@@ -78,5 +85,5 @@ func Mount(point string) string {
 			fmt.Fprintf(&b, `\x%02x`, c)
 		}
 	}
-	return strings.Replace(Fuse, "@", "@"+b.String(), 1)
+	return strings.Replace(template, "@", "@"+b.String(), 1)
 }

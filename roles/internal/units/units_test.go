@@ -14,7 +14,7 @@ import (
 func TestUnitsSatisfySystemd(t *testing.T) {
 	need.Installed(t, "systemd-analyze")
 	dir := t.TempDir()
-	for name, most := range map[string]string{Master: "20", Worker: "20", Proxy: "20", Dataset: "20", Fuse: "40"} {
+	for name, most := range map[string]string{Master: "20", Worker: "20", Proxy: "20", Dataset: "20", Fuse: "40", Guard: "100"} {
 		text, err := Text(name, Options{"/bin/true", []string{"-Da=b", `50% "of" $all\;`}, []string{"/home/a b"}})
 		if err != nil {
 			t.Fatal(err)

@@ -1,6 +1,8 @@
 package certs
 
 import (
+	"context"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +13,8 @@ import (
 	"goosefs/internal/pki"
 	"goosefs/roles/internal/enroll"
 	"goosefs/test/wait"
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
 )
 
 // founded has three masters that a cluster token has secured.
@@ -169,5 +173,43 @@ func TestMasterWithEmptyJournalLeavesIssuingToItsCluster(t *testing.T) {
 	s.start("m2", "REQUIRED")
 	if a := s.ask("m2:9202", token, "m1", pki.Master); a.State != enroll.Behind {
 		t.Errorf("%+v", a)
+	}
+}
+
+func TestRemovedMasterAdmitsNobody(t *testing.T) {
+	t.Parallel()
+	s, token := founded(t)
+	f := s.client("m0", "REQUIRED")
+	wait.NoError(t, "m2 is removed", func() error { return f.RemoveMaster(t.Context(), "m2:9202") })
+	wait.Until(t, "the token is revoked", func() bool { return strings.Contains(s.token("m0", "--revoke"), "token is revoked") })
+	for _, addr := range []string{"m2:9200", "m2:9202"} {
+		if a := s.ask(addr, token, "m1", pki.Master); a.State == enroll.Granted {
+			t.Errorf("%s admits a master by the revoked token", addr)
+		}
+	}
+}
+
+// laggard is a master that only knows who leads.
+type laggard struct {
+	clusterpb.UnimplementedCertificatesServer
+}
+
+func (laggard) Join(context.Context, *clusterpb.JoinWithTokenRequest) (*clusterpb.CertificateFiles, error) {
+	return nil, wire.NotLeader("m0:9200")
+}
+
+func TestHostAsksTheLeaderThatAMasterNames(t *testing.T) {
+	t.Parallel()
+	s := small(t)
+	l, err := s.networks["m0"].Listen("behind:9200")
+	s.check(err)
+	server := wire.NewServer(slog.New(slog.DiscardHandler))
+	clusterpb.RegisterCertificatesServer(server, laggard{})
+	go server.Serve(l)
+	defer server.Stop()
+	for token, want := range map[string]enroll.State{s.token("m0", "--valid", "1h"): enroll.Granted, s.token("m0"): enroll.Refused} {
+		if a := s.ask("behind:9200", token, "w1", pki.Worker); a.State != want {
+			t.Errorf("%+v, want the state %d", a, want)
+		}
 	}
 }

@@ -19,11 +19,19 @@ func CountKept(path string) (files, bytes int64, err error) {
 		return 0, 0, err
 	}
 	defer func() { _ = unlockAll([]*dir{d}) }()
+	return countKept(path, "blocks", asideName)
+}
+
+// countKept counts in some folders of a directory.
+func countKept(path string, folders ...string) (files, bytes int64, err error) {
 	count := func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() || filepath.Ext(name) != ".idx" {
 			return err
 		}
 		index, err := os.Open(name)
+		if errors.Is(err, fs.ErrNotExist) { // a running worker has removed it
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -34,7 +42,7 @@ func CountKept(path string) (files, bytes int64, err error) {
 		}
 		return err
 	}
-	for _, name := range []string{"blocks", asideName} {
+	for _, name := range folders {
 		if err := filepath.WalkDir(filepath.Join(path, name), count); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return 0, 0, err
 		}

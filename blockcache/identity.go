@@ -60,12 +60,10 @@ func unlockAll(dirs []*dir) (first error) {
 	return first
 }
 
-// identify finds the one store id of all directories, or makes it, and leaves
-// it in those that are new.
-func (c *Cache) identify() error {
+// findOwner sets the one store id that the directories have, and returns those that have none.
+func (c *Cache) findOwner() (fresh []*dir, err error) {
 	var owner *dir
-	var fresh []*dir
-	err := c.eachDir(func(d *dir) error {
+	err = c.eachDir(func(d *dir) error {
 		text, err := d.readIdentity()
 		id := text.StoreID
 		d.cluster = text.Cluster
@@ -83,6 +81,13 @@ func (c *Cache) identify() error {
 		}
 		return nil
 	})
+	return fresh, err
+}
+
+// identify finds the one store id of all directories, or makes it, and leaves
+// it in those that are new.
+func (c *Cache) identify() error {
+	fresh, err := c.findOwner()
 	if err != nil {
 		return err
 	}

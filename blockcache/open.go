@@ -133,7 +133,7 @@ func (c *Cache) eachDir(step func(*dir) error) error {
 		switch {
 		case err == nil:
 			left++
-		case errors.Is(err, syscall.EIO), errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EUCLEAN), errors.Is(err, syscall.ENODEV):
+		case isSick(err):
 			c.failDir(d, err)
 			if first == nil {
 				first = err
@@ -146,6 +146,10 @@ func (c *Cache) eachDir(step func(*dir) error) error {
 		return because(first, "no cache directory is in service")
 	}
 	return nil
+}
+
+func isSick(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EUCLEAN) || errors.Is(err, syscall.ENODEV)
 }
 
 func (d *dir) isFailed() bool {

@@ -134,8 +134,8 @@ func readState(tx *bbolt.Tx, r *metapb.State) error {
 		return errors.New("not a metastore: no state")
 	}
 	unmarshal(meta.Get([]byte(stateKey)), r)
-	if r.Format > Format {
-		return &NewerError{What: "The namespace", Format: int(r.Format), Program: r.Program}
+	if err := checkReadable(r); err != nil {
+		return err
 	}
 	for _, sp := range spaces() {
 		if tx.Bucket(sp.bucket()) == nil {

@@ -3,6 +3,7 @@ package metastore
 import (
 	"bytes"
 	"errors"
+	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -107,6 +108,12 @@ func TestNewerFormat(t *testing.T) {
 	newer.Apply(1, nil)
 	if err := newer.Close(); err != nil {
 		t.Fatal(err)
+	}
+	wantNewer(CheckFormat(filepath.Dir(newer.path)), "written by goosefs 99.1")
+	wantNewer(CheckImage(bytes.NewReader(image)), "The image")
+	running, _ := os.ReadFile(s.path)
+	if err := CheckFormat(filepath.Dir(s.path)); err != nil || peekState(bytes.NewReader(running)) == nil || peekState(bytes.NewReader(running[:5000])) != nil {
+		t.Errorf("the state of an open database is not found, or that of a damaged one is: %v", err)
 	}
 	_, err := Open(filepath.Dir(newer.path), Options{})
 	wantNewer(err, "written by goosefs 99.1")

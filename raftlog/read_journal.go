@@ -29,7 +29,17 @@ func ReadJournal(dir string, visit func(JournalEntry) error) error {
 	if len(found) == 0 {
 		return &os.PathError{Op: "read journal", Path: dir, Err: os.ErrNotExist}
 	}
-	segments, err := filepath.Glob(filepath.Join(dir, journalName(found[0]), "*.wal"))
+	return readEntries(filepath.Join(dir, journalName(found[0])), func(e *raftpb.Entry) error {
+		if _, _, command, ok := decodeEntry(e.GetData()); ok && e.GetType() == raftpb.EntryNormal {
+			return visit(JournalEntry{e.GetIndex(), e.GetTerm(), command})
+		}
+		return nil
+	})
+}
+
+// readEntries is [ReadJournal] for entries of all types.
+func readEntries(journal string, visit func(*raftpb.Entry) error) error {
+	segments, err := filepath.Glob(filepath.Join(journal, "*.wal"))
 	if err != nil {
 		return err
 	}
@@ -41,7 +51,7 @@ func ReadJournal(dir string, visit func(JournalEntry) error) error {
 	return nil
 }
 
-func readSegment(path string, last bool, visit func(JournalEntry) error) error {
+func readSegment(path string, last bool, visit func(*raftpb.Entry) error) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -65,10 +75,8 @@ func readSegment(path string, last bool, visit func(JournalEntry) error) error {
 			if !strictly(rec.GetData(), &e) {
 				return damaged(path, at, "an entry cannot be read")
 			}
-			if _, _, command, ok := decodeEntry(e.GetData()); ok && e.GetType() == raftpb.EntryNormal {
-				if err := visit(JournalEntry{e.GetIndex(), e.GetTerm(), command}); err != nil {
-					return err
-				}
+			if err := visit(&e); err != nil {
+				return err
 			}
 		}
 	}

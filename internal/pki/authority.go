@@ -14,6 +14,9 @@ import (
 const (
 	authorityLife = 30 * 365 * 24 * time.Hour
 
+	// earliest is a time that no right clock is behind: the start of 2026.
+	earliest = 1767225600
+
 	// Life is how long a certificate is valid by default.
 	Life = 365 * 24 * time.Hour
 
@@ -30,7 +33,7 @@ type Authority struct {
 // NewKey makes a private key.
 func NewKey() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
-// NewAuthority makes the authority of a new cluster.
+// NewAuthority makes the authority of a new cluster. It stays valid when a wrong clock is corrected.
 func NewAuthority(now time.Time) (*Authority, error) {
 	key, err := NewKey()
 	if err != nil {
@@ -38,7 +41,7 @@ func NewAuthority(now time.Time) (*Authority, error) {
 	}
 	self := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "goosefs authority " + rand.Text()[:8]},
-		NotBefore: now.Add(-skew), NotAfter: now.Add(authorityLife),
+		NotBefore: time.Unix(0, 0), NotAfter: time.Unix(max(now.Unix(), earliest), 0).Add(authorityLife),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	c, err := sign(self, self, key.Public(), key)

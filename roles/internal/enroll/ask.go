@@ -24,14 +24,15 @@ const answerTimeout = 3 * time.Second
 // State is what a master's address answers to a token.
 type State int
 
-// Only Waiting and Granted are authenticated.
+// Only Waiting, Untimely and Granted are authenticated.
 const (
-	Silent  State = iota // it does not answer, or cannot issue certificates
-	Plain                // it has no TLS
-	Refused              // it does not know the token, or does not admit it
-	Behind               // it admits the token as far as it knows, and is in no quorum
-	Waiting              // it knows the token, and has no certificate yet
-	Granted              // it has issued a certificate
+	Silent   State = iota // it does not answer, or cannot issue certificates
+	Plain                 // it has no TLS
+	Refused               // it does not know the token, or does not admit it
+	Behind                // it admits the token as far as it knows, and is in no quorum
+	Waiting               // it knows the token, and has no certificate yet
+	Untimely              // it has issued a certificate that is not valid by this host's clock
+	Granted               // it has issued a certificate
 )
 
 // Answer is that of one master.
@@ -169,6 +170,10 @@ func (h Host) askOne(ctx context.Context, a *Answer, key crypto.Signer) pki.File
 	case len(reply.GetFiles()) == 0:
 		a.State, a.Reason = Waiting, "it waits for its certificate, too"
 	default:
+		if err := checkTimely(reply.GetFiles(), time.Now()); err != nil {
+			a.State, a.Reason = Untimely, err.Error()
+			return nil
+		}
 		a.State = Granted
 		return reply.GetFiles()
 	}

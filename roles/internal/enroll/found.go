@@ -76,6 +76,9 @@ func (f *founder) decide(others Answers, now time.Time) (create bool, waitsFor s
 	case others.Count(Behind) > 0:
 		f.since = time.Time{}
 		return false, "a quorum of the masters that have the cluster's certificate authority: see goosefs fsadmin doctor masters"
+	case others.Count(Untimely) > 0:
+		f.since = time.Time{}
+		return false, "the clocks of the masters to agree"
 	case f.moving:
 		return others.Count(Waiting, Plain) == len(others), "all masters, which must answer before the cluster moves to TLS"
 	case waiting <= all/2:

@@ -18,7 +18,7 @@ import (
 var mayImport = map[string][]string{
 	".":                               {"conf", "roles", "shell", "ufs/s3", "ufs/scheme"},
 	"roles":                           {"internal/hidden", "internal/dropped", "internal/memory", "roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/activity", "hostcheck", "internal/ports", "internal/instant", "shell", "draft", "internal/kernel"},
-	"roles/master":                    {"internal/hidden", "roles/internal/ownstate", "roles/internal/enroll", "internal/hits", "roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence", "internal/namesonly", "internal/linkscope", "internal/portcheck"},
+	"roles/master":                    {"internal/hidden", "roles/internal/ownstate", "roles/internal/enroll", "roles/internal/backup", "roles/internal/offline", "internal/hits", "roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence", "internal/namesonly", "internal/linkscope", "internal/portcheck"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki", "ufs/frozen"},
 	"roles/master/internal/writeback": {"internal/uploads", "internal/extent", "metastore", "ufs", "wire", "secrets"},
 	"roles/master/internal/objects":   {"metastore", "wire", "ufs", "roles/master/internal/writeback", "roles/master/access", "roles/master/internal/core", "roles/master/internal/metasync"},
@@ -49,6 +49,7 @@ var mayImport = map[string][]string{
 	"roles/trial":                     {"conf", "ufs", "secrets", "internal/proof", "internal/shorthand"},
 	"internal/proof":                  {},
 	"roles/rolestest":                 {"roles", "client", "wire", "blockcache", "raftlog", "internal/pki", "internal/limits"},
+	"roles/internal/backup":           {"metastore", "secrets", "internal/pki"},
 	"roles/internal/offline":          {"metastore", "raftlog", "ufs/frozen"},
 	"roles/inspect":                   {"conf", "hostcheck", "wire", "internal/pki", "internal/portcheck"},
 	"filelock":                        {},

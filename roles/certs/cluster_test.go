@@ -81,6 +81,7 @@ type site struct {
 	data     []byte // of /file
 	remote   bool   // callers count as those of other hosts
 	restore  string // the backup that a master with empty folders starts from
+	keyFile  string // for secrets, likewise
 
 	permissions string // of processes that start from now on: true, false, or empty for no setting
 }
@@ -182,7 +183,7 @@ func (s *site) start(host, mode string) {
 	if roleOf(host) == pki.Master {
 		p, err = master.Start(master.Options{
 			Name: host, Masters: s.members, JournalDir: dir + "/journal", MetaDir: dir + "/metastore", RootUFS: s.dir + "/root", SyncInterval: -1, JournalBallast: 4096,
-			Election: time.Second, Heartbeat: 100 * time.Millisecond, Version: "test", Restore: s.restore, Network: n, Auth: gate, Permissions: settings.Bool(permissionsProperty), Conf: settings,
+			Election: time.Second, Heartbeat: 100 * time.Millisecond, Version: "test", Restore: s.restore, KeyFile: s.keyFile, Network: n, Auth: gate, Permissions: settings.Bool(permissionsProperty), Conf: settings,
 		})
 	} else {
 		p, err = worker.Start(worker.Options{

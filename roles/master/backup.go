@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -16,11 +17,16 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"goosefs/internal/hidden"
+	"goosefs/internal/pki"
 	"goosefs/metastore"
+	"goosefs/roles/internal/backup"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/membership"
+	"goosefs/roles/master/internal/sealing"
 	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/secrets"
+	"goosefs/wire"
 )
 
 // A backup is an image of the namespace in one compressed file. A new cluster can begin with it. That has another cluster id, and
@@ -62,8 +68,8 @@ func (m *Master) backup(ctx context.Context, dir string) (done backupDone, err e
 	if err != nil {
 		return done, err
 	}
-	err = writeBackup(ctx, f, image)
-	if err = errors.Join(err, f.Close()); err == nil {
+	err = backup.Write(&contextWriter{ctx, f}, image, sealAuthority(m.options, m.core.Store))
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = os.Rename(f.Name(), done.path)
 	}
 	if err != nil {
@@ -72,13 +78,26 @@ func (m *Master) backup(ctx context.Context, dir string) (done backupDone, err e
 	return done, syncFolder(dir)
 }
 
-func writeBackup(ctx context.Context, f *os.File, image io.WriterTo) error {
-	z, err := gzip.NewWriterLevel(f, gzip.BestSpeed)
-	if err != nil {
-		return err
+// sealAuthority returns what a restored cluster needs so that the hosts of this one accept it.
+func sealAuthority(o Options, store *metastore.Store) (a backup.Authority) {
+	network, secured := o.Network.(*wire.TLS)
+	if !secured || network.Folder.Dir == "" || network.Folder.Load().Authority == nil {
+		return ""
 	}
-	_, err = image.WriteTo(&contextWriter{ctx, z})
-	return errors.Join(err, z.Close(), f.Sync())
+	files, err := pki.Read(network.Folder.Dir)
+	keys, bad := secrets.ReadKeys(o.KeyFile)
+	if o.KeyFile == "" {
+		bad = errors.New(sealing.Property + " is not set")
+	}
+	if err = cmp.Or(err, bad); err == nil {
+		revoked, _ := pki.ParseRevoked([]byte(rootXattr(store, core.RevokedXattr))) // the folder follows this list, and logs if it cannot
+		files[pki.RevokedFile] = network.Folder.Load().Revoked.With(revoked).Encode()
+		a, err = backup.Seal(files, keys)
+	}
+	if err != nil {
+		o.Log.Warn("this backup lacks the certificate authority: keep a copy of its folder", "folder", network.Folder.Dir, "err", err)
+	}
+	return a
 }
 
 // contextWriter fails once ctx has ended, between two writes.
@@ -102,10 +121,27 @@ func syncFolder(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
+// backupToRestore returns the backup that a new cluster is to begin with, or "".
+func backupToRestore(o Options) string {
+	staged := backup.Staged(o.JournalDir)
+	if _, err := os.Stat(staged); errors.Is(err, fs.ErrNotExist) {
+		return o.Restore
+	}
+	return staged
+}
+
+// dropStaged removes the copy that goosefs join has made of a backup, so that it is restored only once.
+func dropStaged(journal string) error {
+	err := os.Remove(backup.Staged(journal))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return cmp.Or(err, syncFolder(journal))
+}
+
 // prepareStore makes the store's folder ready for a journal that is made now: of a cluster that begins with a backup it
 // holds that.
-func (m *Master) prepareStore(mode membership.Mode) error {
-	file := m.options.Restore
+func (m *Master) prepareStore(mode membership.Mode, file string) error {
 	if file == "" {
 		return nil
 	}

@@ -47,6 +47,9 @@ func (m *Master) describe(p *clusterpb.Peer, open bool) {
 	m.tellKeys(p)
 	m.tellAudit(p)
 	if !open {
+		if backupToRestore(m.options) != "" {
+			p.Refused = m.self.Journal + " has a backup to restore"
+		}
 		return
 	}
 	p.Full = p.Full || m.core.Store.Full()
@@ -65,7 +68,7 @@ func (m *Master) loadIdentity() (bool, error) {
 		m.options.Log.Warn("set the journal and the metastore aside; remove them when you no longer need them", "folders", kept)
 		m.core.Quorum.ExpectJournals()
 	}
-	if err := m.checkInService(); err != nil {
+	if err := checkInService(m.options.JournalDir); err != nil {
 		return false, err
 	}
 	id, ok, err := raftlog.Inspect(m.options.JournalDir)
@@ -89,9 +92,9 @@ func (m *Master) bootstrap(ctx context.Context) error {
 
 // openAndServe opens everything, takes part in the log, and serves clients.
 func (m *Master) openAndServe(mode membership.Mode) error {
-	o := m.options
+	o, restore := m.options, backupToRestore(m.options)
 	if mode != membership.Resume {
-		if err := m.prepareStore(mode); err != nil {
+		if err := m.prepareStore(mode, restore); err != nil {
 			return err
 		}
 	}
@@ -103,7 +106,7 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 	m.jobs = jobs.New(m.core)
 	cfg := raftlog.Config{
 		ClusterID: m.core.Identity.ClusterID, ID: m.core.Identity.ID, Address: m.self.Journal, Dir: o.JournalDir,
-		Join: mode == membership.Join, Restored: mode == membership.Create && o.Restore != "", Recovery: m.core.Identity.Recovery,
+		Join: mode == membership.Join, Restored: mode == membership.Create && restore != "", Recovery: m.core.Identity.Recovery,
 		StateMachine: notingRemovals{o.stateMachine(m.core.Store), store, &m.orphans}, Transport: m.core.Quorum.Transport(m.core.Identity),
 		Tick: o.Heartbeat, HeartbeatTicks: 1, ElectionTicks: max(2, int(o.Election/o.Heartbeat)),
 		SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes, CatchUpEntries: o.CatchUpEntries,
@@ -121,6 +124,9 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 	}
 	m.core.Quorum.Join(m.core.Raft)
 	m.followPermissions()
+	if err := dropStaged(o.JournalDir); err != nil {
+		return err
+	}
 	if err := m.serveClients(); err != nil {
 		return err
 	}

@@ -21,8 +21,8 @@ func (m *Master) takeOutOfService(why string) error {
 }
 
 // checkInService refuses a folder with a marker.
-func (m *Master) checkInService() error {
-	path := filepath.Join(m.options.JournalDir, outOfServiceFile)
+func checkInService(journal string) error {
+	path := filepath.Join(journal, outOfServiceFile)
 	why, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -1,4 +1,4 @@
-// Package offline finds out what only the folders of a stopped master have. It changes neither journal nor metastore.
+// Package offline finds out what the folders of a master have, without asking it. It changes neither journal nor metastore.
 package offline
 
 import (
@@ -28,24 +28,32 @@ func Inspect(ctx context.Context, journal, metaDir string) (u Unstored, err erro
 	if err := raftlog.CheckUnused(journal); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return u, err
 	}
+	err = view(journal, metaDir, func(store *metastore.Store) (err error) {
+		u, err = count(ctx, store)
+		return err
+	})
+	return u, err
+}
+
+func view(journal, metaDir string, look func(*metastore.Store) error) (err error) {
 	scratch, err := os.MkdirTemp("", "goosefs-inspect-")
 	if err != nil {
-		return u, err
+		return err
 	}
 	defer os.RemoveAll(scratch)
 	scratch = filepath.Join(scratch, "metastore")
 	if err := os.CopyFS(scratch, os.DirFS(metaDir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return u, err
+		return err
 	}
 	store, err := metastore.Open(scratch, metastore.Options{})
 	if err != nil {
-		return u, err
+		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	if err := replay(journal, store); err != nil {
-		return u, err
+		return err
 	}
-	return count(ctx, store)
+	return look(store)
 }
 
 func replay(journal string, store *metastore.Store) (err error) {

@@ -1,4 +1,4 @@
-package offline
+package offline_test
 
 import (
 	"os"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/roles/internal/offline"
 	"goosefs/roles/rolestest"
 )
 
@@ -29,7 +30,7 @@ func TestPendingChangesAreFoundInTheJournal(t *testing.T) {
 	c.StopMaster(0)
 	journal, meta := filepath.Join(c.Dir(), rolestest.MasterName(0), "journal"), filepath.Join(c.Dir(), rolestest.MasterName(0), "metastore")
 	for _, meta := range []string{meta, t.TempDir()} { // a checkpoint that has all, and one that has nothing
-		if got, err := Inspect(ctx, journal, meta); err != nil || got != (Unstored{1, 1, "/conflict"}) {
+		if got, err := offline.Inspect(ctx, journal, meta); err != nil || got != (offline.Unstored{Changes: 1, CacheOnly: 1, Example: "/conflict"}) {
 			t.Errorf("%+v, %v", got, err)
 		}
 	}

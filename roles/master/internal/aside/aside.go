@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
+
+	"goosefs/roles/internal/backup"
 )
 
 const (
@@ -33,10 +35,18 @@ func Order(journal, cluster string, now time.Time) error {
 	return syncDir(journal)
 }
 
+// Ordered reports whether the journal will be set aside at the next start.
+func Ordered(journal string) bool {
+	entries, _ := os.ReadDir(journal) // the start reports the error
+	return slices.ContainsFunc(entries, isOrder)
+}
+
+func isOrder(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), orderPrefix) }
+
 // Finish carries out an order, and returns the folders that now have the journal and the metastore. Without an order it returns none.
 func Finish(journal, meta string) (kept []string, err error) {
 	entries, err := os.ReadDir(journal)
-	i := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), orderPrefix) })
+	i := slices.IndexFunc(entries, isOrder)
 	if err != nil || i < 0 {
 		return nil, err
 	}
@@ -49,7 +59,7 @@ func Finish(journal, meta string) (kept []string, err error) {
 	folders := []string{filepath.Clean(journal), filepath.Clean(meta)}
 	stays := func(path string) bool {
 		name := filepath.Base(path)
-		return slices.Contains([]string{order, lockName, ballastName, "lost+found"}, name) || strings.Contains(name, infix) ||
+		return slices.Contains([]string{order, lockName, ballastName, "lost+found"}, name) || path == backup.Staged(journal) || strings.Contains(name, infix) ||
 			slices.ContainsFunc(folders, func(f string) bool { return strings.HasPrefix(f+"/", path+"/") })
 	}
 	for _, dir := range folders {

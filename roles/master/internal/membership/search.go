@@ -51,6 +51,9 @@ func (q *Quorum) Find(ctx context.Context) (Mode, raftlog.Identity) {
 		case b.mode == Join:
 			q.log.Info("joining a cluster", "cluster", ClusterName(b.cluster), "member", q.memberID)
 			return Join, raftlog.Identity{ClusterID: b.cluster, ID: q.memberID, Recovery: b.recovery}
+		case b.waitingFor != said && b.mistake:
+			q.log.Warn("this master creates no empty cluster: waiting", "for", b.waitingFor)
+			said = b.waitingFor
 		case b.waitingFor != said:
 			q.log.Info("this master's folder is empty: waiting for its cluster", "for", b.waitingFor)
 			said = b.waitingFor
@@ -70,15 +73,18 @@ type bootstrapStep struct {
 	cluster    uint64
 	recovery   raftlog.Recovery
 	waitingFor string
+	mistake    bool // waiting does not help
 }
 
 // decideBootstrap decides what a master without a cluster does, having heard the others of its configuration.
 func decideBootstrap(me *clusterpb.Peer, configured []Member, answered []*clusterpb.Peer) bootstrapStep {
 	clusters := make(map[uint64]*clusterpb.Peer)
 	withoutCluster, refused := 1, "" // this one
+	restoring := ""                  // a master without a cluster refuses an empty one if it has a backup
 	for _, p := range answered {
 		if p.GetClusterId() == 0 {
 			withoutCluster++
+			restoring = cmp.Or(restoring, p.GetRefused())
 			continue
 		}
 		if slices.ContainsFunc(answered, func(other *clusterpb.Peer) bool { return fences(other, p.GetClusterId(), p.GetRecovery().GetEpoch()) }) {
@@ -105,6 +111,8 @@ func decideBootstrap(me *clusterpb.Peer, configured []Member, answered []*cluste
 		return bootstrapStep{waitingFor: fmt.Sprintf("more masters: %d of %d are running, %d are needed", withoutCluster, len(configured), most)}
 	case first.Journal != me.GetJournalAddress():
 		return bootstrapStep{waitingFor: first.Journal + " to create a cluster"}
+	case restoring != "" && me.GetRefused() == "":
+		return bootstrapStep{waitingFor: "a backup: " + restoring + ", but this master creates the cluster. Give it the same --restore", mistake: true}
 	}
 	return bootstrapStep{mode: Create}
 }

@@ -35,6 +35,7 @@ func TestDecideBootstrap(t *testing.T) {
 		"the second, with the first":          {"b:1", []*clusterpb.Peer{newborn("a:1")}, Resume, "a:1 to create"},
 		"the second and third, no first":      {"b:1", []*clusterpb.Peer{newborn("c:1")}, Resume, "a:1 to create"},
 		"the first, but there is a cluster":   {"a:1", []*clusterpb.Peer{newborn("b:1"), of(7, 1)}, Resume, "leader of cluster"},
+		"the first lacks the backup":          {"a:1", []*clusterpb.Peer{{JournalAddress: "b:1", Refused: "b:1 has a backup"}}, Resume, "the same --restore"},
 		"taken in":                            {"a:1", []*clusterpb.Peer{newborn("b:1"), of(7, 1, 9)}, Join, ""},
 		"not wanted":                          {"a:1", []*clusterpb.Peer{refusing}, Resume, "not among the masters"},
 		"two clusters":                        {"a:1", []*clusterpb.Peer{of(7, 1), of(8, 2)}, Resume, "several"},

@@ -157,8 +157,10 @@ func TestJoin(t *testing.T) {
 	token := s.run("m1", "cat /root/token")
 	s.giveToken(token, "m2", "m3")
 	s.says("m3", join+" --dry-run; test ! -e /etc/goosefs", `tls.mode=REQUIRED.*goosefs-master.service.*goosefs-worker.service.*-o rw %f`)
+	s.says("m3", makeToken+"\n"+join, "waits for m1")
+	s.says("m2", join, "m3 has another token.*waits for m1")
+	s.giveToken(token, "m3")
 	s.says("m3", join, "waits for m1")
-	s.says("m2", join, "waits for m1")
 	s.says("m1", join, "mnt-goosefs.service is running")
 	for _, host := range []string{"m2", "m3"} {
 		s.eventually(host, allActive)
@@ -201,6 +203,7 @@ func TestJoin(t *testing.T) {
 	// Run again, change, upgrade
 	before := s.run("m1", mainPIDs)
 	s.says("m1", join+"; "+mainPIDs+"; test ! -e /etc/goosefs/token", before+"$")
+	s.refuses("m1", strings.Replace(join, "m1,", "M1,", 1), "would become M1:9202")
 	s.says("m1", strings.Replace(join, ":2G", ":1G", 1), "master.service is running, unchanged.*worker.service has been restarted.*goosefs.service is running, unchanged")
 	hosts := []string{"m1", "m2", "m4", "h1"}
 	for _, host := range hosts {

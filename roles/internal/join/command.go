@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/roles/internal/offline"
 	"goosefs/wire"
 
 	"github.com/urfave/cli/v2"
@@ -35,6 +36,13 @@ type Deps struct {
 	FindSelf func(c *conf.Conf) (name string, err error)        // this host's name in the list of masters; empty if it is not there
 	IsLocal  func(host string) bool
 	SetAside func(journal, cluster string) error // has a stopped master start with an empty journal, and deletes nothing
+	Resolves func(host string) bool
+
+	// The checks of a process's start. They change nothing, and the process may be running.
+	CheckMaster  func(*conf.Conf) (offline.Journal, error)
+	CheckWorker  func(c *conf.Conf, former []string) (abandoned []string, err error) // see [blockcache.Check]
+	Ports        func(*conf.Conf, conf.Role) ([]Port, error)
+	ExplainStart func(error, conf.Role, *conf.Conf) error
 }
 
 // host is one run of a command.
@@ -65,7 +73,7 @@ func Commands(d Deps) []*cli.Command {
 	return []*cli.Command{{
 		Name:      "join",
 		Usage:     "make this host part of a cluster, as systemd services",
-		UsageText: "goosefs join --masters HOSTS [--token-file FILE] [--tier MEDIUM:DIR:QUOTA]... [--mount DIR [-o OPTIONS]] [--dry-run] [-Dkey=value]...",
+		UsageText: "goosefs join --masters HOSTS [--token-file FILE] [--tier MEDIUM:DIR:QUOTA]... [--mount DIR [-o OPTIONS]] [--restore BACKUP] [--dry-run] [-Dkey=value]...",
 		Description: "The host is a master if it is in the list, a worker with --tier, and mounts with --mount. Hosts join in any order. The command stores\n" +
 			"the setup in " + sitePath + ", creates the user goosefs and the folders, takes over from\n" +
 			"foreground processes, and starts the units. If the cluster needs more masters, it says so and ends.\n\n" +
@@ -77,11 +85,18 @@ func Commands(d Deps) []*cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{Name: "mount", Usage: "mount the namespace at `DIR`"},
 			&cli.StringSliceFlag{Name: "o", Usage: "mount `OPTIONS`, as of goosefs fuse; rw allows writes"},
+			&cli.StringFlag{Name: "restore", Usage: "on each master, after all were lost: start the cluster from this `BACKUP`"},
+			&cli.StringFlag{Name: "secrets-key", Usage: "with --restore, the `FILE` with the lost masters' key for secrets, or none"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the files, and change nothing"},
 			&cli.StringFlag{Name: "wait", Value: "2min", Usage: "fail if a unit is not ready within this `DURATION`; it keeps trying"},
 		},
 		Action: action(func(ctx context.Context, h *host, c *cli.Context) error {
-			return h.join(ctx, request{h.Properties, c.StringSlice("mount"), c.StringSlice("o")}, c.Bool("dry-run"))
+			if c.IsSet("restore") && c.String("restore") == "" {
+				return errors.New("--restore: the value is empty")
+			}
+			return h.join(ctx, request{
+				properties: h.Properties, mounts: c.StringSlice("mount"), options: c.StringSlice("o"), backup: c.String("restore"), key: c.String("secrets-key"),
+			}, c.Bool("dry-run"))
 		}),
 	}, {
 		Name:      "leave",

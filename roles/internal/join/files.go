@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -112,24 +113,29 @@ func put(path string, text []byte, mode fs.FileMode, o units.Owner) (changed boo
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return false, err
 	}
+	return true, replace(path, bytes.NewReader(text), mode, o)
+}
+
+// replace gives a file other contents, at once and durably.
+func replace(path string, contents io.Reader, mode fs.FileMode, o units.Owner) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".goosefs-join-*")
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer os.Remove(f.Name())
-	_, err = f.Write(text)
+	_, err = io.Copy(f, contents)
 	if err = errors.Join(err, f.Chown(o.UID, o.GID), f.Chmod(mode), f.Sync(), f.Close()); err != nil {
-		return false, err
+		return err
 	}
 	if err := os.Rename(f.Name(), path); err != nil {
-		return false, err
+		return err
 	}
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
-		return true, err
+		return err
 	}
 	defer dir.Close()
-	return true, dir.Sync()
+	return dir.Sync()
 }
 
 // putSite writes the properties file. One that is there keeps its mode and owner, since it may hold secrets.

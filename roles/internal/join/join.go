@@ -24,6 +24,7 @@ type plan struct {
 	*setup
 	before   *record // nil: the host has not joined
 	security *security
+	restored restoration
 	running  []predecessor
 	program  string // the path that the units start
 	services []service
@@ -87,9 +88,18 @@ func (h *host) plan(ctx context.Context, r request, dry bool) (p plan, err error
 	if p.running, err = p.predecessors(); err != nil {
 		return p, err
 	}
-	if p.security, err = h.secure(ctx, p.setup, p.currentMode(p.before, p.running), dry); err != nil {
+	if err := h.checkStored(ctx, &p); err != nil {
 		return p, err
 	}
+	if p.backup != "" {
+		if p.restored, err = h.planRestore(ctx, p.setup, r.key); err != nil {
+			return p, err
+		}
+	}
+	if p.security, err = h.secure(ctx, p.setup, p.currentMode(p.before, p.running), p.restored, dry); err != nil {
+		return p, err
+	}
+	p.security.sealed = p.security.sealed || p.restored.key != nil
 	p.configure(p.security)
 	own, err := os.Executable()
 	if err != nil {
@@ -144,12 +154,21 @@ func (h *host) install(ctx context.Context, p plan) (map[string]string, error) {
 	if err := p.prepareFolders(owner); err != nil {
 		return nil, err
 	}
+	if err := h.mend(p); err != nil {
+		return nil, err
+	}
+	if err := h.restore(p, owner); err != nil { // before the authority, with which the master could create an empty cluster
+		return nil, err
+	}
+	if err := p.restored.installKey(p.security.folder); err != nil {
+		return nil, err
+	}
 	newToken, err := p.security.install(owner)
 	if err != nil {
 		return nil, err
 	}
 	p.Started = map[string]string{}
-	if p.before != nil && !newToken {
+	if p.before != nil && !newToken && p.security.remedy != enrollAgain {
 		maps.Copy(p.Started, p.before.Started)
 	}
 	if err := errors.Join(putSite(p.site.with(p.properties)), p.record.write()); err != nil {
@@ -195,6 +214,13 @@ func (p plan) prepareFolders(owner units.Owner) error {
 			return err
 		}
 	}
+	if former := formerWorkFolder(p.services[0].conf); p.Worker && former != "" {
+		if info, err := os.Stat(former); err == nil && !permits(info, owner, 0o1) {
+			if err := os.Chmod(former, info.Mode()|0o011); err != nil {
+				return err
+			}
+		}
+	}
 	for _, v := range p.services {
 		running := slices.ContainsFunc(p.running, func(r predecessor) bool { return r.managed && r.Role == string(v.role) })
 		folders, err := units.Folders(v.conf, v.role)
@@ -216,7 +242,15 @@ func isState(name string) bool {
 
 // install stores the host's certificate, or else the token with which its processes get one. It reports whether that token is new to them.
 func (sec *security) install(owner units.Owner) (newToken bool, err error) {
+	if sec.certified { // a stored token may be a wrong one, with which no process would start
+		err = remove(tokenPath)
+	}
+	if err == nil && len(sec.mended) > 0 {
+		err = sec.mended.Write(sec.folder)
+	}
 	switch {
+	case err != nil:
+		return false, err
 	case sec.granted != nil:
 		return false, enroll.Install(sec.folder, sec.granted, func(*pki.Credentials) bool { return false })
 	case sec.certified || sec.token == nil:

@@ -91,6 +91,8 @@ func (h *host) awaitVote(ctx context.Context, c *conf.Conf) error {
 		state, err := leaderView(ctx, f)
 		i := slices.IndexFunc(state.Masters, func(m client.Master) bool { return m.JournalAddress == ownJournal(c) })
 		switch {
+		case err == nil && i < 0 && len(state.Masters) == 1 && hostOf(state.Leader) == c.String(masterProperty): // it has yet to record its new address
+			return nil
 		case err == nil && i < 0:
 			return errors.New("this master has been removed from the cluster: run goosefs leave, and join again")
 		case err == nil && !state.Masters[i].Learner:

@@ -15,25 +15,28 @@ import (
 	"goosefs/conf"
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
+	"goosefs/roles/internal/offline"
 	"goosefs/roles/internal/units"
 )
 
 // Properties that join looks at.
 const (
-	workProperty    = "goosefs.work.dir"
-	journalProperty = "goosefs.master.journal.folder"
-	workerProperty  = "goosefs.worker.data.folder"
-	masterProperty  = "goosefs.master.hostname"
-	keyProperty     = "goosefs.master.secrets.key.file"
-	modeProperty    = "goosefs.security.tls.mode"
-	folderProperty  = "goosefs.security.tls.folder"
-	tokenProperty   = "goosefs.security.token.file"
-	tierPrefix      = "goosefs.worker.tieredstore."
+	workProperty      = "goosefs.work.dir"
+	journalProperty   = "goosefs.master.journal.folder"
+	metastoreProperty = "goosefs.master.metastore.dir"
+	workerProperty    = "goosefs.worker.data.folder"
+	masterProperty    = "goosefs.master.hostname"
+	keyProperty       = "goosefs.master.secrets.key.file"
+	modeProperty      = "goosefs.security.tls.mode"
+	folderProperty    = "goosefs.security.tls.folder"
+	tokenProperty     = "goosefs.security.token.file"
+	tierPrefix        = "goosefs.worker.tieredstore."
 )
 
 // request is the command line.
 type request struct {
 	properties, mounts, options []string
+	backup, key                 string // the files of --restore and --secrets-key
 }
 
 // record is what join keeps beside the properties.
@@ -95,7 +98,9 @@ type setup struct {
 	site       site
 	properties map[string]string // for join's block of the file
 	tokenFile  string
-	typedMode  string // of TLS, if -D has chosen one
+	typedMode  string          // of TLS, if -D has chosen one
+	backup     string          // to restore, which is never stored
+	journal    offline.Journal // of its master, once that is checked
 }
 
 // load returns the configuration that the user's lines and args give a role. It ignores the caller's environment, as units do.
@@ -133,18 +138,24 @@ func expandHome(args []string) []string {
 
 // newSetup decides what the host runs. before is nil for a host that has not joined.
 func (h *host) newSetup(r request, file site, before *record) (*setup, error) {
-	s := &setup{site: file, properties: map[string]string{}}
+	s := &setup{site: file, properties: map[string]string{}, backup: r.backup}
 	var args []string
 	for _, arg := range expandHome(r.properties) {
-		if path, ok := strings.CutPrefix(arg, "--token-file="); !ok {
+		if key, path, _ := strings.Cut(strings.TrimPrefix(arg, "-D"), "="); fullName(key) == restoreProperty {
+			s.backup = cmp.Or(s.backup, path)
+		} else if path, ok := strings.CutPrefix(arg, "--token-file="); !ok {
 			args = append(args, arg)
 		} else if s.tokenFile = path; path == "" {
 			return nil, errors.New("--token-file: the value is empty")
 		}
 	}
+	if r.key != "" && s.backup == "" {
+		return nil, errors.New("--secrets-key needs --restore")
+	}
 	if len(args)+len(r.mounts)+len(r.options) == 0 && before != nil {
 		s.record = *before
 		maps.Copy(s.properties, file.stored)
+		delete(s.properties, restoreProperty) // release 0.6 stored it
 		return s, nil
 	}
 	if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--masters=") }) {
@@ -165,6 +176,9 @@ func (h *host) newSetup(r request, file site, before *record) (*setup, error) {
 		return nil, err
 	}
 	s.Master = self != ""
+	if err := h.checkNames(c, s.Master, before != nil && before.Master); err != nil {
+		return nil, err
+	}
 	s.Worker = slices.ContainsFunc(c.All(), func(e conf.Entry) bool {
 		return isTyped(e) && strings.HasPrefix(e.Name, tierPrefix) && strings.HasSuffix(e.Name, ".dirs.path")
 	})
@@ -229,7 +243,7 @@ func (s *setup) takeProperties(role conf.Role, args []string) error {
 	if !c.Set(workProperty) {
 		s.properties[workProperty] = work
 	}
-	for name, usual := range map[string]string{journalProperty: "journal", "goosefs.master.metastore.dir": "metastore", workerProperty: "worker", folderProperty: "tls"} {
+	for name, usual := range map[string]string{journalProperty: "journal", metastoreProperty: "metastore", workerProperty: "worker", folderProperty: "tls"} {
 		if _, err := os.Stat(c.String(name)); err == nil && !c.Set(name) && c.String(name) != filepath.Join(work, usual) {
 			s.properties[name] = c.String(name)
 		}
@@ -273,6 +287,9 @@ func (s *setup) check(before *record) error {
 			continue
 		}
 		was, is := stateFolder(old, role), stateFolder(c, role)
+		if role == conf.RoleMaster && was == is {
+			was, is = filepath.Clean(old.String(metastoreProperty)), filepath.Clean(c.String(metastoreProperty))
+		}
 		if _, err := os.Stat(was); err == nil && was != is {
 			return fmt.Errorf("the %s has its state in %s, and would start anew in %s: give the same --dir as before, or stop it and move the folder", role, was, is)
 		}
@@ -309,5 +326,20 @@ func (s *setup) checkFolder(f units.Folder) error {
 // takesOver reports whether the units' user gets a folder that others are in.
 func (s *setup) takesOver(dir string) bool {
 	c, err := s.conf(conf.RoleUser)
-	return err == nil && (dir == c.String(workProperty) || dir == c.String(workerProperty))
+	return err == nil && (dir == c.String(workProperty) || dir == c.String(workerProperty) || dir == formerWorkFolder(c))
+}
+
+// formerWorkFolder returns the folder above a worker's own, if that has nothing but what goosefs makes. Release 0.5 made /opt/goosefs for root alone.
+func formerWorkFolder(c *conf.Conf) string {
+	own := filepath.Clean(c.String(workerProperty))
+	entries, err := os.ReadDir(filepath.Dir(own))
+	if err != nil || filepath.Base(filepath.Dir(own)) != "goosefs" || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !isState(e.Name()) }) {
+		return ""
+	}
+	return filepath.Dir(own)
+}
+
+// otherMasters returns the addresses for clients of all masters but this host's.
+func (s *setup) otherMasters(c *conf.Conf) []string {
+	return slices.DeleteFunc(slices.Clone(c.MasterAddresses()), func(addr string) bool { return s.Master && hostOf(addr) == c.String(masterProperty) })
 }

@@ -15,6 +15,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/fuse/servers"
+	"goosefs/internal/pki"
 	"goosefs/roles/internal/enroll"
 	"goosefs/wire"
 )
@@ -37,6 +38,8 @@ func (h *host) start(ctx context.Context, p plan, fingerprints map[string]string
 			outcome, err = "has been updated in place", h.replaceServer(ctx, v, was.pid, p.Mount)
 		case changed && was.pid != 0:
 			outcome, err = "has been restarted", systemctl("restart", "--no-block", "--", v.name)
+		case !was.ready() && (was.sub == "auto-restart" || was.pid != 0 && p.security.waited):
+			outcome, err = "is running", systemctl("restart", "--no-block", "--", v.name)
 		case !was.ready():
 			outcome, err = "is running", systemctl("start", "--no-block", "--", v.name)
 		}
@@ -50,7 +53,7 @@ func (h *host) start(ctx context.Context, p plan, fingerprints map[string]string
 		if missing != "" {
 			continue
 		}
-		if missing, err = h.await(ctx, v, began); err != nil {
+		if missing, err = h.await(ctx, v, p.security.role, began); err != nil {
 			return err
 		}
 		if missing == "" && v.role == conf.RoleMaster {
@@ -77,7 +80,7 @@ const (
 )
 
 // await returns when a unit is ready, or else names the masters without which it cannot be.
-func (h *host) await(ctx context.Context, v service, began time.Time) (missing string, err error) {
+func (h *host) await(ctx context.Context, v service, role pki.Role, began time.Time) (missing string, err error) {
 	last, said, look := unitState{restarts: -1}, map[string]bool{"": true}, began.Add(firstLook)
 	sayOnce := func(text string) {
 		if !said[text] {
@@ -103,7 +106,11 @@ func (h *host) await(ctx context.Context, v service, began time.Time) (missing s
 			look = time.Now().Add(lookEvery)
 			slow := time.Since(began) > explainAt
 			if now.sub == "start" && (strings.HasPrefix(now.status, "waiting") || slow) {
-				if missing = missingMasters(ctx, v.conf); missing != "" {
+				var causes []string
+				if missing, causes = missingMasters(ctx, v.conf, role); missing != "" {
+					for _, cause := range causes {
+						h.say("%s", cause)
+					}
 					return missing, nil
 				}
 				if v.role == conf.RoleMaster {
@@ -123,8 +130,9 @@ func (h *host) await(ctx context.Context, v service, began time.Time) (missing s
 	}
 }
 
-// missingMasters names the masters that the cluster cannot serve without; empty if enough of them run.
-func missingMasters(ctx context.Context, c *conf.Conf) string {
+// missingMasters names the masters that the cluster cannot serve without; empty if enough of them run. It also says why some that run
+// are of no use.
+func missingMasters(ctx context.Context, c *conf.Conf, role pki.Role) (missing string, causes []string) {
 	network, journals := wire.TCP{Hosts: c.HostTable()}, c.JournalAddresses()
 	addresses := slices.Concat(journals, c.MasterAddresses())
 	open := make([]bool, len(addresses))
@@ -140,9 +148,18 @@ func missingMasters(ctx context.Context, c *conf.Conf) string {
 		})
 	}
 	dials.Wait()
+	found := obstacles(ctx, c, role)
+	for i, addr := range journals {
+		if o, is := found[addr]; is {
+			open[i], causes = false, append(causes, o.cause)
+			if client := len(journals) + i; o.total && client < len(open) {
+				open[client] = false
+			}
+		}
+	}
 	has, _ := enroll.Installed(c.String(folderProperty))
 	needsAll := has == nil && strings.EqualFold(c.String(modeProperty), modeOptional)
-	return decideMissing(journals, open[:len(journals)], open[len(journals):], needsAll)
+	return decideMissing(journals, open[:len(journals)], open[len(journals):], needsAll), causes
 }
 
 // decideMissing is missingMasters, given which ports are open. A master opens that for clients only as a member of a cluster, and a host that is no

@@ -59,6 +59,9 @@ type security struct {
 	granted   pki.Files // by a master, and not installed yet
 	certified bool      // the host has a certificate, or was granted one
 	sealed    bool      // its master has the cluster's key for secrets, or will get it
+	remedy    remedy    // for certificates that do not fit
+	mended    pki.Files // that replace some of the host's own
+	waited    bool      // its processes may be waiting for a certificate that is valid
 }
 
 func (r record) certificateRole() pki.Role {
@@ -72,7 +75,7 @@ func (r record) certificateRole() pki.Role {
 }
 
 // secure asks the masters for what the host needs, and changes nothing on it. A dry run asks for no certificate.
-func (h *host) secure(ctx context.Context, s *setup, current string, dry bool) (*security, error) {
+func (h *host) secure(ctx context.Context, s *setup, current string, restored restoration, dry bool) (*security, error) {
 	c, err := s.conf(s.roles()[0])
 	if err != nil {
 		return nil, err
@@ -83,7 +86,7 @@ func (h *host) secure(ctx context.Context, s *setup, current string, dry bool) (
 		return nil, err
 	}
 	file := s.tokenFile
-	if _, err := os.Stat(tokenPath); err == nil && os.Geteuid() == 0 {
+	if _, err := os.Stat(tokenPath); err == nil && os.Geteuid() == 0 && !enroll.Suffices(has, sec.role) && restored.authority == nil {
 		file = cmp.Or(file, tokenPath)
 	}
 	var token pki.Token
@@ -93,19 +96,46 @@ func (h *host) secure(ctx context.Context, s *setup, current string, dry bool) (
 		}
 		sec.role = enroll.RoleWith(token, sec.role)
 	}
-	network := wire.TCP{Hosts: c.HostTable()}
-	answers := enroll.Survey(ctx, network, c.MasterAddresses())
-	secured := slices.ContainsFunc(answers, func(a enroll.Answer) bool { return a.Authority != "" })
+	if sec.waited = !enroll.Suffices(has, sec.role); restored.authority != nil {
+		given := &token
+		if file == "" {
+			given = nil
+		}
+		return sec, restored.certify(s, sec, c.String(masterProperty), has, given)
+	}
+	network, masters := wire.TCP{Hosts: c.HostTable()}, c.MasterAddresses()
+	answers := enroll.Survey(ctx, network, masters)
+	others := slices.DeleteFunc(slices.Clone(answers), func(a enroll.Answer) bool { return !slices.Contains(s.otherMasters(c), a.Address) })
+	secured := showAuthority(answers)
 	sec.plain, sec.credential = answers.Count(enroll.Plain) > 0, has != nil || file != ""
 	switch {
 	case !sec.credential && (secured || current == modeRequired || current == modeOptional):
 		return nil, errors.New("this cluster has TLS, and this host has no certificate: give its token as --token-file; goosefs token --valid 1h on a master prints one")
 	case !sec.credential:
 		return sec, nil
-	case has != nil && (file != "" && has.Contradicts(token) || secured && !trustsAny(has, answers)):
+	}
+	if err := h.compareClocks(ctx, s, c, has); err != nil {
+		return nil, err
+	}
+	if has != nil && file != "" && isOurs(sec.folder) && (has.Contradicts(token) || showAuthority(others) && !trustsAny(has, others)) {
+		sec.remedy = s.findMismatch(ctx, c, has, token, others).remedy()
+	}
+	switch {
+	case sec.remedy == enrollAgain:
+		has, masters = nil, s.otherMasters(c)
+	case sec.remedy == adoptToken, has == nil:
+	case file != "" && token.IsCluster() && has.Contradicts(token) && (!secured || trustsAny(has, answers)):
+		return nil, fmt.Errorf("this is not the token of the cluster that this master belongs to (%s): give that one, or leave out --token-file", sec.folder)
+	case file != "" && has.Contradicts(token) || secured && !trustsAny(has, answers):
 		return nil, enroll.OtherCluster(sec.folder)
 	}
-	if sec.certified = enroll.Suffices(has, sec.role); sec.certified {
+	if err := sec.planMending(has, token); err != nil {
+		return nil, err
+	}
+	if sec.certified = enroll.Suffices(has, sec.role); sec.mended[pki.CertificateFile] != nil {
+		h.say("This master's certificate is not valid at this time, so it gets a new one.")
+		sec.waited, sec.lacking = true, []string{"this host"}
+	} else if sec.certified {
 		sec.certified = h.askCluster(ctx, s, sec, nil, answers)
 	}
 	files, _ := pki.Read(sec.folder) // Installed has read it
@@ -126,7 +156,7 @@ func (h *host) secure(ctx context.Context, s *setup, current string, dry bool) (
 	if name = cmp.Or(c.String("goosefs.worker.hostname"), name); s.Master {
 		name = c.String(masterProperty)
 	}
-	asker := enroll.Host{Network: network, Masters: c.MasterAddresses(), Token: token, Name: name, Role: sec.role}
+	asker := enroll.Host{Network: network, Masters: masters, Token: token, Name: name, Role: sec.role}
 	if sec.granted, answers, err = asker.Ask(ctx); err != nil {
 		return nil, err
 	}
@@ -136,12 +166,20 @@ func (h *host) secure(ctx context.Context, s *setup, current string, dry bool) (
 		h.askCluster(ctx, s, sec, sec.granted, answers)
 	case answers.Count(enroll.Refused) > 0:
 		return nil, fmt.Errorf("the token is refused: %s", answers)
+	case answers.Count(enroll.Untimely) > 0:
+		return nil, fmt.Errorf("the clocks differ, so a new certificate is not valid here: %s", answers)
+	case sec.remedy == enrollAgain:
+		return nil, fmt.Errorf("no master issues a certificate, so this host keeps those that it has: %s", answers)
 	case sec.plain && (!s.Master || sec.mode() == modeRequired):
 		return nil, fmt.Errorf("the cluster has no TLS yet: run goosefs join with the token on its masters first (%s)", answers)
 	case s.Master && !token.IsCluster():
 		return nil, fmt.Errorf("no master answers, so this token cannot be used: %s", answers)
 	}
 	return sec, nil
+}
+
+func showAuthority(answers enroll.Answers) bool {
+	return slices.ContainsFunc(answers, func(a enroll.Answer) bool { return a.Authority != "" })
 }
 
 func trustsAny(has *pki.Credentials, answers enroll.Answers) bool {

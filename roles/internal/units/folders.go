@@ -44,7 +44,7 @@ func Folders(c *conf.Conf, role conf.Role) (folders []Folder, err error) {
 	switch role {
 	case conf.RoleMaster:
 		folders = []Folder{
-			{Path: c.String("goosefs.master.journal.folder"), markers: []string{"log-*", "LOCK", "SET-ASIDE-*"}},
+			{Path: c.String("goosefs.master.journal.folder"), markers: []string{"log-*", "LOCK", "SET-ASIDE-*", "RESTORE.gz", ".goosefs-join-*"}},
 			{Path: c.String("goosefs.master.metastore.dir"), markers: []string{"metastore.db"}},
 		}
 		if logs := c.String("goosefs.logs.dir"); c.Bool("goosefs.master.audit.logging.enabled") {
@@ -52,7 +52,7 @@ func Folders(c *conf.Conf, role conf.Role) (folders []Folder, err error) {
 		}
 	case conf.RoleWorker:
 		folders = []Folder{
-			{c.String("goosefs.worker.data.folder"), []string{"spool", "socket", "masters-*.json"}, []string{"socket"}},
+			{c.String("goosefs.worker.data.folder"), []string{"spool", "socket", "disks", "masters-*.json"}, []string{"socket", "disks"}},
 			cache(c.String("goosefs.worker.spool.folder")),
 		}
 		var tiers []conf.Tier
@@ -65,7 +65,7 @@ func Folders(c *conf.Conf, role conf.Role) (folders []Folder, err error) {
 	}
 	// Only a folder with this name: any other is filled by somebody else.
 	if tls := c.String("goosefs.security.tls.folder"); filepath.Base(tls) == "tls" && !strings.EqualFold(c.String("goosefs.security.tls.mode"), "OFF") && !Protected(tls) {
-		folders = append(folders, Folder{Path: tls, markers: []string{"ca.crt"}})
+		folders = append(folders, Folder{Path: tls, markers: []string{"ca.crt", "secrets.key"}})
 	}
 	return slices.DeleteFunc(folders, func(f Folder) bool { return !filepath.IsAbs(f.Path) }), err
 }

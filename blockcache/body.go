@@ -57,6 +57,7 @@ type body struct {
 	writing   int         // claims that are being written
 	shared    atomic.Bool // a descriptor was handed out and may be open, see shared.go
 	kept      atomic.Bool // the only copy: never evicted, see create.go
+	spare     atomic.Bool // it is kept, and another worker keeps it too, see near.go
 	badSector atomic.Bool // the disk could not read a chunk, see bad_sectors.go
 	counted   atomic.Bool // in the keptBytes of its directory
 	pinned    atomic.Bool // never evicted until somebody says so, see pin.go

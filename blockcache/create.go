@@ -450,5 +450,7 @@ func (c *Cache) LetGo(id int64) {
 	b.dir.touch(k, c.touches.Add(1))
 	if b.dir == c.spool {
 		c.wakeSpool()
+	} else {
+		b.spare.Store(false)
 	}
 }

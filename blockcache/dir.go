@@ -165,7 +165,7 @@ func (d *dir) rank(b *block, now uint64, tell func()) {
 	}
 	r := d.mu.rows.of(b)
 	r.touched = now
-	if b.near.Load() {
+	if b.near.Load() || b.body.spare.Load() {
 		d.mu.near.push(b)
 		return
 	}

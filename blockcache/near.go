@@ -13,6 +13,21 @@ const nearClass = -1
 // PutNear is [File.Put] for bytes that another worker has, too.
 func (f *File) PutNear(off int64, p []byte) (kept bool, err error) { return f.put(off, p, true) }
 
+// MarkSpare says that another worker keeps a kept file too. After [Cache.LetGo] it is evicted with the near copies, until it is read. A
+// restart forgets the mark.
+func (c *Cache) MarkSpare(id int64) {
+	e := c.hold(id)
+	defer c.release(e)
+	if e == nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if b := e.mu.body; b != nil && b.kept.Load() {
+		b.spare.Store(true)
+	}
+}
+
 // IsNear says whether a block is cached as a near copy.
 func (c *Cache) IsNear(id, index int64) bool {
 	e := c.hold(id)

@@ -3,6 +3,8 @@ package blockcache
 import (
 	"fmt"
 	"testing"
+
+	"goosefs/test/wait"
 )
 
 // putNear offers a range of the original as a near copy.
@@ -120,5 +122,21 @@ func TestPinnedNearCopiesGo(t *testing.T) {
 	c.Pin(1, true)
 	if c.DropBlock(1, 0) != 0 || c.DropBlock(1, 1) != mib {
 		t.Error("a pinned block went, or a near copy stayed")
+	}
+}
+
+func TestSpareCopyLeavesTheSpool(t *testing.T) {
+	o, _ := memoryOnly(t, 16*mib)
+	c := mustOpen(t, o)
+	for id := int64(1); id <= 2; id++ {
+		mustWriteDurable(t, c, id, 2*mib)
+	}
+	c.MarkSpare(2)
+	wholeFile(t, c, 2, 2*mib)
+	c.LetGo(1)
+	c.LetGo(2)
+	wait.Until(t, "the spool is empty", func() bool { return spooled(c) < mib })
+	if !c.Has(1) || c.Has(2) {
+		t.Errorf("the tier has the first copy: %t, the spare one: %t", c.Has(1), c.Has(2))
 	}
 }

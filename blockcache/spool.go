@@ -146,10 +146,12 @@ func (c *Cache) emptySpool(ctx context.Context) {
 	}
 }
 
-// unspool moves a file that has another copy to a tier. If that fails the file is dropped, unless it is pinned.
+// unspool moves a file that has another copy to a tier. If that fails or the file is a spare copy, it is dropped, unless it is pinned.
 func (c *Cache) unspool(b *body, buf []byte) {
-	if err := c.copyToTier(b, buf); err != nil && b.pinned.Load() {
-		return
+	if !b.spare.Load() || b.pinned.Load() {
+		if err := c.copyToTier(b, buf); err != nil && b.pinned.Load() {
+			return
+		}
 	}
 	c.running.RLock()
 	defer c.running.RUnlock()

@@ -2,6 +2,7 @@ package client
 
 import (
 	"os"
+	"sync"
 	"sync/atomic"
 
 	"goosefs/wire"
@@ -11,7 +12,7 @@ import (
 )
 
 // A writer that has its bytes in a file lends the descriptor to a worker on this host, which adopts it or copies whole blocks from it.
-// What that worker does not take is missing when the writer is closed, and is streamed then, see restore.go.
+// Further copies are streamed at the same time. What workers do not take is missing when the writer is closed, see restore.go.
 
 // lentAtOnce is how many blocks are under way: the disk writes one while the worker commits the other.
 const lentAtOnce = 2
@@ -24,7 +25,7 @@ type lentBlocks struct {
 
 // CanLend says whether the next block can be written by [Writer.Lend].
 func (w *Writer) CanLend() bool {
-	if w.source == nil || w.length%w.info.BlockSize != 0 || w.kind.through() || w.leastCopies()+w.spareCopies() > 1 || w.lent.failed.Load() {
+	if w.source == nil || w.length%w.info.BlockSize != 0 || w.kind.through() || w.lent.failed.Load() {
 		return false
 	}
 	keeper, found := nearKeeper(w.fs.workers.here(w.ctx), w.info.ID)
@@ -62,12 +63,25 @@ func (w *Writer) lend(b LentBlock, done func() error) {
 		w.lent.begun = true
 		w.lent.copying.SetLimit(lentAtOnce)
 	}
-	block := writtenBlock{id: wire.BlockID(w.info.ID, w.length/w.info.BlockSize)}
+	block := &writtenBlock{id: wire.BlockID(w.info.ID, w.length/w.info.BlockSize)}
 	if at, found := nearKeeper(w.fs.workers.here(w.ctx), w.info.ID); found && b.File != nil {
 		block.at = []Location{at}
 		req := &clusterpb.HandoutRequest{Store: &clusterpb.StoreBlock{BlockId: block.id, Offset: b.Offset, Length: b.Length, WorkerId: at.WorkerID, Immutable: b.Immutable}}
 		req.ClusterId, req.Store.Checksums = w.info.ClusterID, b.Checksums[:min(len(b.Checksums), lentChecksums)]
+		source, from := w.source, w.length
 		w.lent.copying.Go(func() error {
+			var further sync.WaitGroup
+			defer further.Wait()
+			if w.wantedCopies() > 1 && source != nil {
+				further.Go(func() {
+					block.at, _ = w.addCopies(block.id, b.Length, block.at, func(write func([]byte) error) error {
+						return repeatFrom(source, from, from+b.Length, write)
+					})
+					if len(block.at) < w.wantedCopies() { // the rest is streamed, which holds the writer back
+						w.lent.failed.Store(true)
+					}
+				})
+			}
 			if reply, _, err := w.fs.sockets.request(w.ctx, w.fs, at.Socket, w.fs.cfg.StreamTimeout, req, b.File); !reply.GetStored() {
 				w.fs.cfg.Log.Debug("the worker on this host did not copy a block", "path", w.info.Path, "reason", reply.GetRefused(), "err", err)
 				w.lent.failed.Store(true)

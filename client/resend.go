@@ -37,6 +37,12 @@ func (w *Writer) resend(try int, err error) bool {
 	return lost != nil && try < resendTries && w.hasAll() && w.ctx.Err() == nil
 }
 
+// mayPassOver reports whether a block failed because a worker is full, and can be written to others.
+func (w *Writer) mayPassOver(err error) bool {
+	_, full := errors.AsType[*fullError](err)
+	return full && w.hasAll() && !w.kind.through()
+}
+
 // hasAll says whether all that was written can be written again.
 func (w *Writer) hasAll() bool { return w.source != nil || int64(len(w.start)) == w.length }
 
@@ -46,10 +52,14 @@ func (w *Writer) repeat(from, to int64, write func([]byte) error) error {
 		have := int64(len(w.start))
 		return write(w.start[min(from, have):min(to, have)])
 	}
+	return repeatFrom(w.source, from, to, write)
+}
+
+func repeatFrom(source io.ReaderAt, from, to int64, write func([]byte) error) error {
 	buf := make([]byte, min(resendPiece, to-from))
 	for from < to {
 		part := buf[:min(int64(len(buf)), to-from)]
-		if n, err := w.source.ReadAt(part, from); n < len(part) {
+		if n, err := source.ReadAt(part, from); n < len(part) {
 			return err
 		}
 		if err := write(part); err != nil {
@@ -81,8 +91,8 @@ func (w *Writer) toFile(do func(*outStream) error) (err error) {
 }
 
 // toBlock does something with the streams of a block, which have all its bytes before.
-func (w *Writer) toBlock(index int64, do func(copies) error) (err error) {
-	var have copies
+func (w *Writer) toBlock(index int64, do func(*copies) error) (err error) {
+	var have []*outStream
 	for try := 1; ; try++ {
 		if w.block == nil {
 			if w.block, err = w.openBlock(wire.BlockID(w.info.ID, index), have); err != nil {
@@ -93,7 +103,7 @@ func (w *Writer) toBlock(index int64, do func(copies) error) (err error) {
 		if err == nil {
 			err = do(w.block)
 		}
-		if !w.resend(try, err) && !w.passOver(err) {
+		if !w.resend(try, err) && !w.mayPassOver(err) {
 			return err
 		}
 		have = w.block.complete()

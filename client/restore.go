@@ -11,14 +11,16 @@ import (
 	"time"
 
 	"goosefs/internal/limits"
+	"goosefs/internal/room"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
 )
 
 // A worker that has taken a block may die before the whole file is written, and the masters may not know yet. So before a file that only
-// workers have is complete, they are asked for its earlier blocks.
+// workers have is complete, they are asked for its earlier blocks. Missing copies are made from the writer's bytes, or from another copy.
 
 const (
 	answerWithin  = 5 * time.Second // a worker says what it has, if it is reached
@@ -28,7 +30,7 @@ const (
 // writtenBlock is a block that workers have answered for.
 type writtenBlock struct {
 	id int64
-	at []Location
+	at []Location // Near marks a spare copy
 }
 
 // missingBlock is a block of which there are too few copies.
@@ -39,21 +41,18 @@ type missingBlock struct {
 
 // restore sees to it that workers have blocks that were written earlier, and writes again what is gone. Where it cannot, it waits for those
 // who had them: they may just be started again.
-func (w *Writer) restore(blocks []writtenBlock) error {
+func (w *Writer) restore(blocks []*writtenBlock) error {
 	for end, try := time.Now().Add(w.fs.cfg.ReadRetryFor), 1; ; try++ {
-		missing := w.findMissing(blocks)
+		missing := w.findMissing(blocks, try == 1 && w.hasAll() && w.mostCopies() > 1)
+		lost := slices.ContainsFunc(missing, func(b missingBlock) bool { return len(b.left) < w.leastCopies() })
 		switch {
 		case w.ctx.Err() != nil:
 			return &fs.PathError{Op: "write", Path: w.info.Path, Err: w.ctx.Err()}
-		case len(missing) == 0:
+		case len(missing) == 0, !lost && try > resendTries: // the leader adds copies that keep failing
 			return nil
-		case w.hasAll() && try <= resendTries:
+		case w.hasAll() && try <= resendTries, !lost:
 			for _, b := range missing {
-				err := w.writeAgain(b)
-				for w.passOver(err) {
-					err = w.writeAgain(b)
-				}
-				if err != nil && !errors.Is(err, syscall.EEXIST) { // one has it, and could not say so
+				if err := w.topUp(b); err != nil && !errors.Is(err, syscall.EEXIST) { // one has it, and could not say so
 					return err
 				}
 			}
@@ -65,37 +64,47 @@ func (w *Writer) restore(blocks []writtenBlock) error {
 	}
 }
 
-// findMissing asks the workers that took blocks for them.
-func (w *Writer) findMissing(blocks []writtenBlock) (missing []missingBlock) {
-	ids := make(map[Location][]int64)
+// findMissing asks the workers that took blocks for them. In a hurry it does not wait for those that were not reached lately.
+func (w *Writer) findMissing(blocks []*writtenBlock, hurry bool) (missing []missingBlock) {
+	if len(blocks) == 0 {
+		return nil
+	}
+	ids, workers := make(map[int64][]int64), make(map[int64]Location) // by worker
 	for _, b := range blocks {
 		for _, at := range b.at {
-			ids[at] = append(ids[at], b.id)
+			ids[at.WorkerID], workers[at.WorkerID] = append(ids[at.WorkerID], b.id), at
 		}
 	}
 	var (
 		asking sync.WaitGroup
 		mu     sync.Mutex
-		cached = make(map[Location]map[int64]int64)
+		cached = make(map[int64]map[int64]int64)
 	)
-	for at, ids := range ids {
+	for id, at := range workers {
+		if hurry && w.fs.workers.isUnreached(at) {
+			continue
+		}
 		asking.Go(func() {
-			answer := w.cachedBytes(at, ids)
+			answer := w.cachedBytes(at, ids[id])
 			mu.Lock()
 			defer mu.Unlock()
-			cached[at] = answer
+			cached[id] = answer
 		})
 	}
 	asking.Wait()
-	for i := range blocks {
-		b := &blocks[i]
-		length := min(w.info.BlockSize, w.length-wire.BlockIndex(b.id)*w.info.BlockSize)
-		left := slices.DeleteFunc(slices.Clone(b.at), func(at Location) bool { return cached[at][b.id] != length })
-		if len(left) < w.leastCopies() {
+	wanted := w.wantedCopies()
+	for _, b := range blocks {
+		left := slices.DeleteFunc(slices.Clone(b.at), func(at Location) bool { return cached[at.WorkerID][b.id] != w.blockLength(b.id) })
+		if len(left) < wanted {
 			missing = append(missing, missingBlock{b, left})
 		}
 	}
 	return missing
+}
+
+// blockLength is how many bytes of a block are written.
+func (w *Writer) blockLength(block int64) int64 {
+	return min(w.info.BlockSize, w.length-wire.BlockIndex(block)*w.info.BlockSize)
 }
 
 // cachedBytes is how many bytes of each block a worker has: none, if it does not answer.
@@ -124,21 +133,71 @@ func (w *Writer) cachedBytes(at Location, blocks []int64) map[int64]int64 {
 	return reply.GetBlockCachedBytes()
 }
 
-// writeAgain writes a block to as many other workers as it lacks.
-func (w *Writer) writeAgain(b missingBlock) error {
-	w.fs.cfg.Log.Info("writing a block again: a worker has lost it or did not take it", "path", w.info.Path, "block", b.id)
+// topUp writes a block to as many other workers as it lacks. If only full workers could take a spare copy, it waits while the under file
+// systems make room. It does without that copy if they are full of what will never be stored.
+func (w *Writer) topUp(b missingBlock) error {
+	for short := (room.Shortage{}); ; {
+		full := w.refusals.noRoom()
+		err := w.writeAgain(&b)
+		switch again := w.refusals.noRoom(); {
+		case again != full && (err == nil || w.mayPassOver(err)): // another worker may have room
+			continue
+		case err != nil || full == nil || len(b.left) >= w.wantedCopies():
+			return err
+		case w.kind == AsyncThrough && short.Await(w.ctx, w.fs, w.blockLength(b.id), false):
+			w.refusals.endFull(true)
+		case w.kind == AsyncThrough && short.Idle() && !w.hasFilled():
+			w.refusals.endFull(false)
+		default:
+			return full
+		}
+	}
+}
+
+// hasFilled reports whether a full worker has blocks of this file.
+func (w *Writer) hasFilled() bool {
+	return slices.ContainsFunc(w.blocks, func(b *writtenBlock) bool { return slices.ContainsFunc(b.at, w.refusals.isFull) })
+}
+
+// writeAgain makes one attempt at the copies that a block lacks.
+func (w *Writer) writeAgain(b *missingBlock) (err error) {
+	length := w.blockLength(b.id)
 	from := wire.BlockIndex(b.id) * w.info.BlockSize
-	to, err := w.openCopies(b.id, w.leastCopies()-len(b.left), b.left)
-	if err != nil {
-		return err
+	b.left, err = w.addCopies(b.id, length, b.left, func(write func([]byte) error) error {
+		w.fs.cfg.Log.Debug("writing a block again: a worker has lost it or did not take it", "path", w.info.Path, "block", b.id)
+		if w.hasAll() {
+			return w.repeat(from, from+length, write)
+		}
+		return w.readBack(b.left[0], b.id, length, write)
+	})
+	if err == nil {
+		b.at = b.left
 	}
+	return err
+}
+
+// addCopies has bytes write a whole block to further workers, and returns all that have it. It fails only if those are too few.
+func (w *Writer) addCopies(block, length int64, have []Location, bytes func(write func([]byte) error) error) ([]Location, error) {
+	streams, err := w.open(request{block, w.leastCopies(), w.wantedCopies(), have, w.blockCommand(block, length)})
+	if len(streams) == 0 {
+		return have, err
+	}
+	to := &copies{streams, max(1, w.leastCopies()-len(have)), w.noteFailure}
 	defer to.cancel() // a committed stream has ended already
-	if err := w.repeat(from, min(from+w.info.BlockSize, w.length), to.write); err != nil {
-		return err
+	if err = bytes(to.write); err == nil {
+		err = to.commit()
 	}
-	if err := to.commit(); err != nil {
-		return err
+	if have = slices.Concat(have, workersOf(to.complete())); len(have) >= w.leastCopies() {
+		return have, nil
 	}
-	b.at = append(b.left, to.workers()...)
-	return nil
+	return have, err
+}
+
+// readBack gives a block that a worker has to write.
+func (w *Writer) readBack(from Location, block, length int64, write func([]byte) error) error {
+	req := &pb.ReadRequest{BlockId: &block, Offset: new(int64(0)), Length: &length, ChunkSize: new(int64(wire.MaxFrame)), PositionShort: new(true)}
+	return w.fs.ForwardRead(w.ctx, from, req, func(data mem.Buffer) error {
+		defer data.Free()
+		return write(data.ReadOnlyData())
+	})
 }

@@ -42,6 +42,7 @@ type suspects struct {
 	mu        sync.Mutex
 	lastAsked map[string]time.Time // of each suspect, by address
 	since     map[string]time.Time // the same
+	answers  map[string]bool      // of each suspect: it is slow, or has taken a write since
 	answered  map[string]time.Time // when each worker last completed a read or a ping
 	speeds    map[string]*speed    // of workers whose last read was slow, by address
 	comparing bool
@@ -54,9 +55,12 @@ type speed struct {
 	pause    time.Duration
 }
 
-// add makes a suspect of the worker at an address.
-func (s *suspects) add(address string) {
+// add makes a suspect of the worker at an address, which has not answered.
+func (s *suspects) add(address string) { s.addAs(address, false) }
+
+func (s *suspects) addAs(address string, answers bool) {
 	s.mu.Lock()
+	setKey(&s.answers, address, answers)
 	_, known := s.lastAsked[address]
 	if setKey(&s.lastAsked, address, time.Now()); !known {
 		setKey(&s.since, address, time.Now())
@@ -87,8 +91,10 @@ func (s *suspects) watch(ctx context.Context, address string) {
 		}
 		if _, answered := s.ping(ctx, address, 0); !answered {
 			pause = pingEvery
+			s.setAnswers(address, false)
 		} else if s.isSlow(ctx, address) {
 			pause = slowPingEvery
+			s.setAnswers(address, true)
 		} else {
 			break
 		}
@@ -97,6 +103,21 @@ func (s *suspects) watch(ctx context.Context, address string) {
 	defer s.mu.Unlock()
 	delete(s.lastAsked, address)
 	delete(s.since, address)
+	delete(s.answers, address)
+}
+
+func (s *suspects) setAnswers(address string, is bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, suspect := s.lastAsked[address]; suspect {
+		s.answers[address] = is
+	}
+}
+
+func (s *suspects) answersAgain(address string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.answers[address]
 }
 
 // age returns how long a worker has been a suspect.
@@ -134,7 +155,7 @@ func (s *suspects) noteRead(address string, took time.Duration) {
 	s.workers.fs.background(func(ctx context.Context) {
 		if s.isSlow(ctx, address) {
 			s.workers.cfg.Log.Warn("a worker is far slower than others, and is asked last until it recovers", "worker", address)
-			s.add(address)
+			s.addAs(address, true)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()

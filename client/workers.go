@@ -29,7 +29,8 @@ type workers struct {
 	cfg     Config
 	fs      *FS
 	listing singleflight.Group
-	buffers mem.BufferPool // of what is received
+	probing singleflight.Group // see [workers.accepts]
+	buffers mem.BufferPool     // of what is received
 
 	suspects suspects
 	detours  detours
@@ -117,6 +118,28 @@ func (w *workers) expireList() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.listed = time.Time{}
+}
+
+// expireOlder is expireList for a list of more than an age, and reports whether it was one.
+func (w *workers) expireOlder(age time.Duration) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	old := time.Since(w.mu.listed) > age
+	if old {
+		w.mu.listed = time.Time{}
+	}
+	return old
+}
+
+func (w *workers) nodes() map[int64]string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.nodes
+}
+
+// isUnreached is failedLately, except for a suspect that answers.
+func (w *workers) isUnreached(l Location) bool {
+	return w.failedLately(l) && !w.suspects.answersAgain(l.address())
 }
 
 // failedLately reports whether the worker at l is to be asked last: it is a suspect, or the masters avoid it.

@@ -26,13 +26,14 @@ type Writer struct {
 	expected int64       // its length; 0: not known
 	start    []byte      // of the file, all of it while it is short, see resend.go
 	source   io.ReaderAt // has all that was written; may be nil
-	block    copies      // of the block that is being written; nil between two
+	block    *copies     // of the block that is being written; nil between two
 	file     *outStream  // of the whole file, to the under file system
-	blocks   []writtenBlock
+	blocks   []*writtenBlock
 	lent     lentBlocks
-	full     []Location // workers that had no room
-	nocache  bool       // the cache took no more; the file goes on without it
-	err      error      // of the first failure
+	refusals refusals
+	noSpares bool
+	nocache  bool  // the cache took no more; the file goes on without it
+	err      error // of the first failure
 	closed   bool
 	fills    bool // a file of somebody else
 }
@@ -74,6 +75,7 @@ func (w *Writer) Write(p []byte) (n int, err error) {
 			n += len(part)
 			w.keep(part)
 			w.length += int64(len(part))
+			w.err = w.topUpLast()
 		}
 	}
 	return n, w.err
@@ -98,7 +100,7 @@ func (w *Writer) writePart(p []byte) error {
 // writeBlock writes bytes to the cache, and ends the block when it is full.
 func (w *Writer) writeBlock(p []byte) error {
 	full := int64(len(p)) == w.blockRemaining()
-	err := w.toBlock(w.length/w.info.BlockSize, func(to copies) error {
+	err := w.toBlock(w.length/w.info.BlockSize, func(to *copies) error {
 		if err := to.write(p); err != nil || !full {
 			return err
 		}
@@ -112,8 +114,20 @@ func (w *Writer) writeBlock(p []byte) error {
 
 // endBlock notes that a block is written.
 func (w *Writer) endBlock() {
-	w.blocks = append(w.blocks, writtenBlock{w.block[0].block, w.block.workers()})
+	w.blocks = append(w.blocks, &writtenBlock{w.block.streams[0].block, w.block.workers()})
 	w.block = nil
+}
+
+// topUpLast makes the copies that a block lacks which has just ended. So a writer is held back as soon as workers are full.
+func (w *Writer) topUpLast() error {
+	if w.block != nil || w.kind.through() || !w.kind.cached() {
+		return nil
+	}
+	if last := w.blocks[len(w.blocks)-1:]; len(last[0].at) < w.wantedCopies() {
+		w.lent.copying.Wait()
+		return w.restore(last)
+	}
+	return nil
 }
 
 // continueUncached lets a file that goes to the under file system do without the cache.
@@ -147,8 +161,9 @@ func (w *Writer) close(complete func() error) error {
 		w.file = nil
 	}
 	if err == nil && w.block != nil {
-		if err = w.toBlock((w.length-1)/w.info.BlockSize, copies.commit); err == nil {
+		if err = w.toBlock((w.length-1)/w.info.BlockSize, (*copies).commit); err == nil {
 			w.endBlock()
+			err = w.topUpLast()
 		}
 		err = w.continueUncached(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"math"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -16,11 +17,12 @@ import (
 	"goosefs/internal/limits"
 	"goosefs/wire"
 	"goosefs/wire/pb"
-	"goosefs/wire/ring"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -33,42 +35,20 @@ type outStream struct {
 	block  int64
 	sent   int64
 
-	complete bool // the worker has answered for all
+	complete bool        // the worker has answered for all
+	silent   atomic.Bool // its host is, which has ended the stream
 
 	buffers mem.BufferPool
+	watch   func() (stop func()) // of its host, during a call; nil: it is not watched
 }
 
-// openBlock opens a stream for a block, to the worker that the block's id chooses; to the next if that is not reached. Where
-// several workers are to hold it, it opens as many, besides those that have it.
-func (w *Writer) openBlock(block int64, have copies) (copies, error) {
-	n := w.leastCopies()
-	if !w.kind.through() && w.most > 1 {
-		n = max(n, min(w.most, hostsOf(w.fs.workers.list(w.ctx))))
+// openBlock opens streams for the copies of a block that some streams do not have yet.
+func (w *Writer) openBlock(block int64, have []*outStream) (*copies, error) {
+	more, err := w.open(request{block, w.leastCopies(), w.wantedCopies(), workersOf(have), w.blockCommand(block, w.blockRoom(block))})
+	if err != nil {
+		return nil, err
 	}
-	if n > len(have) {
-		to, err := w.openCopies(block, n-len(have), have.workers())
-		if err != nil {
-			return nil, err
-		}
-		have = append(have, to...)
-	}
-	return w.openSpares(block, have), nil
-}
-
-// DurableCopiesMin is that of the [Config], or its default.
-func (f *FS) DurableCopiesMin() int { return f.cfg.DurableCopiesMin }
-
-// leastCopies is on how many hosts each block is to be when the file is complete.
-func (w *Writer) leastCopies() int {
-	if w.kind == AsyncThrough {
-		return w.fs.cfg.DurableCopiesMin
-	}
-	return 1
-}
-
-// openCopies opens streams for a block to n workers, on other hosts than those that have it.
-func (w *Writer) openCopies(block int64, n int, have []Location) (copies, error) {
-	return w.open(block, n, have, w.blockCommand(block))
+	return &copies{append(have, more...), w.leastCopies(), w.noteFailure}, nil
 }
 
 // Expect says how long the file will be, so that workers keep no more room for it.
@@ -82,45 +62,45 @@ func (w *Writer) blockRoom(block int64) int64 {
 	return w.info.BlockSize
 }
 
-func (w *Writer) blockCommand(block int64) *pb.WriteRequestCommand {
+func (w *Writer) blockCommand(block, room int64) *pb.WriteRequestCommand {
 	return &pb.WriteRequestCommand{
 		Type: pb.RequestType_GOOSEFS_BLOCK.Enum(), Id: &block, Offset: proto.Int64(0),
-		SpaceToReserve: new(w.blockRoom(block)), AsyncWrite: proto.Bool(w.kind == AsyncThrough),
+		SpaceToReserve: &room, AsyncWrite: proto.Bool(w.kind == AsyncThrough),
 	}
 }
 
 // openFile opens a stream for the whole file to its under file system.
 func (w *Writer) openFile() (*outStream, error) {
-	to, err := w.open(w.info.ID, 1, nil, &pb.WriteRequestCommand{
+	to, err := w.open(request{w.info.ID, 1, 1, nil, &pb.WriteRequestCommand{
 		Type: pb.RequestType_UFS_FILE.Enum(), Id: proto.Int64(-1), Offset: proto.Int64(0), SpaceToReserve: proto.Int64(math.MaxInt64),
 		CreateUfsFileOptions: &pb.CreateUfsFileOptions{
 			UfsPath: &w.info.UFSPath, Owner: &w.info.Owner, Group: &w.info.Group, Mode: proto.Int32(int32(w.info.Mode)), MountId: &w.info.MountID,
 		},
-	})
+	}})
 	if err != nil {
 		return nil, err
 	}
 	return to[0], nil
 }
 
-// hostsOf is how many hosts workers are on.
-func hostsOf(workers []Location) int {
-	hosts := make(map[string]bool)
-	for _, at := range workers {
-		hosts[at.Host] = true
-	}
-	return len(hosts)
-}
-
 // copiesFor is how long workers are looked for while too few can be reached, or none is known, as after a restart of the masters.
 const copiesFor = 3 * time.Second
 
-// open opens streams to n workers on as many hosts, on which none of others is, or to none. It waits while a worker refuses for a
-// limit, but holds no stream meanwhile: two writers could each have what the other needs. So one that has the stream of a whole file does
-// not wait, and goes on without the cache.
-func (w *Writer) open(key int64, n int, others []Location, command *pb.WriteRequestCommand) (to copies, err error) {
+// request is for streams to workers on as many hosts.
+type request struct {
+	key           int64
+	least, wanted int        // hosts, with those of have
+	have          []Location // workers that need no stream
+	command       *pb.WriteRequestCommand
+}
+
+// open opens the streams of a request, or none. It waits while a worker refuses for a limit, but holds no stream meanwhile: two writers
+// could each have what the other needs. So one that has the stream of a whole file does not wait, and goes on without the cache.
+func (w *Writer) open(r request) (to []*outStream, err error) {
 	try := func() (err error) {
-		to, err = w.tryOpen(key, n, others, command)
+		if to, err = w.tryOpen(r); err != nil {
+			cancelAll(to)
+		}
 		return err
 	}
 	if w.file != nil {
@@ -128,41 +108,41 @@ func (w *Writer) open(key int64, n int, others []Location, command *pb.WriteRequ
 	} else {
 		err = limits.Wait(w.ctx, w.fs.cfg.Log, try)
 	}
-	return to, wire.FromStatus("write", w.info.Path, err)
+	if err != nil {
+		return nil, wire.FromStatus("write", w.info.Path, err)
+	}
+	return to, nil
 }
 
-// tryOpen is open without the wait.
-func (w *Writer) tryOpen(key int64, n int, others []Location, command *pb.WriteRequestCommand) (copies, error) {
-	f := w.fs
-	var to copies
-	hosts := make(map[string]bool)
-	for _, at := range others {
-		hosts[at.Host] = true
-	}
+// tryOpen is open without the wait. The caller ends the streams that come with an error.
+func (w *Writer) tryOpen(r request) (to []*outStream, err error) {
+	f, have := w.fs, slices.Clone(r.have)
 	for began, patience := time.Now(), copiesFor; ; {
 		var last error
-		known := f.workers.list(w.ctx)
-		for at := range f.workers.candidatesFor(w.ctx, byRank(known, key), 0) {
-			if hosts[at.Host] || w.isFull(at) {
-				continue
+		var asked []Location
+		skip := func(at Location) bool {
+			return slices.ContainsFunc(asked, at.is) || w.refusals.isFull(at) || len(have) >= r.least && w.isUnusable(at)
+		}
+		known := w.candidates(r.key)
+		for len(have) < r.wanted {
+			i := nextCopy(known, have, r.wanted > 1, skip)
+			if i < 0 {
+				break
 			}
-			s, err := w.openAt(at, command)
+			at := known[i].Location
+			at.Near = w.kind == AsyncThrough && slices.ContainsFunc(have, func(l Location) bool { return !l.Near })
+			asked = append(asked, at)
+			s, err := w.openAt(at, r.command, r.wanted > 1)
 			foreign, ended := f.checkWorkerRefusal(w.ctx, "write", w.info.Path, err)
 			switch {
 			case err == nil:
-				s.block, hosts[at.Host] = key, true
-				if to = append(to, s); len(to) == n {
-					return to, nil
-				}
+				s.block, to, have = r.key, append(to, s), append(have, at)
 			case w.ctx.Err() != nil:
-				to.cancel()
-				return nil, &fs.PathError{Op: "write", Path: w.info.Path, Err: w.ctx.Err()}
+				return to, &fs.PathError{Op: "write", Path: w.info.Path, Err: w.ctx.Err()}
 			case ended != nil:
-				to.cancel()
-				return nil, ended
+				return to, ended
 			case !foreign && !wire.Unreached(err):
-				to.cancel()
-				return nil, err
+				return to, err
 			default:
 				f.workers.markFailed(at)
 				last = err
@@ -171,10 +151,15 @@ func (w *Writer) tryOpen(key int64, n int, others []Location, command *pb.WriteR
 				}
 			}
 		}
+		if len(have) >= r.least {
+			return to, nil
+		}
+		if full := w.refusals.noRoom(); full != nil {
+			return to, full
+		}
 		f.workers.expireList() // one may just have been started
 		if len(to) == 0 && last == nil && len(known) > 0 || time.Since(began) > patience || w.ctx.Err() != nil {
-			to.cancel()
-			return nil, w.tooFew(len(to), n, last)
+			return to, w.tooFew(len(have), r.least, last)
 		}
 		sleep(w.ctx, f.cfg.RetryPauseMax)
 	}
@@ -189,15 +174,9 @@ func (w *Writer) tooFew(found, wanted int, last error) error {
 	return unreachable("write", w.info.Path, syscall.EIO, text)
 }
 
-// byRank orders workers for a key: each key has an order of its own, which changes little when workers come and go.
-func byRank(workers []Location, key int64) []Location {
-	ranked := slices.Clone(workers)
-	slices.SortFunc(ranked, func(a, b Location) int { return cmp.Compare(ring.Rank(a.WorkerID, key), ring.Rank(b.WorkerID, key)) })
-	return ranked
-}
-
-// openAt opens a stream to one worker, which has answered when it returns.
-func (w *Writer) openAt(at Location, command *pb.WriteRequestCommand) (*outStream, error) {
+// openAt opens a stream to one worker, which has answered when it returns. at.Near asks for a spare copy. With watched, the stream ends
+// soon after the worker's host has fallen silent.
+func (w *Writer) openAt(at Location, command *pb.WriteRequestCommand, watched bool) (*outStream, error) {
 	conn, err := w.fs.workers.conn(at)
 	if err != nil {
 		return nil, err
@@ -206,7 +185,19 @@ func (w *Writer) openAt(at Location, command *pb.WriteRequestCommand) (*outStrea
 	if w.kind == MustCache && !w.fills { // the leader decides the write type of a file that is filled
 		ctx = wire.CacheOnly(ctx)
 	}
+	if at.Near {
+		ctx = wire.SpareCopy(ctx)
+	}
 	s := &outStream{end: cancel, at: at, path: w.info.Path, buffers: w.fs.workers.buffers}
+	if watched {
+		s.watch = func() func() {
+			return w.fs.workers.watchHost(ctx, at, func() {
+				s.silent.Store(true)
+				cancel()
+			})
+		}
+	}
+	defer s.watchHost()()
 	if s.stream, err = pb.NewBlockWorkerClient(conn).WriteBlock(ctx, grpc.ForceCodecV2(blockcodec.New())); err == nil {
 		err = s.send(&pb.WriteRequest{Value: &pb.WriteRequest_Command{Command: command}})
 	}
@@ -219,9 +210,26 @@ func (w *Writer) openAt(at Location, command *pb.WriteRequestCommand) (*outStrea
 	}
 	if err != nil {
 		cancel()
-		return nil, err
+		return nil, s.cause(err)
 	}
+	w.fs.workers.suspects.setAnswers(at.address(), true)
 	return s, nil
+}
+
+// watchHost watches the worker's host until stop is called.
+func (s *outStream) watchHost() (stop func()) {
+	if s.watch == nil {
+		return func() {}
+	}
+	return s.watch()
+}
+
+// cause returns why a call has failed with err.
+func (s *outStream) cause(err error) error {
+	if s.silent.Load() {
+		return status.Error(codes.Unavailable, "its host does not answer")
+	}
+	return err
 }
 
 // send sends a message; if the worker has ended the stream, the error is the worker's.
@@ -238,6 +246,7 @@ func (s *outStream) send(req any) error {
 
 // write sends bytes.
 func (s *outStream) write(p []byte) error {
+	defer s.watchHost()()
 	for len(p) > 0 {
 		part := p[:min(len(p), wire.MaxFrame)]
 		buf := s.buffers.Get(len(part)) // gRPC has it until the bytes are on their way, which is after it returns
@@ -254,6 +263,7 @@ func (s *outStream) write(p []byte) error {
 // commit has the worker answer for all bytes, and ends the stream.
 func (s *outStream) commit() error {
 	defer s.end()
+	defer s.watchHost()()
 	flush := &pb.WriteRequest{Value: &pb.WriteRequest_Command{Command: &pb.WriteRequestCommand{Flush: proto.Bool(true)}}}
 	if err := s.send(flush); err != nil {
 		return s.failed(err)
@@ -278,7 +288,7 @@ func (s *outStream) commit() error {
 func (s *outStream) cancel() { s.end() }
 
 func (s *outStream) failed(err error) error {
-	if wire.Unreached(err) {
+	if err = s.cause(err); wire.Unreached(err) {
 		return unreachable("write", s.path, syscall.EIO, fmt.Sprintf("lost the worker that %s was written to: %s", s.path, wire.Reason(err)))
 	}
 	err = wire.FromStatus("write", s.path, err)

@@ -46,6 +46,8 @@ func folderDefaults(work string, role Role, hasToken bool, exists func(path stri
 	return defaults
 }
 
+const durableProperty = "goosefs.user.file.replication.durable"
+
 // adaptDefaults changes the defaults that depend on other settings, or on the host. It runs before values are expanded.
 func (c *Conf) adaptDefaults() {
 	setDefault := func(name, value string) {
@@ -58,6 +60,9 @@ func (c *Conf) adaptDefaults() {
 		mode := c.set[tokenFileProperty]
 		mode.key, mode.raw = tlsModeProperty, "REQUIRED"
 		c.set[tlsModeProperty] = mode
+	}
+	if copies, chosen := c.set[durableProperty]; chosen && copies.raw != "" {
+		setDefault(durableProperty+".min", "${"+durableProperty+"}")
 	}
 	_, hasHome := c.set["goosefs.home"]
 	if hasHome {

@@ -46,3 +46,16 @@ func TestTokenMeansTLS(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultOfCopies(t *testing.T) {
+	for set, want := range map[string][2]int{"": {2, 1}, "=1": {1, 1}, "=2": {2, 2}, "=3": {3, 3}, ".min=2": {2, 2}} {
+		in := Input{EtcDir: t.TempDir(), Env: func(string) string { return "" }}
+		if set != "" {
+			in.Args = []string{durableProperty + set}
+		}
+		c := load(t, in)
+		if got := [2]int{c.Int(durableProperty), c.Int(durableProperty + ".min")}; got != want {
+			t.Errorf("%q: %v, want %v", set, got, want)
+		}
+	}
+}

@@ -101,7 +101,7 @@ func masterSafety() []Property {
 		{Name: "goosefs.master.ttl.checker.interval", Type: Duration, Default: "1h", Scope: Master,
 			Meaning: "How often the leader checks for expired files of paths and namespaces that have a time to live (goosefs fs setTtl, goosefs ns setTtl)."},
 		{Name: "goosefs.master.replication.check.interval", Type: Duration, Default: "1min", Scope: Master,
-			Meaning: "How often the leader checks whether workers hold as many copies as is set for paths (goosefs fs setReplication) and for files that are not persisted yet (goosefs.user.file.replication.durable)."},
+			Meaning: "How often the leader checks whether workers hold as many copies as is set for paths (goosefs fs setReplication) and for files that are not persisted yet (goosefs.user.file.replication.durable). It also checks the latter when a worker comes or goes."},
 		{Name: "goosefs.master.events.token", Secret: true, Scope: Master,
 			Meaning: "Not in GooseFS. The token that senders of bucket events give when they post to /events at a master's web port. Not set: no events are taken there."},
 		{Name: "goosefs.master.watch.changes.max", Type: Int, Default: "100000", Scope: Master,

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"goosefs/client"
 	"goosefs/internal/room"
 )
 
@@ -44,21 +43,10 @@ func (f *File) measureCache(ctx context.Context) (cache int64) {
 	f.unlocked(func() {
 		for began := time.Now(); ; time.Sleep(room.EvictPause) {
 			workers, err := f.files.fs.Workers(ctx)
-			if cache = quotaOf(workers); cache > 0 || err != nil || time.Since(began) > workersReport {
+			if cache = f.files.fs.Capacity(workers); cache > 0 || err != nil || time.Since(began) > workersReport {
 				return
 			}
 		}
 	})
-	return cache / int64(f.files.fs.DurableCopiesMin())
-}
-
-func quotaOf(workers []client.Worker) (quota int64) {
-	for _, w := range workers {
-		for _, t := range w.Tiers {
-			if w.Live {
-				quota += t.Quota
-			}
-		}
-	}
-	return quota
+	return cache
 }

@@ -45,7 +45,7 @@ func (f *File) sendAhead(off int64) {
 		return
 	}
 	f.transfer = &transfer{from: run.From}
-	go f.runAhead(f.transfer, f.info.Path)
+	go f.runAhead(f.transfer, f.info.Path, f.cacheOnly())
 }
 
 // ready is how many bytes a transfer could send now.
@@ -68,8 +68,8 @@ func (f *File) awaitWorkers() error {
 }
 
 // runAhead sends bytes while more are written.
-func (f *File) runAhead(t *transfer, path string) {
-	info, to, err := f.files.begin(context.Background(), path)
+func (f *File) runAhead(t *transfer, path string, cacheOnly bool) {
+	info, to, err := f.files.begin(context.Background(), path, cacheOnly)
 	if err == nil {
 		f.fills(info, 0)
 	}
@@ -109,13 +109,22 @@ func (f *File) runAhead(t *transfer, path string) {
 	f.changed.Broadcast()
 }
 
-func (x *Files) begin(ctx context.Context, path string) (client.Info, *client.Writer, error) {
+// cacheOnly reports whether a write type keeps the file from the under file system.
+func (f *File) cacheOnly() bool {
+	return !f.stored() && (f.info.MountID != 0 || f.files.opts.Type == client.MustCache)
+}
+
+func (x *Files) begin(ctx context.Context, path string, cacheOnly bool) (client.Info, *client.Writer, error) {
 	info, err := x.fs.Reserve(ctx)
 	if err != nil {
 		return info, nil, err
 	}
 	info.Path = path
-	return info, x.fs.Fill(ctx, info, client.AsyncThrough), nil // to the cache: the write type counts when it is published
+	to := x.fs.Fill(ctx, info, client.AsyncThrough) // to the cache: the write type counts when it is published
+	if cacheOnly {
+		to.SkipSpareCopies()
+	}
+	return info, to, nil
 }
 
 // endTransfer stops what is under way, and gives it back if what it has sent is the beginning of some spans.
@@ -161,7 +170,7 @@ func (f *File) send(ctx context.Context, from io.ReaderAt, spans extent.Spans, i
 	if len(f.Unchanged) > 0 { // the data file does not have the bytes that are to be sent
 		f.endTransfer(nil)
 	}
-	s := shipment{path: f.info.Path, from: newSpanReader(from, spans), inline: inline, begun: f.endTransfer(spans), file: f}
+	s := shipment{path: f.info.Path, from: newSpanReader(from, spans), inline: inline, cacheOnly: f.cacheOnly(), begun: f.endTransfer(spans), file: f}
 	if to, written := f.Written.Next(0, noEnd); len(f.Unchanged) == 0 && written && len(spans) == 1 && spans[0].From == 0 && to >= spans[0].To {
 		s.data, s.sums = f.data, &f.sums
 	}
@@ -178,6 +187,8 @@ type shipment struct {
 	data   *dataFile // has all of them at their offsets, and can be lent to a worker; nil: no file has
 	sums   *checksums
 	file   *File // notes each new transfer; nil: none does
+
+	cacheOnly bool // see [File.cacheOnly]
 }
 
 // send brings bytes to workers, or into memory. A worker that dies takes bytes along, which are here still.
@@ -195,7 +206,7 @@ func (x *Files) send(ctx context.Context, s shipment) (client.NewBytes, error) {
 		var err error
 		if t == nil {
 			t = &transfer{}
-			if t.info, t.to, err = x.begin(ctx, s.path); err == nil && s.file != nil {
+			if t.info, t.to, err = x.begin(ctx, s.path, s.cacheOnly); err == nil && s.file != nil {
 				s.file.fills(t.info, size)
 			}
 		}

@@ -104,6 +104,7 @@ func newLocal(dir string, folders []string, workers int, typed []string) (local,
 		"goosefs.work.dir=" + l.dir,
 		"goosefs.master.hostname=127.0.0.1",
 		"goosefs.proxy.web.bind.host=127.0.0.1",
+		"goosefs.user.file.replication.durable=1", // all workers are on this host
 		"goosefs.master.rpc.addresses=${goosefs.master.hostname}:${goosefs.master.rpc.port}",
 		"goosefs.master.embedded.journal.addresses=${goosefs.master.hostname}:${goosefs.master.embedded.journal.port}",
 		rootProperty + "=" + l.root,

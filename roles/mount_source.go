@@ -160,7 +160,7 @@ func socketProperties(dir string) []string {
 // sourceProperties are those that the cluster and the mount in a folder have in common, and then those of the cluster alone. network says
 // how they reach each other.
 func sourceProperties(r standalone.Request, dir string, size int64, network []string) (common, cluster []string) {
-	common = append(slices.Clone(network), draftsProperty+"="+filepath.Join(dir, "drafts"))
+	common = append(slices.Clone(network), draftsProperty+"="+filepath.Join(dir, "drafts"), "goosefs.user.file.replication.durable=1")
 	interval := "-1"
 	switch {
 	case r.Refresh == standalone.AtOnce: // each lookup brings fresh attributes, so only fstat lags

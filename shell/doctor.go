@@ -146,7 +146,7 @@ func checkWorkers(ctx context.Context, s *session, c cluster) (healthy bool, err
 	if err != nil {
 		return false, err
 	}
-	if healthy, err = s.printFaults(ctx, c, "workers", "data_at_risk", "silent_worker", "cloned_worker"); err != nil {
+	if healthy, err = s.printFaults(ctx, c, "workers", "data_at_risk", "few_copies", "silent_worker", "cloned_worker"); err != nil {
 		return false, err
 	}
 	live, lost := byLife(workers)

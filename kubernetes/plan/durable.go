@@ -79,7 +79,7 @@ func (c Cluster) ownJournal(pod *corev1.PodSpec) {
 	})
 }
 
-// copies are the properties for a second copy of written data while there is a worker for it. Writes go on with one during a drain.
+// copies are the properties for a second copy of written data while there is a worker for it, which images before 0.7 do not make by default.
 // A runtime that names the number of copies gets just that.
 func (c Cluster) copies() map[string]string {
 	const durable = "goosefs.user.file.replication.durable"

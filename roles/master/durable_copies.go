@@ -3,11 +3,19 @@ package master
 import (
 	"context"
 	"log/slog"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/workers"
+	"goosefs/wire/clusterpb"
+)
+
+const (
+	workersCheck = time.Second     // between two looks at which workers serve
+	copiesRetry  = 2 * time.Second // between two checks while copies are missing
 )
 
 // durableCopies makes lost copies of unpersisted data again.
@@ -17,21 +25,53 @@ type durableCopies struct {
 	log      *slog.Logger
 	want     int // hosts
 	every    time.Duration
+	short    *atomic.Int64 // gets the number of files that lack a copy
 }
 
-// run checks until the leader's term ends. Like the check of copies that are set for paths, it takes a tenth of the time at most.
+// run checks until the leader's term ends: periodically, when a worker comes or goes, and soon again while copies are missing. Like the check
+// of copies that are set for paths, it takes a tenth of the time at most.
 func (d durableCopies) run(ctx context.Context) {
-	for round, took := 0, time.Duration(0); sleep.For(ctx, max(d.every, 9*took)); round++ {
+	defer d.short.Store(0)
+	var (
+		serving []int64
+		short   map[int64]bool // files, at the last check
+		took    time.Duration
+	)
+	for round, checked := 0, time.Now(); sleep.For(ctx, max(min(d.every, workersCheck), 9*took)); {
+		now := servingWorkers(d.registry.Status(time.Now()))
+		changed, since := !slices.Equal(now, serving), time.Since(checked)
+		if took = 0; !changed && since < d.every && (len(short) == 0 || since < copiesRetry) {
+			continue
+		}
 		began := time.Now()
 		files, err := d.unpersisted(ctx)
 		if err != nil && ctx.Err() == nil {
 			d.log.Warn("cannot check the copies of unpersisted files", "err", err)
 		}
-		if n := d.registry.RestoreCopies(files, d.want, round); n > 0 {
+		files = d.registry.Underreplicated(files, d.want)
+		if n := d.registry.RestoreCopies(files, d.want, round); n > 0 && (changed || len(short) == 0) {
 			d.log.Info("ordered new copies of unpersisted blocks", "copies", n)
 		}
-		took = time.Since(began)
+		before, lasting := short, int64(0)
+		short = make(map[int64]bool)
+		for _, f := range files {
+			if short[f.ID] = true; changed || before[f.ID] { // or a client has just written it with fewer copies, which is no fault
+				lasting++
+			}
+		}
+		d.short.Store(lasting)
+		serving, checked, took, round = now, time.Now(), time.Since(began), round+1
 	}
+}
+
+// servingWorkers returns the ids of the workers that serve and stay.
+func servingWorkers(all []*clusterpb.WorkerStatus) (ids []int64) {
+	for _, w := range all {
+		if w.GetLive() && !w.GetSilent() && w.GetDeparture() == nil {
+			ids = append(ids, w.GetWorkerId())
+		}
+	}
+	return ids
 }
 
 // unpersisted lists the versions that are to be persisted, and whose bytes the masters do not have.

@@ -37,6 +37,7 @@ func (m *Master) newHealth() *health.Service {
 			}
 			return workerOf
 		},
+		Copies: func() (int, int64) { return m.options.DurableCopies, m.underreplicated.Load() },
 		Sessions: func() []*clusterpb.MountSession {
 			if t := m.core.CurrentTerm(); t != nil {
 				return t.Keeper.Table.List()

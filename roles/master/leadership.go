@@ -71,7 +71,7 @@ func (m *Master) runLeader(t *core.Term) {
 	m.wg.Go(func() { forgetNames(m.core, t) })
 	m.wg.Go(func() { copyKeeper{m.core, m.jobs}.keepCopies(t) })
 	m.wg.Go(func() {
-		durableCopies{store: m.core.Store, registry: m.core.Workers, log: m.log, want: m.options.DurableCopies, every: m.options.CopiesEvery}.run(t.Ctx)
+		durableCopies{store: m.core.Store, registry: m.core.Workers, log: m.log, want: m.options.DurableCopies, every: m.options.CopiesEvery, short: &m.underreplicated}.run(t.Ctx)
 	})
 	m.wg.Go(func() { checkLocalFolders(m.core) })
 	m.wg.Go(t.Writeback.Run)

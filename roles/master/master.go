@@ -63,6 +63,8 @@ type Master struct {
 	health        *health.Service
 	readThrough   *readthrough.Service
 
+	underreplicated atomic.Int64 // pending files, see durable_copies.go
+
 	mu struct {
 		sync.Mutex
 		servers []*grpc.Server

@@ -74,7 +74,7 @@ type Options struct {
 	MultipartAfter time.Duration // a multipart upload that gets no part is aborted; 24 h by default
 	TTLEvery       time.Duration // between two looks for files of namespaces whose time is over; 1 h by default
 	CopiesEvery    time.Duration // between two looks for blocks with too many or too few copies; 1 min by default
-	DurableCopies  int           // hosts that are to hold each block of a file that waits to be persisted; 1 by default
+	DurableCopies  int           // hosts that are to hold each block of a file that waits to be persisted; 2 by default
 	SweepEvery     time.Duration // between two looks for what writers left in under file systems, and how old that must be; 24 h by default
 	BacklogChanges int64         // of one mount that its under file system has yet to follow, at which writers wait; 250,000 by default
 	BacklogBytes   int64         // likewise; 256 GiB by default

@@ -55,6 +55,7 @@ type Options struct {
 	SweepEvery       time.Duration  // the same
 	TTLEvery         time.Duration  // the same
 	CopiesEvery      time.Duration  // the same
+	DurableCopies    int            // of masters and clients; 1 by default
 	NameLease        time.Duration  // the same. A client can use a lease only if a write takes less time
 	WorkerTimeout    time.Duration  // a silent worker is lost; half of [Patience] by default
 	ReadThroughRate  int64          // bytes a second that the leader reads for clients without a worker; none by default
@@ -177,7 +178,7 @@ func (c *Cluster) StartMaster(i int) {
 		RootUFS: c.Root, Restore: c.Restore, BlockSize: c.options.BlockSize, StripeSize: c.options.StripeSize, SyncInterval: c.options.SyncInterval,
 		Election: election, Heartbeat: election / 10, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, Patience/2), UFSTimeout: c.timeout(),
 		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
-		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.openUFS(name), SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
+		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, DurableCopies: max(1, c.options.DurableCopies), OpenUFS: c.openUFS(name), SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
 		FollowInterval: c.options.FollowInterval, EventsToken: c.options.EventsToken, ChangesKept: c.options.ChangesKept,
 		NameLease: c.options.NameLease, ReadThroughRate: c.options.ReadThroughRate, Version: "test", Network: c.network(name), Log: c.options.Log,
 	}
@@ -278,6 +279,9 @@ func (c *Cluster) ClientOf(user string) *client.FS {
 // ClientConfig completes the configuration of a client of this cluster.
 func (c *Cluster) ClientConfig(o client.Config) client.Config {
 	o.Masters, o.Network, o.RetryFor, o.Log = c.Addresses(), cmp.Or(o.Network, c.network("client")), cmp.Or(o.RetryFor, Patience), c.options.Log
+	if o.DurableCopies == 0 {
+		o.DurableCopies, o.DurableCopiesMin = c.options.DurableCopies, 1
+	}
 	o.StreamTimeout, o.HedgeAfter = cmp.Or(o.StreamTimeout, c.timeout()), cmp.Or(o.HedgeAfter, c.timeout())
 	return o
 }

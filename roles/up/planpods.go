@@ -16,10 +16,8 @@ import (
 
 // commonProperties are those that every process of the cluster has, from the manifest and then from us.
 func (b *builder) commonProperties() map[string]string {
-	p := maps.Clone(b.runtime.Properties)
-	if p == nil {
-		p = map[string]string{}
-	}
+	p := map[string]string{"goosefs.user.file.replication.durable": "1"} // all workers are on this host
+	maps.Copy(p, b.runtime.Properties)
 	maps.Copy(p, map[string]string{
 		"goosefs.master.rpc.addresses": strings.Join(b.plan.Masters, ","),
 		"goosefs.master.rpc.port":      strconv.Itoa(b.ports.master),

@@ -107,6 +107,7 @@ func (w *Worker) copyFromHolders(ctx context.Context, where *clusterpb.BlockWher
 	err := fmt.Errorf("no worker has block %d: %w", block, syscall.ENOENT)
 	for _, h := range w.wholeHolders(where, length) {
 		if err = w.copyBlock(ctx, h, block); err == nil {
+			w.cache.MarkSpare(block)
 			w.reports.reportNow()
 			return nil
 		}

@@ -161,6 +161,9 @@ func (b *blockSink) commit(ctx context.Context) error {
 	if err != nil {
 		return blockFailed(b.src, b.block, err)
 	}
+	if wire.IsSpareCopy(ctx) {
+		b.worker.cache.MarkSpare(b.block)
+	}
 	b.worker.reports.flush(ctx)
 	return nil
 }

@@ -39,11 +39,25 @@ func newSite(t testing.TB, files string, names ...string) *site {
 		s.boot(name)
 	}
 	for _, name := range names {
-		if state := s.try(name, "systemctl is-system-running --wait"); state != "running" {
-			t.Fatalf("%s is %s\n%s", name, state, s.try(name, "systemctl --failed; journalctl -p 4 --no-pager"))
-		}
+		s.awaitRunning(name)
 	}
 	return s
+}
+
+func (s *site) awaitRunning(name string) {
+	s.t.Helper()
+	if state := s.try(name, "systemctl is-system-running --wait"); state != "running" {
+		s.t.Fatalf("%s is %s\n%s", name, state, s.try(name, "systemctl --failed; journalctl -p 4 --no-pager"))
+	}
+}
+
+// pullPlug ends a host with its disks. To the others it is silent: it closes no connection.
+func (s *site) pullPlug(name string) {
+	s.t.Helper()
+	if err := command("ip", "-n", s.network, "link", "del", name); err != nil {
+		s.t.Fatal(err)
+	}
+	s.powers[name].Kill()
 }
 
 // command runs a command to its end. Its error has what was printed.
@@ -60,8 +74,8 @@ func (s *site) controlGroup(name string) string {
 	s.t.Helper()
 	for _, top := range []string{"/sys/fs/cgroup/unified", "/sys/fs/cgroup"} {
 		if _, err := os.Stat(filepath.Join(top, "cgroup.controllers")); err == nil {
-			group := filepath.Join(top, s.network+"-"+name)
-			program.Need(s.t, os.Mkdir(group, 0o755))
+			group, err := os.MkdirTemp(top, s.network+"-"+name+"-")
+			program.Need(s.t, errors.Join(err, os.Chmod(group, 0o755)))
 			s.t.Cleanup(func() {
 				var below []string
 				filepath.WalkDir(group, func(path string, d os.DirEntry, err error) error {
@@ -114,8 +128,8 @@ func (s *site) boot(name string) {
 	})
 	s.powers[name] = cmd.Process
 	s.awaitInit(name)
-	number := strconv.Itoa(s.inits[name])
-	for _, args := range []string{"link add " + name + " type veth peer name eth0 netns " + number, "link set " + name + " master switch up"} {
+	number, hardware := strconv.Itoa(s.inits[name]), "02:00:00:00:00:"+strings.TrimPrefix(addresses[name], "10.213.8.")
+	for _, args := range []string{"link add " + name + " type veth peer name eth0 address " + hardware + " netns " + number, "link set " + name + " master switch up"} {
 		if err := command("ip", append([]string{"-n", s.network}, strings.Fields(args)...)...); err != nil {
 			t.Fatal(err)
 		}

@@ -16,8 +16,7 @@ import (
 
 var binary = flag.String("program", "", "the program for the tests of join; by default that in the packages")
 
-// joinLoad is a reader and a writer on a mount, until /run/load-end is there. Each file's bytes follow from its name. The writer begins no
-// file while /run/load-pause is there.
+// joinLoad is a reader and a writer on a mount, until /run/load-end is there. Each file's bytes follow from its name.
 const joinLoad = `
 . /in/bytes
 loop() {
@@ -29,10 +28,7 @@ loop() {
 	done
 }
 reads() { dd if=/proc/self/fd/3 iflag=direct bs=1M status=none | cmp - /root/file >&2; }
-writes() {
-	while [ -e /run/load-pause ]; do touch /run/load-paused; sleep 0.1; done
-	bytes $1 | dd of=/mnt/goosefs/data/w$1 conv=fsync bs=1M iflag=fullblock status=none
-}
+writes() { bytes $1 | dd of=/mnt/goosefs/data/w$1 conv=fsync bs=1M iflag=fullblock status=none; }
 exec 3</mnt/goosefs/data/file
 loop reads &
 loop writes &
@@ -61,22 +57,32 @@ func bootWithProgram(t *testing.T, hosts ...string) *site {
 		program.Need(t, err)
 	}
 	program.Need(t, os.Symlink(goosefs, filepath.Join(files, "goosefs")))
-	for name, text := range map[string]string{"load": joinLoad, "bytes": bytesOfFile} {
+	for name, text := range map[string]string{"load": joinLoad, "bytes": bytesOfFile, "plug": plugLoad} {
 		program.Need(t, os.WriteFile(filepath.Join(files, name), []byte(text), 0o644))
 	}
 	s := newSite(t, files, append(hosts, "h1")...)
 	for host := range s.inits {
-		s.run(host, "mv /in/goosefs /usr/local/bin; seq 700000 > /root/file")
+		s.run(host, install)
 	}
 	server, err := os.Open(gateway)
 	program.Need(t, err)
 	defer server.Close()
-	install := s.on("h1", "cat > /srv/gateway; chmod +x /srv/gateway")
-	install.Stdin = server
-	program.Need(t, install.Run())
+	send := s.on("h1", "cat > /srv/gateway; chmod +x /srv/gateway")
+	send.Stdin = server
+	program.Need(t, send.Run())
 	s.run("h1", "mkdir -p /srv/s3/bucket /srv/attributes; cp /root/file /srv/s3/bucket; "+
 		"systemd-run /srv/gateway --access key --secret secret --port 10.213.8.14:9000 --quiet posix --sidecar /srv/attributes /srv/s3")
 	return s
+}
+
+const install = "mv /in/goosefs /usr/local/bin; seq 700000 > /root/file"
+
+// reinstall boots a host of bootWithProgram that has died, with empty disks.
+func (s *site) reinstall(host string) {
+	s.t.Helper()
+	s.boot(host)
+	s.awaitRunning(host)
+	s.run(host, install)
 }
 
 // fromReadme returns the groups of a pattern in the README.
@@ -186,11 +192,8 @@ func TestJoin(t *testing.T) {
 	s.run("m1", "goosefs token --revoke")
 	s.loadGoesOn("with h1")
 
-	// Replace a master. Its host has a worker too, which may hold the one copy of a pending file. So none is pending when the host dies.
-	s.eventually("m2", "touch /run/load-pause; test -e /run/load-paused")
-	s.run("m1", "goosefs fs flush /")
-	s.powers["m3"].Kill()
-	s.run("m2", "rm /run/load-pause")
+	// Replace a master
+	s.pullPlug("m3")
 	s.loadGoesOn("without m3")
 	replace := strings.Replace(join, "m1,m2,m3", "m1,m2,m4", 1)
 	s.giveToken(token, "m4")

@@ -90,7 +90,7 @@ func (r *Registry) Holders(block int64, now time.Time) *clusterpb.BlockWhereabou
 	for _, h := range r.mu.locations.ofBlock(block) {
 		w := r.mu.workers[h.worker]
 		found.Holders = append(found.Holders, &clusterpb.BlockHolder{
-			WorkerId: w.id, Host: w.host, RpcPort: int32(w.port), Live: w.session != nil, Bytes: h.bytes, LastContactMs: now.Sub(w.lastSeen).Milliseconds(), Near: h.near, Leaving: w.departure != nil,
+			WorkerId: w.id, Host: w.host, RpcPort: int32(w.port), Live: w.session != nil && !w.silent, Bytes: h.bytes, LastContactMs: now.Sub(w.lastSeen).Milliseconds(), Near: h.near, Leaving: w.departure != nil,
 		})
 	}
 	slices.SortStableFunc(found.Holders, func(a, b *clusterpb.BlockHolder) int {

@@ -2,6 +2,7 @@ package workers
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"goosefs/wire"
@@ -32,28 +33,53 @@ func (r *Registry) RestoreCopies(files []Unpersisted, want, round int) (ordered 
 	return ordered
 }
 
+// Underreplicated returns those of files that have a block on fewer hosts than [Registry.RestoreCopies] could have it on.
+func (r *Registry) Underreplicated(files []Unpersisted, want int) (short []Unpersisted) {
+	for _, f := range files {
+		r.mu.Lock()
+		for range r.shortBlocksLocked(f, r.wantLocked(f, want)) {
+			short = append(short, f)
+			break
+		}
+		r.mu.Unlock()
+	}
+	return short
+}
+
 // planCopies adds the orders for one file, by worker.
 func (r *Registry) planCopies(f Unpersisted, want, round int, orders map[int64][]*clusterpb.TakeOrder) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	want = max(want, 1)
-	if r.mu.doubled[f.ID] {
-		want = max(want, 2)
-	}
-	for block, holders := range r.mu.locations.ofFile(f.ID) {
-		length := BlockLength(wire.BlockIndex(block), f.BlockSize, f.Length)
-		var have []*worker
-		for _, h := range holders {
-			if w := r.mu.workers[h.worker]; w.session != nil && !h.near && h.bytes == length {
-				have = append(have, w)
-			}
-		}
-		if len(have) == 0 || len(stayingHosts(have)) >= want {
-			continue
-		}
+	want = r.wantLocked(f, want)
+	for block, have := range r.shortBlocksLocked(f, want) {
 		for _, w := range chooseTakers(block, have, r.stayingLocked(), want, round) {
 			if len(orders[w.id]) < takesPerRound {
-				orders[w.id] = append(orders[w.id], &clusterpb.TakeOrder{BlockId: block, Length: length, Copies: int32(want)})
+				orders[w.id] = append(orders[w.id], &clusterpb.TakeOrder{BlockId: block, Length: BlockLength(wire.BlockIndex(block), f.BlockSize, f.Length), Copies: int32(want)})
+			}
+		}
+	}
+}
+
+func (r *Registry) wantLocked(f Unpersisted, want int) int {
+	if r.mu.doubled[f.ID] {
+		return max(want, 2)
+	}
+	return max(want, 1)
+}
+
+// shortBlocksLocked yields the blocks of a file that fewer than want hosts serve while another could take them, with the workers that have them.
+func (r *Registry) shortBlocksLocked(f Unpersisted, want int) iter.Seq2[int64, []*worker] {
+	return func(yield func(int64, []*worker) bool) {
+		for block, holders := range r.mu.locations.ofFile(f.ID) {
+			length := BlockLength(wire.BlockIndex(block), f.BlockSize, f.Length)
+			var have []*worker
+			for _, h := range holders {
+				if w := r.mu.workers[h.worker]; w.serves() && !h.near && h.bytes == length {
+					have = append(have, w)
+				}
+			}
+			if len(have) > 0 && len(stayingHosts(have)) < want && len(chooseTakers(block, have, r.stayingLocked(), want, 0)) > 0 && !yield(block, have) {
+				return
 			}
 		}
 	}
@@ -73,7 +99,7 @@ func stayingHosts(workers []*worker) map[string]bool {
 // chooseTakers chooses among live workers those that are to copy a block, so that want hosts hold it.
 func chooseTakers(block int64, have, live []*worker, want, round int) (takers []*worker) {
 	hosts := stayingHosts(have)
-	able := slices.DeleteFunc(slices.Clone(live), func(w *worker) bool { return !w.takes || w.departure != nil || hosts[w.host] })
+	able := slices.DeleteFunc(slices.Clone(live), func(w *worker) bool { return !w.takes || !w.serves() || w.departure != nil || hosts[w.host] })
 	slices.SortFunc(able, func(a, b *worker) int { return cmp.Compare(ring.Rank(a.id, block), ring.Rank(b.id, block)) })
 	for i := range able {
 		if w := able[(i+round)%len(able)]; len(hosts) < want && !hosts[w.host] {

@@ -55,6 +55,15 @@ func (r *Registry) retiredLocked(w *worker) bool {
 	return false
 }
 
+// loseAtLocked declares the workers at an address lost, because one with other disks has it now. A host that lost power has ended no stream.
+func (r *Registry) loseAtLocked(host string, port int) {
+	for _, w := range r.mu.workers {
+		if w.host == host && w.port == port {
+			w.session = nil
+		}
+	}
+}
+
 // Dismiss stops listing the lost workers at an address, host:port or host, and reports whether there were any. It does nothing if a
 // worker lives there. What they held is remembered, so files that only they have are still reported.
 func (r *Registry) Dismiss(address string) (found bool) {

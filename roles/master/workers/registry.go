@@ -117,6 +117,7 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 		if !ok {
 			return nil, nil
 		}
+		r.loseAtLocked(in.GetHost(), int(in.GetRpcPort()))
 		w = &worker{id: in.GetWorkerId(), slot: slot, kept: make(map[int64]bool)}
 		r.mu.workers[w.id] = w
 	}

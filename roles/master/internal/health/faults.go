@@ -16,6 +16,7 @@ import (
 // The kinds of faults. Clients and alerts know them by these names.
 const (
 	dataAtRisk   = "data_at_risk"
+	fewCopies    = "few_copies"
 	lostWorker   = "lost_worker"
 	silentWorker = "silent_worker"
 	clonedWorker = "cloned_worker"
@@ -31,7 +32,7 @@ const (
 // Count returns the number of faults of each kind, also of those that have none.
 func Count(faults []*clusterpb.Fault) map[string]int {
 	counts := make(map[string]int)
-	for _, kind := range []string{dataAtRisk, lostWorker, silentWorker, clonedWorker, failedDisk, failedSpool, stalledDisk, damagedDisk, source, proxy, slowMount} {
+	for _, kind := range []string{dataAtRisk, fewCopies, lostWorker, silentWorker, clonedWorker, failedDisk, failedSpool, stalledDisk, damagedDisk, source, proxy, slowMount} {
 		counts[kind] = 0
 	}
 	for _, f := range faults {
@@ -50,6 +51,34 @@ func riskFaults(atRisk map[int64]string) (faults []*clusterpb.Fault) {
 			Kind: dataAtRisk, Subject: worker,
 			Problem: fmt.Sprintf("Data is at risk: the only copy of %d file(s) is on worker %s, which cannot serve it.", files[worker], worker),
 			Remedy:  "Bring that worker back with its disks, and do not empty them. goosefs fsadmin report lost lists the files.",
+		})
+	}
+	return faults
+}
+
+// copyFaults takes the number of copies that pending files are to have, and of the files that wait for one. Workers on one host are no fault.
+func copyFaults(workers []*clusterpb.WorkerStatus, want int, short int64) (faults []*clusterpb.Fault) {
+	known, serving := make(map[string]bool), make(map[string]bool)
+	for _, w := range workers {
+		if w.GetDeparture() != nil {
+			continue
+		}
+		if known[w.GetHost()] = true; w.GetLive() && !w.GetSilent() && !w.GetHealth().GetUnfit() {
+			serving[w.GetHost()] = true
+		}
+	}
+	if host := slices.Collect(maps.Keys(serving)); want > 1 && len(known) > 1 && len(host) == 1 {
+		faults = append(faults, &clusterpb.Fault{
+			Kind: fewCopies, Subject: host[0],
+			Problem: fmt.Sprintf("Pending files have one copy: of %d hosts with workers, only %s serves.", len(known), host[0]),
+			Remedy:  "Bring back a worker on another host. It gets the second copies by itself.",
+		})
+	}
+	if short > 0 {
+		faults = append(faults, &clusterpb.Fault{
+			Kind: fewCopies, Subject: "pending files",
+			Problem: fmt.Sprintf("%d pending file(s) have too few copies, which workers are making up.", short),
+			Remedy:  "Wait before you stop a host. If the number does not fall, the other workers have no room: see goosefs fsadmin report capacity.",
 		})
 	}
 	return faults

@@ -34,6 +34,8 @@ type Leader struct {
 	ProbeOnWorkers func(round int64, mounts []metastore.Mount)
 	// AtRisk maps each file whose only copy is on a worker that cannot serve it to that worker's address.
 	AtRisk func() map[int64]string
+	// Copies returns on how many hosts pending files are to be, and how many are on fewer although hosts are there.
+	Copies func() (want int, short int64)
 	// Following describes the queues of events and the background refresh.
 	Following func() Following
 	// Changes counts the commands that this master has committed.
@@ -77,8 +79,10 @@ func (s *Service) CheckHealth(ctx context.Context, req *clusterpb.HealthRequest)
 // Report lists the faults without waiting. It starts a probe of each source that has failed, so that a repair shows in a later report.
 func (s *Service) Report() *clusterpb.HealthReport {
 	workers, mounts, atRisk := s.leader.Workers(), s.leader.Mounts(), s.leader.AtRisk()
+	copies, short := s.leader.Copies()
 	return &clusterpb.HealthReport{FilesAtRisk: int64(len(atRisk)), Changes: s.leader.Changes(), Faults: slices.Concat(
-		riskFaults(atRisk), workerFaults(workers), cloneFaults(s.leader.Clones()), sourceFaults(mounts, s.sources.failing(mounts), workers),
+		riskFaults(atRisk), workerFaults(workers), copyFaults(workers, copies, short), cloneFaults(s.leader.Clones()),
+		sourceFaults(mounts, s.sources.failing(mounts), workers),
 		s.proxies.faults(time.Now()), slowMountFaults(s.leader.Sessions()), s.leader.Following().faults(),
 	)}
 }

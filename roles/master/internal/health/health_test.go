@@ -60,3 +60,23 @@ func TestProxies(t *testing.T) {
 	p.dismiss("p:2", now)
 	want("one has stopped in order, and one was dismissed", "")
 }
+
+func TestFaultsOfCopies(t *testing.T) {
+	a, b := &clusterpb.WorkerStatus{Host: "a", Live: true}, &clusterpb.WorkerStatus{Host: "b", Live: true}
+	for _, c := range []struct {
+		other  *clusterpb.WorkerStatus
+		copies int
+		short  int64
+		want   string
+	}{
+		{b, 2, 0, ""},
+		{&clusterpb.WorkerStatus{Host: "a"}, 2, 0, ""},
+		{&clusterpb.WorkerStatus{Host: "b"}, 1, 0, ""},
+		{&clusterpb.WorkerStatus{Host: "b", Live: true, Silent: true}, 2, 0, "few_copies: Pending files have one copy: of 2 hosts with workers, only a serves."},
+		{b, 2, 3, "few_copies: 3 pending file(s) have too few copies, which workers are making up."},
+	} {
+		if got := problems(copyFaults([]*clusterpb.WorkerStatus{a, c.other}, c.copies, c.short)); got != c.want {
+			t.Errorf("%v, %d copies: got %q, want %q", c.other, c.copies, got, c.want)
+		}
+	}
+}

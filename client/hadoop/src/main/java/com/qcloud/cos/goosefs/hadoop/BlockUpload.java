@@ -38,7 +38,10 @@ final class BlockUpload {
     this.end = end;
   }
 
-  /** Makes the copies that are missing. It waits for workers only while it has fewer than the least. */
+  /**
+   * Makes the copies that are missing. It waits for workers that cannot be reached only while it has fewer than the least, and for full ones
+   * once more than that. One of several copies is on this host.
+   */
   void store() throws IOException {
     boolean durable = type == WritePType.ASYNC_THROUGH;
     int wanted = durable ? client.settings.durableCopies : 1;
@@ -46,10 +49,11 @@ final class BlockUpload {
     String why = "too few workers are registered";
     for (Deadline deadline = null; ; deadline.pause()) {
       boolean hope = false; // that another round ends otherwise
-      List<HostAndPort> ranked = new ArrayList<>(client.workers.live().keySet());
+      boolean full = false;
+      List<HostAndPort> ranked = new ArrayList<>(client.workers.live(wanted).keySet());
       Collections.shuffle(ranked, new Random(Long.reverse(id) ^ id));
-      for (HostAndPort worker : client.workers.failedLast(ranked)) {
-        if (holders.size() >= wanted || holders.stream().anyMatch(h -> h.getHost().equals(worker.getHost()))) {
+      for (HostAndPort worker : client.workers.failedLast(wanted > 1 ? client.workers.localFirst(ranked) : ranked)) {
+        if (holders.size() >= (client.workers.failedLately(worker) ? least : wanted) || holders.stream().anyMatch(h -> h.getHost().equals(worker.getHost()))) {
           continue;
         }
         try {
@@ -62,15 +66,16 @@ final class BlockUpload {
           client.workers.checkHistory(file, e);
           client.workers.noteFailure(worker, e);
           hope |= !e.is("ENOSPC");
+          full |= e.is("ENOSPC");
           why = worker + ": " + (e.is("ENOSPC") ? NO_ROOM : e.getMessage());
         }
       }
-      if (holders.size() >= least) {
+      boolean first = deadline == null;
+      if (holders.size() >= (first && full ? wanted : least)) {
         return;
       }
-      boolean first = deadline == null;
       deadline = first ? new Deadline(client.settings.workerWaitMs) : deadline;
-      if (deadline.passed() || !first && !hope && ranked.size() >= least && holders.isEmpty()) {
+      if (holders.size() < least && (deadline.passed() || !first && !hope && ranked.size() >= least && holders.isEmpty())) {
         String need = least == 1 ? "no worker takes a block" : "a block needs copies on " + least + " hosts (goosefs.user.file.replication.durable)";
         throw new IOException(need + ": " + why);
       }
@@ -121,6 +126,9 @@ final class BlockUpload {
     Metadata headers = Server.pinnedTo(file);
     if (Namespace.isCacheOnly(type)) {
       headers.put(Server.header("goosefs-cache-only"), "1"); // it may stay in memory
+    }
+    if (!holders.isEmpty()) {
+      headers.put(Server.header("goosefs-spare-copy"), "1"); // it is evicted first once the file is stored
     }
     if (waitForRoom) {
       headers.put(Server.header("goosefs-wait-for-room"), "1");

@@ -88,8 +88,9 @@ final class Settings {
         WritePType.CACHE_THROUGH, WritePType.THROUGH, WritePType.ASYNC_THROUGH, WritePType.NONE);
     asksForStore = !text("goosefs.user.file.writetype.default", "").isEmpty() && !Namespace.isCacheOnly(writeType);
     readType = choice("goosefs.user.file.readtype.default", ReadPType.CACHE, ReadPType.NO_CACHE, ReadPType.CACHE, ReadPType.CACHE_PROMOTE);
-    durableCopies = count("goosefs.user.file.replication.durable", 1);
-    durableCopiesMin = Math.min(durableCopies, count("goosefs.user.file.replication.durable.min", durableCopies));
+    String durable = "goosefs.user.file.replication.durable";
+    durableCopies = count(durable, 2);
+    durableCopiesMin = Math.min(durableCopies, count(durable + ".min", text(durable, "").isEmpty() ? 1 : durableCopies));
     shortCircuit = choice("goosefs.user.short.circuit.enabled", true, true, false);
     spoolFolder = Paths.get(text("fs.gfs.buffer.dir", System.getProperty("java.io.tmpdir")));
     String sync = "goosefs.user.file.metadata.sync.interval";

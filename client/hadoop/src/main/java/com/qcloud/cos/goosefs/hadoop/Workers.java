@@ -32,6 +32,7 @@ final class Workers implements AutoCloseable {
 
   private volatile Map<HostAndPort, WorkerStatus> live = Collections.emptyMap();
   private volatile Deadline liveKept = new Deadline(0);
+  private volatile Deadline shortListKept = new Deadline(0);
 
   Workers(Masters masters, Settings settings) {
     this.masters = masters;
@@ -66,6 +67,26 @@ final class Workers implements AutoCloseable {
       liveKept = new Deadline(1000);
     }
     return live;
+  }
+
+  /** A list with fewer hosts than are wanted is believed only for a short time. */
+  Map<HostAndPort, WorkerStatus> live(int wantedHosts) throws IOException {
+    if (shortListKept.passed() && live().keySet().stream().map(HostAndPort::getHost).distinct().count() < wantedHosts) {
+      shortListKept = new Deadline(FAILED_MS);
+      expire();
+    }
+    return live();
+  }
+
+  /** The same workers, with those on this host at the start. */
+  List<HostAndPort> localFirst(Collection<HostAndPort> workers) throws IOException {
+    List<HostAndPort> first = new ArrayList<>();
+    List<HostAndPort> last = new ArrayList<>();
+    for (HostAndPort worker : workers) {
+      (isLocal(worker) ? first : last).add(worker);
+    }
+    first.addAll(last);
+    return first;
   }
 
   /** Has the masters asked again: a worker may have come or gone. */

@@ -23,6 +23,8 @@ type diskFile interface {
 	writeBack(off, n int64)
 	// writeOut hands all bytes to the disk and waits for that. It does not flush the disk's cache.
 	writeOut() error
+	// dropPages takes the bytes that the disk has out of the page cache.
+	dropPages()
 	// punch frees the space of a range, which then reads as zeros.
 	punch(off, n int64) error
 	stat() (diskState, error)
@@ -75,6 +77,8 @@ func (f osFile) writeOut() error {
 		return os.NewSyscallError("sync_file_range", err) // a later Sync would not report it again
 	}
 }
+
+func (f osFile) dropPages() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) } // it is only advice
 
 func (f osFile) punch(off, n int64) error {
 	for {

@@ -13,18 +13,28 @@ const nearClass = -1
 // PutNear is [File.Put] for bytes that another worker has, too.
 func (f *File) PutNear(off int64, p []byte) (kept bool, err error) { return f.put(off, p, true) }
 
-// MarkSpare says that another worker keeps a kept file too. After [Cache.LetGo] it is evicted with the near copies, until it is read. A
-// restart forgets the mark.
+// MarkSpare says that another worker keeps a kept file too, and is the one to read it. It leaves the page cache now, and after [Cache.LetGo]
+// it is evicted with the near copies, until it is read. A restart forgets the mark.
 func (c *Cache) MarkSpare(id int64) {
-	e := c.hold(id)
-	defer c.release(e)
-	if e == nil {
+	c.running.RLock()
+	defer c.running.RUnlock()
+	e := c.lookup(id)
+	if e == nil || c.closed {
 		return
 	}
 	e.mu.Lock()
-	defer e.mu.Unlock()
-	if b := e.mu.body; b != nil && b.kept.Load() {
-		b.spare.Store(true)
+	b := e.mu.body
+	if b == nil || !b.kept.Load() {
+		e.mu.Unlock()
+		return
+	}
+	k := b.pinLocked(0)
+	e.mu.Unlock()
+	defer c.unpin(b, k)
+	b.spare.Store(true)
+	if files, err := c.fds.get(b); err == nil {
+		files.data.dropPages()
+		c.fds.release(files)
 	}
 }
 

@@ -42,7 +42,7 @@ type suspects struct {
 	mu        sync.Mutex
 	lastAsked map[string]time.Time // of each suspect, by address
 	since     map[string]time.Time // the same
-	answers  map[string]bool      // of each suspect: it is slow, or has taken a write since
+	answers   map[string]bool      // of each suspect: it is slow, or has taken a write since
 	answered  map[string]time.Time // when each worker last completed a read or a ping
 	speeds    map[string]*speed    // of workers whose last read was slow, by address
 	comparing bool

@@ -44,7 +44,7 @@ func TestDefaultsAgree(t *testing.T) {
 		"master": {m.WithDefaults(), master.Options{}.WithDefaults(),
 			"Name Masters JournalDir MetaDir RootOptions UFSOptions OutageWait ReadThroughRate SyncInterval FollowInterval BackupDir DailyBackup BackupsRetained Auth Supergroup WebPort Network Conf"},
 		"worker": {w.WithDefaults(), worker.Options{}.WithDefaults(), "Host Port Node Masters Socket Cache Auth Login Supergroup WithoutLeader Network Conf"},
-		"client": {c.WithDefaults(), client.Config{}.WithDefaults(), "Masters Source Network Host Node Login ConnectTimeout SlowFactor"},
+		"client": {c.WithDefaults(), client.Config{}.WithDefaults(), "Masters Source Network Host Node Login ConnectTimeout SlowFactor DurableCopies"},
 		"fuse":   {f, zero, "AllowOther UID GID Prefetch Space WithoutLeader"},
 	} {
 		configured, zero := reflect.ValueOf(each.configured), reflect.ValueOf(each.zero)

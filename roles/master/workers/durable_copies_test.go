@@ -3,14 +3,19 @@ package workers
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
 func TestChooseTakers(t *testing.T) {
 	a, a2, b := &worker{id: 1, host: "a", takes: true}, &worker{id: 2, host: "a", takes: true}, &worker{id: 3, host: "b", takes: true}
 	old, leaves := &worker{id: 4, host: "c"}, &worker{id: 5, host: "d", takes: true, departure: &clusterpb.Departure{}}
-	all := []*worker{a, a2, b, old, leaves}
+	all := []*worker{a, a2, b, old, leaves, {id: 6, host: "e", takes: true, silent: true}}
+	for _, w := range all {
+		w.session = NewSession()
+	}
 	if got := chooseTakers(1, []*worker{a}, all, 5, 0); !slices.Equal(got, []*worker{b}) {
 		t.Errorf("only one on another host can take it: %v", got)
 	}
@@ -37,5 +42,26 @@ func TestRestoreCopies(t *testing.T) {
 	}
 	if take := (<-c.sessions[2].Commands).GetTake()[0]; take.GetBlockId() != block(1) || take.GetLength() != 10 {
 		t.Error(take)
+	}
+}
+
+// A host that lost power has ended no stream. Its copies stop counting when it is back with empty disks.
+func TestCopiesOfAReplacedWorker(t *testing.T) {
+	r, files := New(time.Hour, 8, time.Now()), []Unpersisted{{ID: wire.FileID(1 << 30), Length: 5, BlockSize: 8}}
+	report := func(id int64, host string, changes ...*clusterpb.BlockChange) {
+		r.Report(NewSession(), &clusterpb.WorkerReport{WorkerId: id, Host: host, Takes: true, Changes: changes}, time.Now())
+	}
+	held := &clusterpb.BlockChange{BlockId: wire.BlockID(files[0].ID, 0), Bytes: 5, Kept: true}
+	report(1, "a", held)
+	if short := r.Underreplicated(files, 2); len(short) != 0 {
+		t.Error("there is no host for a second copy")
+	}
+	report(2, "b", held)
+	if short := r.Underreplicated(files, 2); len(short) != 0 {
+		t.Error("two hosts have it")
+	}
+	report(3, "b")
+	if short := r.Underreplicated(files, 2); len(short) != 1 || r.RestoreCopies(short, 2, 0) != 1 {
+		t.Error("the lost copy still counts")
 	}
 }

@@ -101,7 +101,7 @@ FIRST_PACKAGES = $(ANYWAY) $(filter-out $(LATER),$(TESTED))
 
 # The later tests come in two halves, so that a change of the mount need not run the other. The stages *-mounts have the packages whose
 # tests import fuse or a package below it, or have the program mount.
-MOUNT_USERS = . ./fuse ./fuse/% ./shell ./roles $(addprefix ./roles/,bench csi internal/console internal/join internal/secrecy standalone up) \
+MOUNT_USERS = . ./fuse ./fuse/% ./shell ./roles $(addprefix ./roles/,bench csi internal/console internal/guard internal/join internal/secrecy standalone systemd up) \
 	$(addprefix ./test/,baddisk chaos e2e history kernels mount released rights snapshots speed upgrade)
 mounts_of = $(filter $(MOUNT_USERS),$1)
 others_of = $(filter-out $(MOUNT_USERS),$1)

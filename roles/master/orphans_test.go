@@ -25,7 +25,7 @@ func TestOrphansAreKnownWithoutAWalk(t *testing.T) {
 	var sessions []*workers.Session
 	for i := range 3 {
 		files, sessions = append(files, apply(metastore.CreateFile{Path: fmt.Sprint("/", i)})), append(sessions, workers.NewSession())
-		co.Workers.Report(sessions[i], &clusterpb.WorkerReport{WorkerId: int64(i + 1), Changes: []*clusterpb.BlockChange{{BlockId: wire.BlockID(files[i], 0), Bytes: 1}}}, time.Now())
+		co.Workers.Report(sessions[i], &clusterpb.WorkerReport{WorkerId: int64(i + 1), Host: fmt.Sprint(i), Changes: []*clusterpb.BlockChange{{BlockId: wire.BlockID(files[i], 0), Bytes: 1}}}, time.Now())
 	}
 	apply(metastore.Delete{Path: "/1"})
 	co.Workers.FreeOnHolders(o.prune(co))

@@ -77,9 +77,6 @@ func (w *Writer) lend(b LentBlock, done func() error) {
 					block.at, _ = w.addCopies(block.id, b.Length, block.at, func(write func([]byte) error) error {
 						return repeatFrom(source, from, from+b.Length, write)
 					})
-					if len(block.at) < w.wantedCopies() { // the rest is streamed, which holds the writer back
-						w.lent.failed.Store(true)
-					}
 				})
 			}
 			if reply, _, err := w.fs.sockets.request(w.ctx, w.fs, at.Socket, w.fs.cfg.StreamTimeout, req, b.File); !reply.GetStored() {

@@ -48,7 +48,12 @@ func (w *Writer) restore(blocks []*writtenBlock) error {
 		switch {
 		case w.ctx.Err() != nil:
 			return &fs.PathError{Op: "write", Path: w.info.Path, Err: w.ctx.Err()}
-		case len(missing) == 0, !lost && try > resendTries: // the leader adds copies that keep failing
+		case len(missing) == 0:
+			return nil
+		case !lost && try > 1 && w.kind != AsyncThrough && w.refusals.noRoom() != nil:
+			return w.refusals.noRoom()
+		case !lost && (try > resendTries || try > 1 && w.refusals.noRoom() != nil):
+			w.lacksCopy = w.kind == AsyncThrough
 			return nil
 		case w.hasAll() && try <= resendTries, !lost:
 			for _, b := range missing {
@@ -133,30 +138,27 @@ func (w *Writer) cachedBytes(at Location, blocks []int64) map[int64]int64 {
 	return reply.GetBlockCachedBytes()
 }
 
-// topUp writes a block to as many other workers as it lacks. If only full workers could take a spare copy, it waits while the under file
-// systems make room. It does without that copy if they are full of what will never be stored.
+// topUp writes a block to as many other workers as it lacks, and passes over those that are full.
 func (w *Writer) topUp(b missingBlock) error {
-	for short := (room.Shortage{}); ; {
+	for {
 		full := w.refusals.noRoom()
-		err := w.writeAgain(&b)
-		switch again := w.refusals.noRoom(); {
-		case again != full && (err == nil || w.mayPassOver(err)): // another worker may have room
-			continue
-		case err != nil || full == nil || len(b.left) >= w.wantedCopies():
+		if err := w.writeAgain(&b); w.refusals.noRoom() == full || err != nil && !w.mayPassOver(err) {
 			return err
-		case w.kind == AsyncThrough && short.Await(w.ctx, w.fs, w.blockLength(b.id), false):
-			w.refusals.endFull(true)
-		case w.kind == AsyncThrough && short.Idle() && !w.hasFilled():
-			w.refusals.endFull(false)
-		default:
-			return full
 		}
 	}
 }
 
-// hasFilled reports whether a full worker has blocks of this file.
-func (w *Writer) hasFilled() bool {
-	return slices.ContainsFunc(w.blocks, func(b *writtenBlock) bool { return slices.ContainsFunc(b.at, w.refusals.isFull) })
+// LacksCopy reports after [Writer.Finish] whether a host that could be reached has not taken its copy, as when it is full. The file must then
+// not be acknowledged before [FS.AwaitStored] has returned.
+func (w *Writer) LacksCopy() bool { return w.lacksCopy }
+
+// AwaitStored returns when the under file system has a file, if it is to get it. It fails if that has failed for 30 s.
+func (f *FS) AwaitStored(ctx context.Context, path string) error {
+	err := f.Drain(ctx, path, room.StorePatience, nil)
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return unreachable("write", path, syscall.EIO, fmt.Sprintf("%s has one copy, because the other hosts have no room, and is not stored yet: %v", path, err))
 }
 
 // writeAgain makes one attempt at the copies that a block lacks.

@@ -22,20 +22,21 @@ type Writer struct {
 	ctx  context.Context // of the streams
 	end  context.CancelFunc
 
-	length   int64
-	expected int64       // its length; 0: not known
-	start    []byte      // of the file, all of it while it is short, see resend.go
-	source   io.ReaderAt // has all that was written; may be nil
-	block    *copies     // of the block that is being written; nil between two
-	file     *outStream  // of the whole file, to the under file system
-	blocks   []*writtenBlock
-	lent     lentBlocks
-	refusals refusals
-	noSpares bool
-	nocache  bool  // the cache took no more; the file goes on without it
-	err      error // of the first failure
-	closed   bool
-	fills    bool // a file of somebody else
+	length    int64
+	expected  int64       // its length; 0: not known
+	start     []byte      // of the file, all of it while it is short, see resend.go
+	source    io.ReaderAt // has all that was written; may be nil
+	block     *copies     // of the block that is being written; nil between two
+	file      *outStream  // of the whole file, to the under file system
+	blocks    []*writtenBlock
+	lent      lentBlocks
+	refusals  refusals
+	noSpares  bool
+	lacksCopy bool
+	nocache   bool  // the cache took no more; the file goes on without it
+	err       error // of the first failure
+	closed    bool
+	fills     bool // a file of somebody else
 }
 
 // CreateFile makes a new file at path, which must not exist, for writing.
@@ -118,7 +119,7 @@ func (w *Writer) endBlock() {
 	w.block = nil
 }
 
-// topUpLast makes the copies that a block lacks which has just ended. So a writer is held back as soon as workers are full.
+// topUpLast makes the copies that a block lacks which has just ended.
 func (w *Writer) topUpLast() error {
 	if w.block != nil || w.kind.through() || !w.kind.cached() {
 		return nil
@@ -144,7 +145,13 @@ func (w *Writer) continueUncached(err error) error {
 // Close makes the file complete: it has its length, and whoever opens it can read all of it. If it fails the file is
 // cancelled.
 func (w *Writer) Close() error {
-	return w.close(func() error { return w.fs.complete(w.ctx, "complete", w.info.Path, w.length, w.kind) })
+	return w.close(func() error {
+		err := w.fs.complete(w.ctx, "complete", w.info.Path, w.length, w.kind)
+		if err == nil && w.lacksCopy {
+			err = w.fs.AwaitStored(w.ctx, w.info.Path)
+		}
+		return err
+	})
 }
 
 // Finish is Close of a file that somebody else completes: all its bytes are where they are to be.

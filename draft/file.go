@@ -22,6 +22,8 @@ type File struct {
 
 	made atomic.Pointer[NewFile] // how it was made, while it is unannounced; changed with mu held
 
+	lacksCopy atomic.Bool // some bytes do, so the next close or sync waits for the under file system; see [client.Writer.LacksCopy]
+
 	// Guarded by the lock of the set.
 	identity identity
 	opens    int

@@ -111,6 +111,11 @@ func (f *File) publishWith(ctx context.Context, path string, why occasion, by cl
 	if tell := f.files.published; tell != nil && f.info.ID != was {
 		f.unlocked(func() { tell(f) })
 	}
+	if at := f.info.Path; err == nil && why <= syncing && f.stored() && f.stage != removed && f.lacksCopy.Swap(false) {
+		if f.unlocked(func() { err = f.files.fs.AwaitStored(ctx, at) }); err != nil {
+			f.lacksCopy.Store(true)
+		}
+	}
 	return err
 }
 

@@ -212,6 +212,9 @@ func (x *Files) send(ctx context.Context, s shipment) (client.NewBytes, error) {
 		}
 		if err == nil {
 			if err = s.sendRest(t); err == nil {
+				if s.file != nil && t.to.LacksCopy() {
+					s.file.lacksCopy.Store(true)
+				}
 				return client.NewBytes{ID: t.info.ID, Size: size}, nil
 			}
 		}

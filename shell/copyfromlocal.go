@@ -151,5 +151,10 @@ func (x upload) make(ctx context.Context, c cluster, w writing) error {
 	if !stat.Mode().IsRegular() {
 		return faultf("copy", x.from, syscall.EINVAL, "%s was not copied: it is neither a file nor a directory", x.from)
 	}
-	return w.fill(ctx, c, x.to, func(to newFile) error { return pour(to, local, w.buffer) })
+	return w.fill(ctx, c, x.to, func(to newFile) error {
+		if writer, ok := to.(*client.Writer); ok { // so that it outlives a worker
+			writer.ResendFrom(local)
+		}
+		return pour(to, local, w.buffer)
+	})
 }

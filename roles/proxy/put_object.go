@@ -170,6 +170,9 @@ func (q *request) storeReserved(b *body, buffer []byte, n int, ended error, plac
 			err = q.explainFull(err, max(b.length, b.read))
 		}
 	} else if err = commit(lasting, &clusterpb.NewBytes{Id: file.ID, Size: file.Length}); !refused(err) {
+		if err == nil && w.LacksCopy() {
+			err = q.fs.AwaitStored(q.ctx, file.Path)
+		}
 		return err
 	}
 	freeing, cancel := context.WithTimeout(lasting, q.proxy.options.Timeout)

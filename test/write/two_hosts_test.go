@@ -1,9 +1,11 @@
 package write
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -39,25 +41,6 @@ func fewCopies(t *testing.T, f *client.FS) (said string) {
 		}
 	}
 	return said
-}
-
-// fill leaves less than a block free on a worker, while it is the only one.
-func fill(t *testing.T, c *rolestest.Cluster, worker int, kind client.WriteType) {
-	t.Helper()
-	c.StopWorker(1 - worker)
-	c.WaitForWorkers(1)
-	f := c.Client()
-	for path := "/filler"; ; path += "+" {
-		w := create(t, f, path, client.CreateOptions{Type: kind})
-		_, err := w.Write(randomBytes(2, blockSize))
-		if err = errors.Join(err, w.Close()); errors.Is(err, syscall.ENOSPC) {
-			break
-		} else if err != nil {
-			t.Fatal(err)
-		}
-	}
-	c.StartWorker(1 - worker)
-	c.WaitForWorkers(2)
 }
 
 func TestFirstCopyIsOnTheWritersHost(t *testing.T) {
@@ -163,49 +146,85 @@ func TestOneCopyIsMadeUp(t *testing.T) {
 	same(t, c.Client(), "/f", data)
 }
 
-func TestSecondHostIsFull(t *testing.T) {
+// startWithFullHost starts two workers, of which the second has less than a block free.
+func startWithFullHost(t *testing.T) (*rolestest.Cluster, *atomic.Bool) {
+	t.Helper()
+	c, sick := startMoody(t, rolestest.Options{Masters: 1, Workers: 2, BlockSize: blockSize, DurableCopies: 2, Quota: 8 * mib})
+	c.StopWorker(0)
+	c.WaitForWorkers(1)
+	f := c.Client()
+	for path := "/filler"; ; path += "+" {
+		w := create(t, f, path, client.CreateOptions{Type: client.MustCache})
+		_, err := w.Write(randomBytes(2, blockSize))
+		if err = errors.Join(err, w.Close()); errors.Is(err, syscall.ENOSPC) {
+			break
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.StartWorker(0)
+	c.WaitForWorkers(2)
+	return c, sick
+}
+
+func TestSourceStandsInForAFullHost(t *testing.T) {
 	t.Parallel()
-	o, data := rolestest.Options{Masters: 1, Workers: 2, BlockSize: blockSize, DurableCopies: 2, Quota: 8 * mib}, randomBytes(1, 2*blockSize)
-	t.Run("the writer waits for what is pending", func(t *testing.T) {
-		t.Parallel()
-		o := o
-		o.DurableCopies = 1 // or the leader would fill the other worker too
-		c, sick := startMoody(t, o)
+	c, sick := startWithFullHost(t)
+	f, data := c.ClientOn(0), randomBytes(1, 2*blockSize)
+	open := func(path string) *draft.File {
+		d, err := draft.New(f, draft.Options{Dir: t.TempDir()}).Create(t.Context(), path, 0o644)
+		if err == nil {
+			t.Cleanup(d.Close)
+			_, err = d.WriteAt(data, 0)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return d
+	}
+	for _, path := range []string{"/closed", "/synced", "/shared", "/streamed", "/refused"} {
+		var end func(context.Context) error
+		if path == "/streamed" {
+			w := create(t, f, path, client.CreateOptions{Type: client.AsyncThrough})
+			end = func(context.Context) error {
+				_, err := w.Write(data)
+				return errors.Join(err, w.Close())
+			}
+		} else {
+			d := open(path)
+			end = func(ctx context.Context) error {
+				switch path {
+				case "/synced":
+					return d.Sync(ctx, path)
+				case "/shared": // it is published before its close
+					return errors.Join(d.Share(ctx, path), d.Publish(ctx, path))
+				}
+				return d.Publish(ctx, path)
+			}
+		}
 		sick.Store(true)
-		fill(t, c, 1, client.AsyncThrough)
-		f := c.ClientOn(0, func(o *client.Config) { o.DurableCopies, o.DurableCopiesMin = 2, 1 })
-		w, ended := create(t, f, "/f", client.CreateOptions{Type: client.AsyncThrough}), make(chan error)
-		go func() {
-			_, err := w.Write(data)
-			ended <- errors.Join(err, w.Close())
-		}()
-		wait.Until(t, "the first copy is there", func() bool { return c.Workers[0].Used() >= blockSize })
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- end(ctx) }()
+		wait.Until(t, "the source has failed to take "+path, func() bool {
+			b, err := f.Backlog(t.Context(), path, 0)
+			return err == nil && b.Total().Failing > 0
+		})
+		if path == "/refused" {
+			cancel()
+			wants(t, <-ended, syscall.EIO, "has one copy, because the other hosts have no room")
+			return
+		}
+		select {
+		case err := <-ended:
+			t.Fatalf("%s is acknowledged with one copy: %v", path, err)
+		default:
+		}
 		sick.Store(false)
-		if err := <-ended; err != nil {
-			t.Fatal(err)
+		err := <-ended
+		if cancel(); err != nil {
+			t.Fatal(path, err)
 		}
-		if workers, _ := f.Workers(t.Context()); len(workers) != 2 || workers[0].Written != int64(len(data)) || workers[1].Evicted == 0 {
-			t.Errorf("the second worker has made no room: %+v", workers)
-		}
-	})
-	t.Run("it goes on if nothing is", func(t *testing.T) {
-		t.Parallel()
-		c := rolestest.Start(t, o)
-		fill(t, c, 1, client.MustCache)
-		putDraft(t, c.ClientOn(0), client.AsyncThrough, "/f", data)
-		same(t, c.Client(), "/f", data)
-	})
-	t.Run("a file that has filled it fails", func(t *testing.T) {
-		t.Parallel()
-		c := rolestest.Start(t, o)
-		fill(t, c, 1, client.MustCache)
-		f := c.ClientOn(0)
-		if err := f.Remove(t.Context(), "/filler", client.RemoveOptions{}); err != nil {
-			t.Fatal(err)
-		}
-		wait.Until(t, "a block is free", func() bool { return c.Workers[1].Used() < o.Quota-3*blockSize/2 })
-		w := create(t, f, "/f", client.CreateOptions{Type: client.AsyncThrough})
-		_, err := w.Write(randomBytes(1, 4*blockSize))
-		wants(t, errors.Join(err, w.Close()), syscall.ENOSPC, "no room")
-	})
+		inFolder(t, c, path, data)
+	}
 }

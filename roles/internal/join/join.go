@@ -99,6 +99,9 @@ func (h *host) plan(ctx context.Context, r request, dry bool) (p plan, err error
 	if p.security, err = h.secure(ctx, p.setup, p.currentMode(p.before, p.running), p.restored, dry); err != nil {
 		return p, err
 	}
+	if r.key != "" && !p.security.credential && p.typedMode == "" {
+		return p, errors.New("no certificate authority comes from this backup, so the cluster would have no TLS: give a token as --token-file, or -D" + modeProperty + "=OFF")
+	}
 	p.security.sealed = p.security.sealed || p.restored.key != nil
 	p.configure(p.security)
 	own, err := os.Executable()

@@ -23,7 +23,7 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image release test test-all test-rest announce suite program short short-mounts short-rest stress short-modules pages long long-mounts long-modules quick clients compile format check unit race race-mounts sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes kubernetes-upgrade upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image release test test-all test-rest announce suite program short short-mounts short-rest stress short-modules pages long long-mounts long-modules quick clients compile format check unit race race-mounts sim mutants writeback writeback-profiles chaos half-dead plug write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes kubernetes-upgrade upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.7.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -245,7 +245,11 @@ test-hadoop: prepare jar
 # systemd installs the package on four hosts, each a systemd in namespaces of its own, and runs a cluster there; needs root.
 systemd:
 	ARCHES=amd64 $(MAKE) packages
-	$(TEST) -timeout 30m -v ./test/hosts -packages $(CURDIR)/dist
+	$(TEST) -timeout 30m -v ./test/hosts -packages $(CURDIR)/dist -deaths 1
+
+# plug has three joined hosts die with their disks, one after the other, in about 3 minutes; needs root. SEED=2 chooses another story.
+plug: program
+	$(GO) test -count=1 -v -run TestPullThePlug ./test/hosts -program $(abspath $(PROGRAM)) -seed $(or $(SEED),1)
 
 # old-kernels runs a share of the tests with only the abilities of Linux 4.18, and one on Debian's kernel under emulation; needs root.
 OLD_MOUNT := WritesAreLikeLocalOnes ChangesAreSeenOnAllMounts RandomCalls PathOfAMovedDirectory OpenFileLosesItsName MappingFollowsGrowth \

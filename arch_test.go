@@ -85,7 +85,7 @@ var mayImport = map[string][]string{
 	"internal/seekahead":              {},
 	"internal/shares":                 {},
 	"fuse":                            {"internal/listing", "internal/memory", "internal/activity", "client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache", "internal/kernel", "internal/namesonly", "internal/linkscope"},
-	"shell":                           {"internal/dropped", "internal/shorthand", "internal/listing", "internal/linkscope", "internal/activity", "internal/hits", "client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant", "internal/pathlist"},
+	"shell":                           {"internal/portcheck", "internal/dropped", "internal/shorthand", "internal/listing", "internal/linkscope", "internal/activity", "internal/hits", "client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant", "internal/pathlist"},
 	"client":                          {"internal/dropped", "internal/listing", "internal/uploads", "internal/blockcodec", "internal/room", "internal/activity", "internal/hits", "wire", "filelock", "internal/coherence", "internal/extent", "internal/lane", "internal/pack", "internal/pagecache", "internal/pki", "internal/limits", "internal/history", "internal/pathlist", "internal/portcheck"},
 	"manifest":                        {"conf"},
 	"accounts":                        {},

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/portcheck"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -43,6 +44,11 @@ func (p prober) host() string {
 // needs reports whether the prober has to reach a port. Only other masters need a journal's.
 func (p prober) needs(to port) bool {
 	return to.use != "journal" || p.kind == "master" && p.address != to.of.address
+}
+
+// ignores reports whether a failure is none. Workers connect to masters, so those need not know a worker's name.
+func (p prober) ignores(to port, why string) bool {
+	return p.kind == "master" && to.of.kind == "worker" && why == portcheck.Unresolved
 }
 
 func chooseProbers(masters []client.Master, workers []client.Worker, skip map[string]bool) []prober {
@@ -134,7 +140,7 @@ func (s *session) printClosedPorts(ctx context.Context, c cluster, kind string, 
 	for _, to := range ports {
 		var from, reasons []string
 		for i, p := range probers {
-			if why := closed[i][to.address]; why != "" {
+			if why := closed[i][to.address]; why != "" && !p.ignores(to, why) {
 				from, reasons = append(from, p.host()), append(reasons, why)
 			}
 		}

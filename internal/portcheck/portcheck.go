@@ -18,6 +18,9 @@ import (
 // dialWithin lets one lost packet be sent again.
 const dialWithin = 2500 * time.Millisecond
 
+// Unresolved is the reason for a host whose name is not known.
+const Unresolved = "the name does not resolve"
+
 // Closed connects to each address, and sends nothing. It returns why that failed, by address. A failure that says nothing of the port is left out.
 func Closed(ctx context.Context, network wire.Network, addrs []string) map[string]string {
 	if secured, ok := network.(*wire.TLS); ok {
@@ -46,7 +49,7 @@ func Closed(ctx context.Context, network wire.Network, addrs []string) map[strin
 
 func reason(err error) string {
 	if _, unresolved := errors.AsType[*net.DNSError](err); unresolved {
-		return "the name does not resolve"
+		return Unresolved
 	}
 	errno, _ := errors.AsType[syscall.Errno](err)
 	switch errno {

@@ -12,7 +12,10 @@ import (
 	"goosefs/test/program"
 )
 
-var plugSeed = flag.Uint64("seed", 1, "chooses the order of the hosts, the moments and the files of TestPullThePlug")
+var (
+	plugSeed   = flag.Uint64("seed", 1, "chooses the order of the hosts, the moments and the files of TestPullThePlug")
+	plugDeaths = flag.Int("deaths", 3, "how many of its three hosts die")
+)
 
 // plugLoad is a writer and a reader on the mount, which never pause. Each file's bytes follow from its name and size. They report to a file on h1,
 // since their own host will lose its disks. check compares the files of that report with those in a folder.
@@ -92,7 +95,7 @@ func TestPullThePlug(t *testing.T) {
 	start := func(host string, life int) {
 		lives[host] = fmt.Sprintf("%s-%d", host, life)
 		s.eventually(host, allActive+"; python3 -c 'import socket; socket.create_connection((\"h1\", 7000))'")
-		s.run(host, fmt.Sprintf("systemd-run --unit=load python3 /in/plug %s %d", lives[host], *plugSeed))
+		s.run(host, fmt.Sprintf("systemd-run --unit=load --nice=10 python3 /in/plug %s %d", lives[host], *plugSeed))
 	}
 	goOn := func(steps int) {
 		for _, life := range lives {
@@ -104,7 +107,7 @@ func TestPullThePlug(t *testing.T) {
 	}
 	note := func(event string) { t.Log(time.Now().Format(time.TimeOnly), event) }
 	rng := rand.New(rand.NewPCG(*plugSeed, 0))
-	for _, i := range rng.Perm(len(hosts)) {
+	for _, i := range rng.Perm(len(hosts))[:*plugDeaths] {
 		host := hosts[i]
 		goOn(10 + rng.IntN(20))
 		note(host + " dies")

@@ -146,6 +146,7 @@ func (r *release) checkExpiry() {
 		_, err := os.Stat(filepath.Join(r.home, "store/ttl/team", user, "old"))
 		return err == nil
 	}
+	wait.NoError(r.t, "a master leads", func() error { return r.command("fs", "masterInfo").Run() })
 	wait.Until(r.t, "ann's file has expired", func() bool { return !stored("ann") })
 	r.run("fs", "flush")
 	if r.run("fs", "test", "-e", "/ttl/team/bob/old"); !stored("bob") {

@@ -14,8 +14,8 @@ import (
 // This file decides how many copies a block gets, and where.
 //
 // A write fails with fewer than [Writer.leastCopies], and does not complete with fewer than [Writer.wantedCopies]. The latter follows the
-// hosts that can be reached, so it drops when one dies. A worker that is only full still counts: the source then takes its place, see
-// [Writer.LacksCopy]. All copies of an [AsyncThrough] block but one are spare, and are evicted first when the file is stored.
+// hosts that can be reached, so it drops when one dies. A worker that is only full still counts: unless it makes room, the source takes its
+// place, see [Writer.LacksCopy]. All copies of an [AsyncThrough] block but one are spare, and are evicted first when the file is stored.
 
 // shortListFor is how long a list of workers is believed that is too short for all copies.
 const shortListFor = 5 * time.Second
@@ -213,4 +213,11 @@ func (r *refusals) noRoom() error {
 		return nil
 	}
 	return r.full[len(r.full)-1]
+}
+
+// forgetFull has the full workers asked again.
+func (r *refusals) forgetFull() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.full = nil
 }

@@ -13,6 +13,7 @@ import (
 	"goosefs/internal/limits"
 	"goosefs/internal/room"
 	"goosefs/wire"
+	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -25,6 +26,10 @@ import (
 const (
 	answerWithin  = 5 * time.Second // a worker says what it has, if it is reached
 	reachedWithin = time.Second     // by a connection that was lost, which need not mean that the worker is dead
+
+	// spareRoomWait is how long a file waits at most for room on a second host, before the source takes the place of that copy. A large
+	// one may never get any, if small ones take it first.
+	spareRoomWait = time.Minute
 )
 
 // writtenBlock is a block that workers have answered for.
@@ -138,23 +143,47 @@ func (w *Writer) cachedBytes(at Location, blocks []int64) map[int64]int64 {
 	return reply.GetBlockCachedBytes()
 }
 
-// topUp writes a block to as many other workers as it lacks, and passes over those that are full.
+// topUp writes a block to as many other workers as it lacks, and passes over those that stay full.
 func (w *Writer) topUp(b missingBlock) error {
-	for {
+	for short := (room.Shortage{}); ; {
 		full := w.refusals.noRoom()
-		if err := w.writeAgain(&b); w.refusals.noRoom() == full || err != nil && !w.mayPassOver(err) {
+		err := w.writeAgain(&b)
+		switch {
+		case w.refusals.noRoom() != full && (err == nil || w.mayPassOver(err)): // another worker may have room
+		case err != nil || full == nil || len(b.left) >= w.wantedCopies() || !w.awaitRoom(&short, w.blockLength(b.id)):
 			return err
+		default:
+			w.refusals.forgetFull()
 		}
 	}
+}
+
+// awaitRoom waits while the backlog makes room for a spare copy, and reports whether full workers are to be asked again. Behind a long
+// backlog, room comes sooner than the source takes the file. A short one makes none.
+func (w *Writer) awaitRoom(short *room.Shortage, needed int64) bool {
+	if w.kind != AsyncThrough || w.roomWaited >= spareRoomWait {
+		return false
+	}
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(w.ctx, spareRoomWait-w.roomWaited)
+	defer cancel()
+	backlog, err := w.fs.Backlog(ctx, "/", 0)
+	if err != nil || backlog.Total().Bytes <= needed+w.info.BlockSize || !short.Await(ctx, w.fs, needed, false) {
+		w.roomWaited = spareRoomWait
+		return false
+	}
+	w.roomWaited += time.Since(began)
+	return true
 }
 
 // LacksCopy reports after [Writer.Finish] whether a host that could be reached has not taken its copy, as when it is full. The file must then
 // not be acknowledged before [FS.AwaitStored] has returned.
 func (w *Writer) LacksCopy() bool { return w.lacksCopy }
 
-// AwaitStored returns when the under file system has a file, if it is to get it. It fails if that has failed for 30 s.
+// AwaitStored returns when the under file system has a file, if it is to get it. The file passes the backlog. The call fails if the
+// under file system has failed for 30 s.
 func (f *FS) AwaitStored(ctx context.Context, path string) error {
-	err := f.Drain(ctx, path, room.StorePatience, nil)
+	err := f.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true, Awaited: true}, room.StorePatience, nil)
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

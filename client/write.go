@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"syscall"
+	"time"
 
 	"goosefs/internal/history"
 	"goosefs/wire/pb"
@@ -37,6 +38,8 @@ type Writer struct {
 	err       error // of the first failure
 	closed    bool
 	fills     bool // a file of somebody else
+
+	roomWaited time.Duration // of [spareRoomWait]
 }
 
 // CreateFile makes a new file at path, which must not exist, for writing.

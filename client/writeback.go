@@ -166,7 +166,11 @@ func (f *FS) Flush(ctx context.Context, path string, progress func(Backlog)) err
 // Drain is [FS.Flush] that also gives up with a [*StuckError] when changes have failed for as long as patience, and none has arrived
 // meanwhile. A negative patience has no end.
 func (f *FS) Drain(ctx context.Context, path string, patience time.Duration, progress func(Backlog)) error {
-	req := &clusterpb.BacklogRequest{Path: path, Flush: true}
+	return f.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true}, patience, progress)
+}
+
+func (f *FS) drain(ctx context.Context, req *clusterpb.BacklogRequest, patience time.Duration, progress func(Backlog)) error {
+	path := req.Path
 	var before int64    // changes that were left in the last round
 	var since time.Time // when one last arrived, or none failed
 	for {

@@ -87,7 +87,7 @@ type Interruptible interface {
 
 type awaitedKey struct{}
 
-// Awaited returns a context whose [Bucket.SendPut] does not queue behind the files that no program waits for.
+// Awaited returns a context whose puts and parts do not queue behind the files that no program waits for.
 func Awaited(ctx context.Context) context.Context { return context.WithValue(ctx, awaitedKey{}, true) }
 
 // IsAwaited reports whether a context is of [Awaited].

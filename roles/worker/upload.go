@@ -98,6 +98,9 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 	}
 	defer src.Release()
 	ctx = memory.WithPool(ctx, w.uploads.memory)
+	if order.GetAwaited() {
+		ctx = uploads.Awaited(ctx)
+	}
 	switch bucket, is := src.UFS().(uploads.Bucket); {
 	case order.GetPut() == nil && len(order.GetRanges()) == 0:
 		err = w.fill(ctx, src, from, order.GetParts(), told)

@@ -33,8 +33,5 @@ func sendPut(ctx context.Context, bucket uploads.Bucket, order *clusterpb.Upload
 		}
 	}
 	guarded := ufs.WithGuard(link.WithPatience(ctx, link.Patience{}), guard)
-	if order.GetAwaited() {
-		guarded = uploads.Awaited(guarded)
-	}
 	return bucket.SendPut(guarded, order.GetPut(), func(p []byte) error { return from.read(ctx, p, 0) })
 }

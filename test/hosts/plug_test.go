@@ -91,6 +91,14 @@ func TestPullThePlug(t *testing.T) {
 	s.run("m1", mountBucket+"/data s3://bucket/")
 	s.run("h1", "touch /srv/report; systemd-run python3 /in/plug collect")
 	s.limitBucket("add")
+	defer func() {
+		if t.Failed() {
+			t.Log("the last files, and the slowest\n" + s.try("h1", "tail /srv/report; sort -rnk4 /srv/report | sed 12q"))
+			for _, host := range hosts {
+				t.Log(host, s.try(host, "timeout 10 goosefs fsadmin report capacity; journalctl --no-pager -n 20"))
+			}
+		}
+	}()
 	lives := make(map[string]string) // by host, the folder of its writer
 	start := func(host string, life int) {
 		lives[host] = fmt.Sprintf("%s-%d", host, life)
@@ -150,13 +158,14 @@ func (s *site) limitBucket(verb string) {
 	}
 }
 
-// awaitSteps returns when a host's writer and reader have each done so many more files. Nobody may have failed.
+// awaitSteps returns when a host's writer and reader have each done so many more files. Nobody may have failed. It waits three minutes: the
+// writers outrun the bucket, and once the caches are full a large file may wait a minute for room, and then for the bucket.
 func (s *site) awaitSteps(life string, steps int) {
 	s.t.Helper()
 	for _, step := range []string{"wrote", "read"} {
 		count := "grep -c '^" + step + " .* " + life + "$' /srv/report"
 		had, _ := strconv.Atoi(s.try("h1", count))
-		s.eventually("h1", fmt.Sprintf("[ $(%s) -ge %d ] || grep ^failed /srv/report", count, had+steps))
+		s.run("h1", fmt.Sprintf("for i in $(seq 900); do [ $(%s) -lt %d ] && ! grep ^failed /srv/report || exit 0; sleep 0.2; done; exit 1", count, had+steps))
 	}
 	s.run("h1", "! grep ^failed /srv/report")
 }

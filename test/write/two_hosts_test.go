@@ -3,6 +3,8 @@ package write
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,6 +15,8 @@ import (
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
+	"goosefs/ufs"
+	"goosefs/ufs/scheme"
 )
 
 // These tests are of the default: two copies, and one while no more hosts can be reached.
@@ -150,11 +154,17 @@ func TestOneCopyIsMadeUp(t *testing.T) {
 func startWithFullHost(t *testing.T) (*rolestest.Cluster, *atomic.Bool) {
 	t.Helper()
 	c, sick := startMoody(t, rolestest.Options{Masters: 1, Workers: 2, BlockSize: blockSize, DurableCopies: 2, Quota: 8 * mib})
+	fillSecondHost(t, c, client.MustCache)
+	return c, sick
+}
+
+func fillSecondHost(t *testing.T, c *rolestest.Cluster, kind client.WriteType) {
+	t.Helper()
 	c.StopWorker(0)
 	c.WaitForWorkers(1)
 	f := c.Client()
 	for path := "/filler"; ; path += "+" {
-		w := create(t, f, path, client.CreateOptions{Type: client.MustCache})
+		w := create(t, f, path, client.CreateOptions{Type: kind})
 		_, err := w.Write(randomBytes(2, blockSize))
 		if err = errors.Join(err, w.Close()); errors.Is(err, syscall.ENOSPC) {
 			break
@@ -164,7 +174,64 @@ func startWithFullHost(t *testing.T) (*rolestest.Cluster, *atomic.Bool) {
 	}
 	c.StartWorker(0)
 	c.WaitForWorkers(2)
-	return c, sick
+}
+
+func TestSecondHostMakesRoom(t *testing.T) {
+	t.Parallel()
+	c, sick := startMoody(t, rolestest.Options{Masters: 1, Workers: 2, BlockSize: blockSize, Quota: 8 * mib}) // the leader makes no second copies
+	sick.Store(true)
+	fillSecondHost(t, c, client.AsyncThrough)
+	f := c.ClientOn(0, func(o *client.Config) { o.DurableCopies, o.DurableCopiesMin = 2, 1 })
+	w, ended := create(t, f, "/f", client.CreateOptions{Type: client.AsyncThrough}), make(chan error)
+	go func() {
+		_, err := w.Write(randomBytes(1, 2*blockSize))
+		ended <- errors.Join(err, w.Close())
+	}()
+	wait.Until(t, "the first copy is there", func() bool { return c.Workers[0].Used() >= blockSize })
+	sick.Store(false)
+	if err := <-ended; err != nil || w.LacksCopy() {
+		t.Errorf("the second host has not got its copy; %v", err)
+	}
+}
+
+// congested is an under file system that does not get on with the files of the folder backlog.
+type congested struct{ ufs.UFS }
+
+func (c congested) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
+	if strings.Contains(name, "backlog/") {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return c.UFS.Create(ctx, name, mode)
+}
+
+// A second host is full when the backlog is long. The file that waits for the source instead must not wait for that backlog.
+func TestFileWithOneCopyPassesTheBacklog(t *testing.T) {
+	t.Parallel()
+	c := rolestest.Start(t, rolestest.Options{
+		Masters: 1, Workers: 2, BlockSize: blockSize, DurableCopies: 2, Quota: 8 * mib,
+		OpenUFS: func(uri string, options map[string]string) (ufs.UFS, string, error) {
+			u, kind, err := scheme.Open(uri, options)
+			return congested{u}, kind, err
+		},
+	})
+	fillSecondHost(t, c, client.MustCache)
+	f, data := c.ClientOn(0), randomBytes(1, blockSize)
+	for i := range 70 { // more than write-back tries at once
+		put(t, f, fmt.Sprint("/backlog/", i), []byte("x"), client.CreateOptions{Recursive: true, Type: client.AsyncThrough})
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	_ = f.Flush(ctx, "/backlog", func(client.Backlog) { cancel() }) // they have begun
+	w, ended := create(t, f, "/f", client.CreateOptions{Type: client.AsyncThrough}), make(chan error, 1)
+	go func() {
+		_, err := w.Write(data)
+		ended <- errors.Join(err, w.Close())
+	}()
+	wait.Until(t, "the file is closed", func() bool { return len(ended) > 0 })
+	if err := <-ended; err != nil {
+		t.Fatal(err)
+	}
+	inFolder(t, c, "/f", data)
 }
 
 func TestSourceStandsInForAFullHost(t *testing.T) {

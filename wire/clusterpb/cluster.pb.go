@@ -2584,7 +2584,7 @@ type UploadOrder struct {
 	Put           []byte                 `protobuf:"bytes,6,opt,name=put,proto3" json:"put,omitempty"`          // a request of a bucket that lacks only the bytes of the file
 	Ranges        []*PartRange           `protobuf:"bytes,7,rep,name=ranges,proto3" json:"ranges,omitempty"`    // only these bytes, each as a part of the upload
 	Early         bool                   `protobuf:"varint,8,opt,name=early,proto3" json:"early,omitempty"`     // nobody waits for them yet
-	Awaited       bool                   `protobuf:"varint,9,opt,name=awaited,proto3" json:"awaited,omitempty"` // a program waits for the put
+	Awaited       bool                   `protobuf:"varint,9,opt,name=awaited,proto3" json:"awaited,omitempty"` // a program waits for the file
 	Stored        bool                   `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"`  // the under file system has the version, and can copy its ranges
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

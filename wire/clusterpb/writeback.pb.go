@@ -81,6 +81,7 @@ type BacklogRequest struct {
 	Unstored      bool                   `protobuf:"varint,5,opt,name=unstored,proto3" json:"unstored,omitempty"`                    // also tell what under file systems cannot hold
 	NeedsRoom     bool                   `protobuf:"varint,6,opt,name=needs_room,json=needsRoom,proto3" json:"needs_room,omitempty"` // the caches are full: if no bytes are pending, store a file that its writer has not closed yet
 	Dropped       *DroppedQuery          `protobuf:"bytes,7,opt,name=dropped,proto3" json:"dropped,omitempty"`                       // tell of dropped writes instead
+	Awaited       bool                   `protobuf:"varint,8,opt,name=awaited,proto3" json:"awaited,omitempty"`                      // a program waits for this flush, so its changes pass the others
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +163,13 @@ func (x *BacklogRequest) GetDropped() *DroppedQuery {
 		return x.Dropped
 	}
 	return nil
+}
+
+func (x *BacklogRequest) GetAwaited() bool {
+	if x != nil {
+		return x.Awaited
+	}
+	return false
 }
 
 type DroppedQuery struct {
@@ -934,7 +942,7 @@ var File_cluster_writeback_proto protoreflect.FileDescriptor
 
 const file_cluster_writeback_proto_rawDesc = "" +
 	"\n" +
-	"\x17cluster/writeback.proto\x12\x12goosefs.cluster.v1\"\xda\x01\n" +
+	"\x17cluster/writeback.proto\x12\x12goosefs.cluster.v1\"\xf4\x01\n" +
 	"\x0eBacklogRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05flush\x18\x02 \x01(\bR\x05flush\x12\x13\n" +
@@ -943,7 +951,8 @@ const file_cluster_writeback_proto_rawDesc = "" +
 	"\bunstored\x18\x05 \x01(\bR\bunstored\x12\x1d\n" +
 	"\n" +
 	"needs_room\x18\x06 \x01(\bR\tneedsRoom\x12:\n" +
-	"\adropped\x18\a \x01(\v2 .goosefs.cluster.v1.DroppedQueryR\adropped\"8\n" +
+	"\adropped\x18\a \x01(\v2 .goosefs.cluster.v1.DroppedQueryR\adropped\x12\x18\n" +
+	"\aawaited\x18\b \x01(\bR\aawaited\"8\n" +
 	"\fDroppedQuery\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
 	"\x05point\x18\x02 \x01(\tR\x05point\"\x90\x02\n" +

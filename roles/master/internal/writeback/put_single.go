@@ -23,7 +23,7 @@ type holder struct {
 // Send implements [uploads.Holder].
 func (h holder) Send(request []byte) (string, error) {
 	t, k := h.try, h.task
-	answer, err := t.sendOrder(k, h.worker, func(o *clusterpb.UploadOrder) { o.Put, o.Cache, o.Awaited = request, t.keepsWhole(k), t.urgent(k) })
+	answer, err := t.sendOrder(k, h.worker, func(o *clusterpb.UploadOrder) { o.Put, o.Cache = request, t.keepsWhole(k) })
 	return answer.GetReceipt(), err
 }
 

@@ -125,7 +125,7 @@ func (l *Log) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clus
 	upTo := cmp.Or(req.GetUpTo(), l.Store.LastRecord())
 	all, err := l.pendingAt(ctx, req.GetPath(), upTo)
 	if err == nil && req.GetFlush() && len(all)+len(orphans) > 0 {
-		if err = l.flush(ctx, slices.Concat(all, orphans), req.GetUpTo() == 0); err == nil {
+		if err = l.flush(ctx, slices.Concat(all, orphans), req.GetUpTo() == 0, req.GetAwaited()); err == nil {
 			all, err = l.pendingAt(ctx, req.GetPath(), upTo)
 		}
 	}
@@ -158,13 +158,16 @@ func (l *Log) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clus
 	return report, err
 }
 
-// flush starts changes now, and waits a moment for them. With retry, those that have failed are tried again.
-func (l *Log) flush(ctx context.Context, all []*pending, retry bool) error {
+// flush starts changes now, and waits a moment for them. With retry, those that have failed are tried again. Awaited ones pass the backlog.
+func (l *Log) flush(ctx context.Context, all []*pending, retry, awaited bool) error {
 	l.mu.Lock()
 	for _, p := range slices.Backward(all) {
 		l.hurryLocked(p.Mount, p.Seq)
 		if retry {
 			l.retryLocked(p.Seq)
+		}
+		if awaited {
+			_ = l.urgeLocked(p.Seq, 0, false) // the report has the failure
 		}
 	}
 	l.mu.Unlock()

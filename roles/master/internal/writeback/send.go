@@ -80,6 +80,7 @@ func (t *try) sendOrder(k *task, worker int64, set func(*clusterpb.UploadOrder))
 	if err != nil {
 		return nil, err
 	}
+	body.Awaited = t.urgent(k)
 	o := &order{worker: worker, file: k.File, needless: func() bool { return t.needless(k) }}
 	if set(body); body.Put != nil {
 		o.confirm = func() error { return t.confirm() }

@@ -113,10 +113,14 @@ func (l *Log) pathOf(r *metastore.Record) string { return l.Store.PathsOf(r)[0] 
 func (l *Log) await(ctx context.Context, seq uint64) error { return l.awaitRecord(ctx, seq, false) }
 
 func (l *Log) awaitRecord(ctx context.Context, seq uint64, patient bool) error {
-	return l.until(ctx, func(since uint64) (bool, error) {
+	err := l.until(ctx, func(since uint64) (bool, error) {
 		r, _ := l.Store.Record(seq)
 		return r == nil, l.urgeLocked(seq, since, patient)
 	})
+	if err != nil {
+		return err
+	}
+	return l.looks.awaitFinish(ctx, seq) // or the caller's next comparison with the store would skip the path
 }
 
 // AwaitPath returns when the store has followed all earlier changes of a path, and of those above and below it. The end of the latest one

@@ -42,6 +42,7 @@ type flight struct {
 
 // outcome is what a look must know of a record that ends.
 type outcome struct {
+	seq     uint64
 	paths   []string
 	moves   bool // what is below them is elsewhere now
 	rereads bool // their directories are to be read again
@@ -187,6 +188,24 @@ func (ls *looks) finish(f *flight, actual []outcome) {
 	}
 	delete(ls.inFlight, f)
 	close(f.finished)
+}
+
+// awaitFinish returns when no outcome of a record is in flight. A look that begins then does not omit its paths.
+func (ls *looks) awaitFinish(ctx context.Context, seq uint64) error {
+	var finished []chan struct{}
+	ls.mu.Lock()
+	for f := range ls.inFlight {
+		if slices.ContainsFunc(f.outcomes, func(o outcome) bool { return o.seq == seq }) {
+			finished = append(finished, f.finished)
+		}
+	}
+	ls.mu.Unlock()
+	for _, c := range finished {
+		if err := awaitClosed(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // committed tells the looks of an outcome afterwards. The caller has held the whole gate since before the commit, so no tell has overlapped.

@@ -160,3 +160,18 @@ func TestTellWaitsOnlyForWhatMaySpoilIt(t *testing.T) {
 		}
 	}
 }
+
+// The store shows that a record is over before its commit has returned. Who has waited for it must not look earlier than that.
+func TestLookAfterAnAwaitedRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ls, ended := newLooks(), []outcome{{seq: 7, paths: []string{"/d/f"}}}
+		f, _ := ls.publish(ended)
+		if err := ls.awaitFinish(t.Context(), 8); err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(time.Second, func() { ls.finish(f, ended) })
+		if err := ls.awaitFinish(t.Context(), 7); err != nil || ls.settled(ls.add("/d"), "/d/f") {
+			t.Errorf("the look omits the path; %v", err)
+		}
+	})
+}

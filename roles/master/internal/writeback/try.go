@@ -275,7 +275,7 @@ func (l *Log) outcomesOf(list []metastore.Step) (ended []outcome, sent []int64) 
 			continue
 		}
 		ended = append(ended, outcome{
-			paths: l.Store.PathsOf(r), moves: r.Dir && r.Kind != metastore.Attributes && s.Kind != metastore.Stall,
+			seq: s.Seq, paths: l.Store.PathsOf(r), moves: r.Dir && r.Kind != metastore.Attributes && s.Kind != metastore.Stall,
 			rereads: s.Stale || s.Kind != metastore.Settle || r.Kind == metastore.Move && r.Unchecked,
 		})
 		if s.Kind == metastore.Settle && r.Bytes() > 0 && l.Store.Content(r.File) == nil {

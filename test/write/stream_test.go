@@ -109,7 +109,11 @@ func TestUploadFollowsItsFile(t *testing.T) {
 				b.flush()
 				b.want(c.keys[0], data, c.versions)
 				b.wantKeys(slices.Sorted(slices.Values(c.keys))...)
-				b.wantSent(len(data) + 2*mib)
+				again := 2 * mib
+				if name == "new leader" { // the receipt of a part in flight is lost with the leader, however much of it was sent
+					again += standin.LeastPart
+				}
+				b.wantSent(len(data) + again)
 			})
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/grant"
 	"goosefs/internal/listing"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -108,6 +109,7 @@ func (f *FS) listPages(ctx context.Context, req *pb.ListStatusPRequest, o StatOp
 			}
 		}
 		if err == io.EOF {
+			grant.Receive(ctx, stream.Trailer())
 			err = nil
 		}
 		return struct{}{}, err

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"time"
 
+	"goosefs/internal/grant"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 )
 
 // Mkdir makes the directory path, here and, unless o.CacheOnly, in the under file system.
@@ -30,7 +32,9 @@ func (f *FS) NewDirectory(ctx context.Context, path string, mode uint32) (Info, 
 	call, done := f.changing(f.quietly(ctx), path)
 	sent := time.Now()
 	reply, err := callLeader(call, f, "mkdir", path, func(ctx context.Context, conn *grpc.ClientConn) (*pb.GetStatusPResponse, error) {
-		reply, err := clusterpb.NewWritesClient(conn).MakeDirectory(ctx, req)
+		var trailer metadata.MD
+		reply, err := clusterpb.NewWritesClient(conn).MakeDirectory(ctx, req, grpc.Trailer(&trailer))
+		grant.Receive(ctx, trailer)
 		if err != nil && errors.Is(wire.FromStatus("mkdir", path, err), errors.ErrUnsupported) { // an older master
 			_, err = pb.NewFileSystemMasterClientServiceClient(conn).CreateDirectory(ctx, req)
 		}

@@ -21,6 +21,12 @@ type Attributes struct {
 // SetAttributes changes owner, group, permission bits and times of path. The under file system gets the bits and the time of
 // modification.
 func (f *FS) SetAttributes(ctx context.Context, path string, a Attributes) error {
+	_, err := f.ChangeAttributes(ctx, path, a)
+	return err
+}
+
+// ChangeAttributes is SetAttributes that, with a.Quiet, returns what the path is afterwards. The Info is zero if the masters do not say.
+func (f *FS) ChangeAttributes(ctx context.Context, path string, a Attributes) (Info, error) {
 	o := &pb.SetAttributePOptions{Owner: a.Owner, Group: a.Group, Recursive: &a.Recursive, CommonOptions: newOperation()}
 	if a.Mode != nil {
 		o.Mode = modeOf(*a.Mode)
@@ -33,7 +39,11 @@ func (f *FS) SetAttributes(ctx context.Context, path string, a Attributes) error
 	if a.Quiet {
 		ctx = f.quietly(ctx)
 	}
-	return change(ctx, f.files("setattribute", path).SetAttribute, req)
+	reply, err := f.files("setattribute", path).SetAttribute(ctx, req)
+	if reply.GetFileInfo() == nil {
+		return Info{}, err
+	}
+	return infoOf(reply.GetFileInfo()), nil
 }
 
 func unixMilli(t *time.Time) *int64 {

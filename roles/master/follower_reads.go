@@ -168,5 +168,6 @@ func (s *fileService) followerList(ctx context.Context, p string, o *pb.ListStat
 	case !s.mayAnswer(page.Dir, max) || !s.core.Metadata.ListingFresh(page.Dir, max):
 		return s.core.NotLeader()
 	}
+	grantListed(ctx, s.core, page, max)
 	return s.sendPage(page, read.Cursor, send)
 }

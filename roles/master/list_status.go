@@ -49,6 +49,9 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 		}
 		return err
 	}
+	if declinesListing(ctx, s.core, req.GetPath(), read.Max) {
+		return nil
+	}
 	end := s.core.Metadata.BeginListing(req.GetPath(), read.Max)
 	page, err := s.core.Metadata.Read(ctx, req.GetPath(), read)
 	if err != nil {
@@ -56,6 +59,7 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 	}
 	err = s.sendPage(page, read.Cursor, stream.Send)
 	end(page, err == nil)
+	grantListed(ctx, s.core, page, read.Max)
 	return err
 }
 

@@ -12,11 +12,12 @@ func (s *writesService) MakeDirectory(ctx context.Context, req *pb.CreateDirecto
 	if _, err := s.CreateDirectory(ctx, req); err != nil {
 		return nil, err
 	}
+	grantNew(ctx, s.core, req.GetPath())
 	return s.describeChanged(req.GetPath(), true), nil
 }
 
 // describeChanged tells a caller what its change has left at a path; nothing if another kind of entry, or none, is there by now.
-func (s *writesService) describeChanged(path string, dir bool) *pb.GetStatusPResponse {
+func (s *fileService) describeChanged(path string, dir bool) *pb.GetStatusPResponse {
 	r, err := s.core.Store.Resolve(path)
 	if err != nil || r.Inode == nil || r.Inode.Dir != dir {
 		return &pb.GetStatusPResponse{}

@@ -12,6 +12,7 @@ import (
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire"
 	"goosefs/wire/pb"
 )
 
@@ -66,7 +67,11 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 		CacheOnly: set.Mode == nil && set.ModTime == nil && len(o.GetSetXattr())+len(o.GetRemoveXattr()) == 0,
 		Command:   func(h metastore.Header) writeback.Command { set.Header = h; return set },
 	})
-	return &pb.SetAttributePResponse{}, err
+	reply := &pb.SetAttributePResponse{}
+	if err == nil && r.Inode != nil && wire.IsQuiet(ctx) { // no invalidation makes the caller ask
+		reply.FileInfo = s.describeChanged(set.Path, r.Inode.Dir).GetFileInfo()
+	}
+	return reply, err
 }
 
 // loadTreeToChange loads all names that a recursive change of a path is to reach, and checks the caller's rights to them.

@@ -5134,7 +5134,9 @@ func (x *ReverseResolvePResponse) GetGoosefsPath() string {
 }
 
 type SetAttributePResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Ours: what the path is afterwards, for a caller that has asked for no invalidation.
+	FileInfo      *FileInfo `protobuf:"bytes,1000,opt,name=fileInfo" json:"fileInfo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5167,6 +5169,13 @@ func (x *SetAttributePResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use SetAttributePResponse.ProtoReflect.Descriptor instead.
 func (*SetAttributePResponse) Descriptor() ([]byte, []int) {
 	return file_grpc_file_system_master_proto_rawDescGZIP(), []int{75}
+}
+
+func (x *SetAttributePResponse) GetFileInfo() *FileInfo {
+	if x != nil {
+		return x.FileInfo
+	}
+	return nil
 }
 
 type SetAttributePOptions struct {
@@ -8735,8 +8744,9 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\x16ReverseResolvePRequest\x12\x16\n" +
 	"\x06ufsUri\x18\x01 \x01(\tR\x06ufsUri\";\n" +
 	"\x17ReverseResolvePResponse\x12 \n" +
-	"\vgoosefsPath\x18\x01 \x01(\tR\vgoosefsPath\"\x17\n" +
-	"\x15SetAttributePResponse\"\xe2\x06\n" +
+	"\vgoosefsPath\x18\x01 \x01(\tR\vgoosefsPath\"`\n" +
+	"\x15SetAttributePResponse\x12G\n" +
+	"\bfileInfo\x18\xe8\a \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\bfileInfo\"\xe2\x06\n" +
 	"\x14SetAttributePOptions\x12\x1c\n" +
 	"\tpersisted\x18\x01 \x01(\bR\tpersisted\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -9306,157 +9316,158 @@ var file_grpc_file_system_master_proto_depIdxs = []int32{
 	75,  // 85: com.qcloud.cos.goosefs.grpc.file.FileSystemCommand.commandOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemCommandOptions
 	10,  // 86: com.qcloud.cos.goosefs.grpc.file.RenamePOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
 	80,  // 87: com.qcloud.cos.goosefs.grpc.file.RenamePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.RenamePOptions
-	161, // 88: com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.mode:type_name -> com.qcloud.cos.goosefs.grpc.PMode
-	10,  // 89: com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
-	1,   // 90: com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.readPType:type_name -> com.qcloud.cos.goosefs.grpc.file.ReadPType
-	0,   // 91: com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.writePType:type_name -> com.qcloud.cos.goosefs.grpc.file.WritePType
-	157, // 92: com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.setXattr:type_name -> com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.SetXattrEntry
-	85,  // 93: com.qcloud.cos.goosefs.grpc.file.SetAttributePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions
-	10,  // 94: com.qcloud.cos.goosefs.grpc.file.SetAclPOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
-	7,   // 95: com.qcloud.cos.goosefs.grpc.file.SetAclPRequest.action:type_name -> com.qcloud.cos.goosefs.grpc.file.SetAclAction
-	55,  // 96: com.qcloud.cos.goosefs.grpc.file.SetAclPRequest.entries:type_name -> com.qcloud.cos.goosefs.grpc.file.PAclEntry
-	88,  // 97: com.qcloud.cos.goosefs.grpc.file.SetAclPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.SetAclPOptions
-	10,  // 98: com.qcloud.cos.goosefs.grpc.file.ScheduleAsyncPersistencePOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
-	91,  // 99: com.qcloud.cos.goosefs.grpc.file.ScheduleAsyncPersistencePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.ScheduleAsyncPersistencePOptions
-	10,  // 100: com.qcloud.cos.goosefs.grpc.file.StartSyncPOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
-	94,  // 101: com.qcloud.cos.goosefs.grpc.file.StartSyncPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.StartSyncPOptions
-	10,  // 102: com.qcloud.cos.goosefs.grpc.file.StopSyncPOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
-	97,  // 103: com.qcloud.cos.goosefs.grpc.file.StopSyncPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.StopSyncPOptions
-	10,  // 104: com.qcloud.cos.goosefs.grpc.file.UnmountPOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
-	100, // 105: com.qcloud.cos.goosefs.grpc.file.UnmountPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.UnmountPOptions
-	10,  // 106: com.qcloud.cos.goosefs.grpc.file.DeleteNamespacePOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
-	103, // 107: com.qcloud.cos.goosefs.grpc.file.DeleteNamespacePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.DeleteNamespacePOptions
-	161, // 108: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions.mode:type_name -> com.qcloud.cos.goosefs.grpc.PMode
-	10,  // 109: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
-	1,   // 110: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions.readPType:type_name -> com.qcloud.cos.goosefs.grpc.file.ReadPType
-	0,   // 111: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions.writePType:type_name -> com.qcloud.cos.goosefs.grpc.file.WritePType
-	2,   // 112: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions.ttlAction:type_name -> com.qcloud.cos.goosefs.grpc.file.TtlAction
-	106, // 113: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions
-	62,  // 114: com.qcloud.cos.goosefs.grpc.file.UfsInfo.properties:type_name -> com.qcloud.cos.goosefs.grpc.file.MountPOptions
-	62,  // 115: com.qcloud.cos.goosefs.grpc.file.UpdateMountPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.MountPOptions
-	8,   // 116: com.qcloud.cos.goosefs.grpc.file.UpdateUfsModePOptions.ufsMode:type_name -> com.qcloud.cos.goosefs.grpc.file.UfsPMode
-	112, // 117: com.qcloud.cos.goosefs.grpc.file.UpdateUfsModePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.UpdateUfsModePOptions
-	115, // 118: com.qcloud.cos.goosefs.grpc.file.GetStateLockHoldersPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.GetStateLockHoldersPOptions
-	167, // 119: com.qcloud.cos.goosefs.grpc.file.GetDelegationTokenPResponse.token:type_name -> com.qcloud.cos.goosefs.proto.security.DelegationToken
-	167, // 120: com.qcloud.cos.goosefs.grpc.file.RenewDelegationTokenPRequest.token:type_name -> com.qcloud.cos.goosefs.proto.security.DelegationToken
-	167, // 121: com.qcloud.cos.goosefs.grpc.file.RenewDelegationTokenPResponse.token:type_name -> com.qcloud.cos.goosefs.proto.security.DelegationToken
-	167, // 122: com.qcloud.cos.goosefs.grpc.file.CancelDelegationTokenPRequest.token:type_name -> com.qcloud.cos.goosefs.proto.security.DelegationToken
-	10,  // 123: com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
-	161, // 124: com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPOptions.mode:type_name -> com.qcloud.cos.goosefs.grpc.PMode
-	0,   // 125: com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPOptions.writeType:type_name -> com.qcloud.cos.goosefs.grpc.file.WritePType
-	0,   // 126: com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPOptions.defaultWriteType:type_name -> com.qcloud.cos.goosefs.grpc.file.WritePType
-	126, // 127: com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPOptions
-	78,  // 128: com.qcloud.cos.goosefs.grpc.file.FileSystemHeartbeatPResponse.command:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemCommand
-	140, // 129: com.qcloud.cos.goosefs.grpc.file.FileSystemHeartbeatPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemHeartbeatPOptions
-	58,  // 130: com.qcloud.cos.goosefs.grpc.file.GetFileInfoPResponse.fileInfo:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	143, // 131: com.qcloud.cos.goosefs.grpc.file.GetFileInfoPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.GetFileInfoPOptions
-	146, // 132: com.qcloud.cos.goosefs.grpc.file.GetPersistenceStateBatchPResponse.entries:type_name -> com.qcloud.cos.goosefs.grpc.file.PersistenceStateBatchEntry
-	108, // 133: com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPResponse.ufsInfo:type_name -> com.qcloud.cos.goosefs.grpc.file.UfsInfo
-	149, // 134: com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPOptions
-	74,  // 135: com.qcloud.cos.goosefs.grpc.file.GetMountTablePResponse.MountPointsEntry.value:type_name -> com.qcloud.cos.goosefs.grpc.file.MountPointInfo
-	11,  // 136: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CheckAccess:input_type -> com.qcloud.cos.goosefs.grpc.file.CheckAccessPRequest
-	16,  // 137: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CheckConsistency:input_type -> com.qcloud.cos.goosefs.grpc.file.CheckConsistencyPRequest
-	22,  // 138: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CommitLocation:input_type -> com.qcloud.cos.goosefs.grpc.file.CommitLocationPRequest
-	19,  // 139: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CompleteFile:input_type -> com.qcloud.cos.goosefs.grpc.file.CompleteFilePRequest
-	26,  // 140: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateDirectory:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest
-	29,  // 141: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateFile:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateFilePRequest
-	35,  // 142: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Free:input_type -> com.qcloud.cos.goosefs.grpc.file.FreePRequest
-	60,  // 143: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetFilePath:input_type -> com.qcloud.cos.goosefs.grpc.file.GetFilePathPRequest
-	71,  // 144: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetMountPoint:input_type -> com.qcloud.cos.goosefs.grpc.file.GetMountPointPRequest
-	73,  // 145: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetMountTable:input_type -> com.qcloud.cos.goosefs.grpc.file.GetMountTablePRequest
-	44,  // 146: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetSyncPathList:input_type -> com.qcloud.cos.goosefs.grpc.file.GetSyncPathListPRequest
-	38,  // 147: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStatus:input_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPRequest
-	39,  // 148: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStatusBatch:input_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusBatchPRequest
-	47,  // 149: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ListStatus:input_type -> com.qcloud.cos.goosefs.grpc.file.ListStatusPRequest
-	63,  // 150: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Mount:input_type -> com.qcloud.cos.goosefs.grpc.file.MountPRequest
-	32,  // 151: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Remove:input_type -> com.qcloud.cos.goosefs.grpc.file.DeletePRequest
-	81,  // 152: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Rename:input_type -> com.qcloud.cos.goosefs.grpc.file.RenamePRequest
-	82,  // 153: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ReverseResolve:input_type -> com.qcloud.cos.goosefs.grpc.file.ReverseResolvePRequest
-	92,  // 154: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ScheduleAsyncPersistence:input_type -> com.qcloud.cos.goosefs.grpc.file.ScheduleAsyncPersistencePRequest
-	89,  // 155: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetAcl:input_type -> com.qcloud.cos.goosefs.grpc.file.SetAclPRequest
-	86,  // 156: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetAttribute:input_type -> com.qcloud.cos.goosefs.grpc.file.SetAttributePRequest
-	95,  // 157: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StartSync:input_type -> com.qcloud.cos.goosefs.grpc.file.StartSyncPRequest
-	98,  // 158: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StopSync:input_type -> com.qcloud.cos.goosefs.grpc.file.StopSyncPRequest
-	101, // 159: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Unmount:input_type -> com.qcloud.cos.goosefs.grpc.file.UnmountPRequest
-	109, // 160: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateMount:input_type -> com.qcloud.cos.goosefs.grpc.file.UpdateMountPRequest
-	113, // 161: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateUfsMode:input_type -> com.qcloud.cos.goosefs.grpc.file.UpdateUfsModePRequest
-	116, // 162: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStateLockHolders:input_type -> com.qcloud.cos.goosefs.grpc.file.GetStateLockHoldersPRequest
-	66,  // 163: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateNamespace:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateNamespacePRequest
-	69,  // 164: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateNamespace:input_type -> com.qcloud.cos.goosefs.grpc.file.UpdateNamespacePRequest
-	104, // 165: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.DeleteNamespace:input_type -> com.qcloud.cos.goosefs.grpc.file.DeleteNamespacePRequest
-	50,  // 166: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ListNamespace:input_type -> com.qcloud.cos.goosefs.grpc.file.ListNamespacePRequest
-	53,  // 167: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StatNamespace:input_type -> com.qcloud.cos.goosefs.grpc.file.StatNamespacePRequest
-	107, // 168: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetNamespaceAttribute:input_type -> com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePRequest
-	118, // 169: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.RemoveBlocks:input_type -> com.qcloud.cos.goosefs.grpc.file.RemoveBlocksPRequest
-	120, // 170: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetDelegationToken:input_type -> com.qcloud.cos.goosefs.grpc.file.GetDelegationTokenPRequest
-	122, // 171: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.RenewDelegationToken:input_type -> com.qcloud.cos.goosefs.grpc.file.RenewDelegationTokenPRequest
-	124, // 172: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CancelDelegationToken:input_type -> com.qcloud.cos.goosefs.grpc.file.CancelDelegationTokenPRequest
-	127, // 173: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateSymlink:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPRequest
-	129, // 174: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetLinkTarget:input_type -> com.qcloud.cos.goosefs.grpc.file.GetLinkTargetPRequest
-	131, // 175: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.checkPersistenceDone:input_type -> com.qcloud.cos.goosefs.grpc.file.CheckPersistenceDonePRequest
-	133, // 176: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.retryFailedPersistence:input_type -> com.qcloud.cos.goosefs.grpc.file.RetryFailedPersistencePRequest
-	135, // 177: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.countFailedPersistence:input_type -> com.qcloud.cos.goosefs.grpc.file.CountFailedPersistencePRequest
-	137, // 178: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.listFailedPersistence:input_type -> com.qcloud.cos.goosefs.grpc.file.ListFailedPersistencePRequest
-	141, // 179: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.FileSystemHeartbeat:input_type -> com.qcloud.cos.goosefs.grpc.file.FileSystemHeartbeatPRequest
-	144, // 180: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetFileInfo:input_type -> com.qcloud.cos.goosefs.grpc.file.GetFileInfoPRequest
-	145, // 181: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetPersistenceStateBatch:input_type -> com.qcloud.cos.goosefs.grpc.file.GetPersistenceStateBatchPRequest
-	150, // 182: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetUfsInfo:input_type -> com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPRequest
-	144, // 183: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterJobService.GetFileInfo:input_type -> com.qcloud.cos.goosefs.grpc.file.GetFileInfoPRequest
-	150, // 184: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterJobService.GetUfsInfo:input_type -> com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPRequest
-	12,  // 185: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CheckAccess:output_type -> com.qcloud.cos.goosefs.grpc.file.CheckAccessPResponse
-	14,  // 186: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CheckConsistency:output_type -> com.qcloud.cos.goosefs.grpc.file.CheckConsistencyPResponse
-	23,  // 187: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CommitLocation:output_type -> com.qcloud.cos.goosefs.grpc.file.CommitLocationPResponse
-	17,  // 188: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CompleteFile:output_type -> com.qcloud.cos.goosefs.grpc.file.CompleteFilePResponse
-	24,  // 189: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateDirectory:output_type -> com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPResponse
-	27,  // 190: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateFile:output_type -> com.qcloud.cos.goosefs.grpc.file.CreateFilePResponse
-	33,  // 191: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Free:output_type -> com.qcloud.cos.goosefs.grpc.file.FreePResponse
-	59,  // 192: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetFilePath:output_type -> com.qcloud.cos.goosefs.grpc.file.GetFilePathPResponse
-	70,  // 193: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetMountPoint:output_type -> com.qcloud.cos.goosefs.grpc.file.GetMountPointPResponse
-	72,  // 194: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetMountTable:output_type -> com.qcloud.cos.goosefs.grpc.file.GetMountTablePResponse
-	43,  // 195: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetSyncPathList:output_type -> com.qcloud.cos.goosefs.grpc.file.GetSyncPathListPResponse
-	36,  // 196: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStatus:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
-	40,  // 197: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStatusBatch:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusBatchPResponse
-	45,  // 198: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ListStatus:output_type -> com.qcloud.cos.goosefs.grpc.file.ListStatusPResponse
-	61,  // 199: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Mount:output_type -> com.qcloud.cos.goosefs.grpc.file.MountPResponse
-	30,  // 200: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Remove:output_type -> com.qcloud.cos.goosefs.grpc.file.DeletePResponse
-	79,  // 201: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Rename:output_type -> com.qcloud.cos.goosefs.grpc.file.RenamePResponse
-	83,  // 202: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ReverseResolve:output_type -> com.qcloud.cos.goosefs.grpc.file.ReverseResolvePResponse
-	90,  // 203: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ScheduleAsyncPersistence:output_type -> com.qcloud.cos.goosefs.grpc.file.ScheduleAsyncPersistencePResponse
-	87,  // 204: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetAcl:output_type -> com.qcloud.cos.goosefs.grpc.file.SetAclPResponse
-	84,  // 205: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetAttribute:output_type -> com.qcloud.cos.goosefs.grpc.file.SetAttributePResponse
-	93,  // 206: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StartSync:output_type -> com.qcloud.cos.goosefs.grpc.file.StartSyncPResponse
-	96,  // 207: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StopSync:output_type -> com.qcloud.cos.goosefs.grpc.file.StopSyncPResponse
-	99,  // 208: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Unmount:output_type -> com.qcloud.cos.goosefs.grpc.file.UnmountPResponse
-	110, // 209: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateMount:output_type -> com.qcloud.cos.goosefs.grpc.file.UpdateMountPResponse
-	111, // 210: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateUfsMode:output_type -> com.qcloud.cos.goosefs.grpc.file.UpdateUfsModePResponse
-	114, // 211: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStateLockHolders:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStateLockHoldersPResponse
-	64,  // 212: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateNamespace:output_type -> com.qcloud.cos.goosefs.grpc.file.CreateNamespacePResponse
-	67,  // 213: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateNamespace:output_type -> com.qcloud.cos.goosefs.grpc.file.UpdateNamespacePResponse
-	102, // 214: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.DeleteNamespace:output_type -> com.qcloud.cos.goosefs.grpc.file.DeleteNamespacePResponse
-	48,  // 215: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ListNamespace:output_type -> com.qcloud.cos.goosefs.grpc.file.ListNamespacePResponse
-	51,  // 216: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StatNamespace:output_type -> com.qcloud.cos.goosefs.grpc.file.StatNamespacePResponse
-	105, // 217: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetNamespaceAttribute:output_type -> com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePResponse
-	119, // 218: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.RemoveBlocks:output_type -> com.qcloud.cos.goosefs.grpc.file.RemoveBlocksPResponse
-	121, // 219: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetDelegationToken:output_type -> com.qcloud.cos.goosefs.grpc.file.GetDelegationTokenPResponse
-	123, // 220: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.RenewDelegationToken:output_type -> com.qcloud.cos.goosefs.grpc.file.RenewDelegationTokenPResponse
-	125, // 221: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CancelDelegationToken:output_type -> com.qcloud.cos.goosefs.grpc.file.CancelDelegationTokenPResponse
-	128, // 222: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateSymlink:output_type -> com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPResponse
-	130, // 223: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetLinkTarget:output_type -> com.qcloud.cos.goosefs.grpc.file.GetLinkTargetPResponse
-	132, // 224: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.checkPersistenceDone:output_type -> com.qcloud.cos.goosefs.grpc.file.CheckPersistenceDonePResponse
-	134, // 225: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.retryFailedPersistence:output_type -> com.qcloud.cos.goosefs.grpc.file.RetryFailedPersistencePResponse
-	136, // 226: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.countFailedPersistence:output_type -> com.qcloud.cos.goosefs.grpc.file.CountFailedPersistencePResponse
-	138, // 227: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.listFailedPersistence:output_type -> com.qcloud.cos.goosefs.grpc.file.ListFailedPersistencePResponse
-	139, // 228: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.FileSystemHeartbeat:output_type -> com.qcloud.cos.goosefs.grpc.file.FileSystemHeartbeatPResponse
-	142, // 229: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetFileInfo:output_type -> com.qcloud.cos.goosefs.grpc.file.GetFileInfoPResponse
-	147, // 230: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetPersistenceStateBatch:output_type -> com.qcloud.cos.goosefs.grpc.file.GetPersistenceStateBatchPResponse
-	148, // 231: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetUfsInfo:output_type -> com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPResponse
-	142, // 232: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterJobService.GetFileInfo:output_type -> com.qcloud.cos.goosefs.grpc.file.GetFileInfoPResponse
-	148, // 233: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterJobService.GetUfsInfo:output_type -> com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPResponse
-	185, // [185:234] is the sub-list for method output_type
-	136, // [136:185] is the sub-list for method input_type
-	136, // [136:136] is the sub-list for extension type_name
-	136, // [136:136] is the sub-list for extension extendee
-	0,   // [0:136] is the sub-list for field type_name
+	58,  // 88: com.qcloud.cos.goosefs.grpc.file.SetAttributePResponse.fileInfo:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	161, // 89: com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.mode:type_name -> com.qcloud.cos.goosefs.grpc.PMode
+	10,  // 90: com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
+	1,   // 91: com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.readPType:type_name -> com.qcloud.cos.goosefs.grpc.file.ReadPType
+	0,   // 92: com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.writePType:type_name -> com.qcloud.cos.goosefs.grpc.file.WritePType
+	157, // 93: com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.setXattr:type_name -> com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.SetXattrEntry
+	85,  // 94: com.qcloud.cos.goosefs.grpc.file.SetAttributePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions
+	10,  // 95: com.qcloud.cos.goosefs.grpc.file.SetAclPOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
+	7,   // 96: com.qcloud.cos.goosefs.grpc.file.SetAclPRequest.action:type_name -> com.qcloud.cos.goosefs.grpc.file.SetAclAction
+	55,  // 97: com.qcloud.cos.goosefs.grpc.file.SetAclPRequest.entries:type_name -> com.qcloud.cos.goosefs.grpc.file.PAclEntry
+	88,  // 98: com.qcloud.cos.goosefs.grpc.file.SetAclPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.SetAclPOptions
+	10,  // 99: com.qcloud.cos.goosefs.grpc.file.ScheduleAsyncPersistencePOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
+	91,  // 100: com.qcloud.cos.goosefs.grpc.file.ScheduleAsyncPersistencePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.ScheduleAsyncPersistencePOptions
+	10,  // 101: com.qcloud.cos.goosefs.grpc.file.StartSyncPOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
+	94,  // 102: com.qcloud.cos.goosefs.grpc.file.StartSyncPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.StartSyncPOptions
+	10,  // 103: com.qcloud.cos.goosefs.grpc.file.StopSyncPOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
+	97,  // 104: com.qcloud.cos.goosefs.grpc.file.StopSyncPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.StopSyncPOptions
+	10,  // 105: com.qcloud.cos.goosefs.grpc.file.UnmountPOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
+	100, // 106: com.qcloud.cos.goosefs.grpc.file.UnmountPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.UnmountPOptions
+	10,  // 107: com.qcloud.cos.goosefs.grpc.file.DeleteNamespacePOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
+	103, // 108: com.qcloud.cos.goosefs.grpc.file.DeleteNamespacePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.DeleteNamespacePOptions
+	161, // 109: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions.mode:type_name -> com.qcloud.cos.goosefs.grpc.PMode
+	10,  // 110: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
+	1,   // 111: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions.readPType:type_name -> com.qcloud.cos.goosefs.grpc.file.ReadPType
+	0,   // 112: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions.writePType:type_name -> com.qcloud.cos.goosefs.grpc.file.WritePType
+	2,   // 113: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions.ttlAction:type_name -> com.qcloud.cos.goosefs.grpc.file.TtlAction
+	106, // 114: com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePOptions
+	62,  // 115: com.qcloud.cos.goosefs.grpc.file.UfsInfo.properties:type_name -> com.qcloud.cos.goosefs.grpc.file.MountPOptions
+	62,  // 116: com.qcloud.cos.goosefs.grpc.file.UpdateMountPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.MountPOptions
+	8,   // 117: com.qcloud.cos.goosefs.grpc.file.UpdateUfsModePOptions.ufsMode:type_name -> com.qcloud.cos.goosefs.grpc.file.UfsPMode
+	112, // 118: com.qcloud.cos.goosefs.grpc.file.UpdateUfsModePRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.UpdateUfsModePOptions
+	115, // 119: com.qcloud.cos.goosefs.grpc.file.GetStateLockHoldersPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.GetStateLockHoldersPOptions
+	167, // 120: com.qcloud.cos.goosefs.grpc.file.GetDelegationTokenPResponse.token:type_name -> com.qcloud.cos.goosefs.proto.security.DelegationToken
+	167, // 121: com.qcloud.cos.goosefs.grpc.file.RenewDelegationTokenPRequest.token:type_name -> com.qcloud.cos.goosefs.proto.security.DelegationToken
+	167, // 122: com.qcloud.cos.goosefs.grpc.file.RenewDelegationTokenPResponse.token:type_name -> com.qcloud.cos.goosefs.proto.security.DelegationToken
+	167, // 123: com.qcloud.cos.goosefs.grpc.file.CancelDelegationTokenPRequest.token:type_name -> com.qcloud.cos.goosefs.proto.security.DelegationToken
+	10,  // 124: com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPOptions.commonOptions:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptions
+	161, // 125: com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPOptions.mode:type_name -> com.qcloud.cos.goosefs.grpc.PMode
+	0,   // 126: com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPOptions.writeType:type_name -> com.qcloud.cos.goosefs.grpc.file.WritePType
+	0,   // 127: com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPOptions.defaultWriteType:type_name -> com.qcloud.cos.goosefs.grpc.file.WritePType
+	126, // 128: com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPOptions
+	78,  // 129: com.qcloud.cos.goosefs.grpc.file.FileSystemHeartbeatPResponse.command:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemCommand
+	140, // 130: com.qcloud.cos.goosefs.grpc.file.FileSystemHeartbeatPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.FileSystemHeartbeatPOptions
+	58,  // 131: com.qcloud.cos.goosefs.grpc.file.GetFileInfoPResponse.fileInfo:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	143, // 132: com.qcloud.cos.goosefs.grpc.file.GetFileInfoPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.GetFileInfoPOptions
+	146, // 133: com.qcloud.cos.goosefs.grpc.file.GetPersistenceStateBatchPResponse.entries:type_name -> com.qcloud.cos.goosefs.grpc.file.PersistenceStateBatchEntry
+	108, // 134: com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPResponse.ufsInfo:type_name -> com.qcloud.cos.goosefs.grpc.file.UfsInfo
+	149, // 135: com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPRequest.options:type_name -> com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPOptions
+	74,  // 136: com.qcloud.cos.goosefs.grpc.file.GetMountTablePResponse.MountPointsEntry.value:type_name -> com.qcloud.cos.goosefs.grpc.file.MountPointInfo
+	11,  // 137: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CheckAccess:input_type -> com.qcloud.cos.goosefs.grpc.file.CheckAccessPRequest
+	16,  // 138: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CheckConsistency:input_type -> com.qcloud.cos.goosefs.grpc.file.CheckConsistencyPRequest
+	22,  // 139: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CommitLocation:input_type -> com.qcloud.cos.goosefs.grpc.file.CommitLocationPRequest
+	19,  // 140: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CompleteFile:input_type -> com.qcloud.cos.goosefs.grpc.file.CompleteFilePRequest
+	26,  // 141: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateDirectory:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest
+	29,  // 142: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateFile:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateFilePRequest
+	35,  // 143: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Free:input_type -> com.qcloud.cos.goosefs.grpc.file.FreePRequest
+	60,  // 144: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetFilePath:input_type -> com.qcloud.cos.goosefs.grpc.file.GetFilePathPRequest
+	71,  // 145: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetMountPoint:input_type -> com.qcloud.cos.goosefs.grpc.file.GetMountPointPRequest
+	73,  // 146: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetMountTable:input_type -> com.qcloud.cos.goosefs.grpc.file.GetMountTablePRequest
+	44,  // 147: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetSyncPathList:input_type -> com.qcloud.cos.goosefs.grpc.file.GetSyncPathListPRequest
+	38,  // 148: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStatus:input_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPRequest
+	39,  // 149: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStatusBatch:input_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusBatchPRequest
+	47,  // 150: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ListStatus:input_type -> com.qcloud.cos.goosefs.grpc.file.ListStatusPRequest
+	63,  // 151: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Mount:input_type -> com.qcloud.cos.goosefs.grpc.file.MountPRequest
+	32,  // 152: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Remove:input_type -> com.qcloud.cos.goosefs.grpc.file.DeletePRequest
+	81,  // 153: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Rename:input_type -> com.qcloud.cos.goosefs.grpc.file.RenamePRequest
+	82,  // 154: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ReverseResolve:input_type -> com.qcloud.cos.goosefs.grpc.file.ReverseResolvePRequest
+	92,  // 155: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ScheduleAsyncPersistence:input_type -> com.qcloud.cos.goosefs.grpc.file.ScheduleAsyncPersistencePRequest
+	89,  // 156: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetAcl:input_type -> com.qcloud.cos.goosefs.grpc.file.SetAclPRequest
+	86,  // 157: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetAttribute:input_type -> com.qcloud.cos.goosefs.grpc.file.SetAttributePRequest
+	95,  // 158: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StartSync:input_type -> com.qcloud.cos.goosefs.grpc.file.StartSyncPRequest
+	98,  // 159: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StopSync:input_type -> com.qcloud.cos.goosefs.grpc.file.StopSyncPRequest
+	101, // 160: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Unmount:input_type -> com.qcloud.cos.goosefs.grpc.file.UnmountPRequest
+	109, // 161: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateMount:input_type -> com.qcloud.cos.goosefs.grpc.file.UpdateMountPRequest
+	113, // 162: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateUfsMode:input_type -> com.qcloud.cos.goosefs.grpc.file.UpdateUfsModePRequest
+	116, // 163: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStateLockHolders:input_type -> com.qcloud.cos.goosefs.grpc.file.GetStateLockHoldersPRequest
+	66,  // 164: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateNamespace:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateNamespacePRequest
+	69,  // 165: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateNamespace:input_type -> com.qcloud.cos.goosefs.grpc.file.UpdateNamespacePRequest
+	104, // 166: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.DeleteNamespace:input_type -> com.qcloud.cos.goosefs.grpc.file.DeleteNamespacePRequest
+	50,  // 167: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ListNamespace:input_type -> com.qcloud.cos.goosefs.grpc.file.ListNamespacePRequest
+	53,  // 168: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StatNamespace:input_type -> com.qcloud.cos.goosefs.grpc.file.StatNamespacePRequest
+	107, // 169: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetNamespaceAttribute:input_type -> com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePRequest
+	118, // 170: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.RemoveBlocks:input_type -> com.qcloud.cos.goosefs.grpc.file.RemoveBlocksPRequest
+	120, // 171: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetDelegationToken:input_type -> com.qcloud.cos.goosefs.grpc.file.GetDelegationTokenPRequest
+	122, // 172: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.RenewDelegationToken:input_type -> com.qcloud.cos.goosefs.grpc.file.RenewDelegationTokenPRequest
+	124, // 173: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CancelDelegationToken:input_type -> com.qcloud.cos.goosefs.grpc.file.CancelDelegationTokenPRequest
+	127, // 174: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateSymlink:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPRequest
+	129, // 175: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetLinkTarget:input_type -> com.qcloud.cos.goosefs.grpc.file.GetLinkTargetPRequest
+	131, // 176: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.checkPersistenceDone:input_type -> com.qcloud.cos.goosefs.grpc.file.CheckPersistenceDonePRequest
+	133, // 177: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.retryFailedPersistence:input_type -> com.qcloud.cos.goosefs.grpc.file.RetryFailedPersistencePRequest
+	135, // 178: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.countFailedPersistence:input_type -> com.qcloud.cos.goosefs.grpc.file.CountFailedPersistencePRequest
+	137, // 179: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.listFailedPersistence:input_type -> com.qcloud.cos.goosefs.grpc.file.ListFailedPersistencePRequest
+	141, // 180: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.FileSystemHeartbeat:input_type -> com.qcloud.cos.goosefs.grpc.file.FileSystemHeartbeatPRequest
+	144, // 181: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetFileInfo:input_type -> com.qcloud.cos.goosefs.grpc.file.GetFileInfoPRequest
+	145, // 182: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetPersistenceStateBatch:input_type -> com.qcloud.cos.goosefs.grpc.file.GetPersistenceStateBatchPRequest
+	150, // 183: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetUfsInfo:input_type -> com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPRequest
+	144, // 184: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterJobService.GetFileInfo:input_type -> com.qcloud.cos.goosefs.grpc.file.GetFileInfoPRequest
+	150, // 185: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterJobService.GetUfsInfo:input_type -> com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPRequest
+	12,  // 186: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CheckAccess:output_type -> com.qcloud.cos.goosefs.grpc.file.CheckAccessPResponse
+	14,  // 187: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CheckConsistency:output_type -> com.qcloud.cos.goosefs.grpc.file.CheckConsistencyPResponse
+	23,  // 188: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CommitLocation:output_type -> com.qcloud.cos.goosefs.grpc.file.CommitLocationPResponse
+	17,  // 189: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CompleteFile:output_type -> com.qcloud.cos.goosefs.grpc.file.CompleteFilePResponse
+	24,  // 190: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateDirectory:output_type -> com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPResponse
+	27,  // 191: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateFile:output_type -> com.qcloud.cos.goosefs.grpc.file.CreateFilePResponse
+	33,  // 192: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Free:output_type -> com.qcloud.cos.goosefs.grpc.file.FreePResponse
+	59,  // 193: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetFilePath:output_type -> com.qcloud.cos.goosefs.grpc.file.GetFilePathPResponse
+	70,  // 194: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetMountPoint:output_type -> com.qcloud.cos.goosefs.grpc.file.GetMountPointPResponse
+	72,  // 195: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetMountTable:output_type -> com.qcloud.cos.goosefs.grpc.file.GetMountTablePResponse
+	43,  // 196: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetSyncPathList:output_type -> com.qcloud.cos.goosefs.grpc.file.GetSyncPathListPResponse
+	36,  // 197: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStatus:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	40,  // 198: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStatusBatch:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusBatchPResponse
+	45,  // 199: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ListStatus:output_type -> com.qcloud.cos.goosefs.grpc.file.ListStatusPResponse
+	61,  // 200: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Mount:output_type -> com.qcloud.cos.goosefs.grpc.file.MountPResponse
+	30,  // 201: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Remove:output_type -> com.qcloud.cos.goosefs.grpc.file.DeletePResponse
+	79,  // 202: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Rename:output_type -> com.qcloud.cos.goosefs.grpc.file.RenamePResponse
+	83,  // 203: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ReverseResolve:output_type -> com.qcloud.cos.goosefs.grpc.file.ReverseResolvePResponse
+	90,  // 204: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ScheduleAsyncPersistence:output_type -> com.qcloud.cos.goosefs.grpc.file.ScheduleAsyncPersistencePResponse
+	87,  // 205: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetAcl:output_type -> com.qcloud.cos.goosefs.grpc.file.SetAclPResponse
+	84,  // 206: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetAttribute:output_type -> com.qcloud.cos.goosefs.grpc.file.SetAttributePResponse
+	93,  // 207: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StartSync:output_type -> com.qcloud.cos.goosefs.grpc.file.StartSyncPResponse
+	96,  // 208: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StopSync:output_type -> com.qcloud.cos.goosefs.grpc.file.StopSyncPResponse
+	99,  // 209: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.Unmount:output_type -> com.qcloud.cos.goosefs.grpc.file.UnmountPResponse
+	110, // 210: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateMount:output_type -> com.qcloud.cos.goosefs.grpc.file.UpdateMountPResponse
+	111, // 211: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateUfsMode:output_type -> com.qcloud.cos.goosefs.grpc.file.UpdateUfsModePResponse
+	114, // 212: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetStateLockHolders:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStateLockHoldersPResponse
+	64,  // 213: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateNamespace:output_type -> com.qcloud.cos.goosefs.grpc.file.CreateNamespacePResponse
+	67,  // 214: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.UpdateNamespace:output_type -> com.qcloud.cos.goosefs.grpc.file.UpdateNamespacePResponse
+	102, // 215: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.DeleteNamespace:output_type -> com.qcloud.cos.goosefs.grpc.file.DeleteNamespacePResponse
+	48,  // 216: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.ListNamespace:output_type -> com.qcloud.cos.goosefs.grpc.file.ListNamespacePResponse
+	51,  // 217: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.StatNamespace:output_type -> com.qcloud.cos.goosefs.grpc.file.StatNamespacePResponse
+	105, // 218: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.SetNamespaceAttribute:output_type -> com.qcloud.cos.goosefs.grpc.file.SetNamespaceAttributePResponse
+	119, // 219: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.RemoveBlocks:output_type -> com.qcloud.cos.goosefs.grpc.file.RemoveBlocksPResponse
+	121, // 220: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetDelegationToken:output_type -> com.qcloud.cos.goosefs.grpc.file.GetDelegationTokenPResponse
+	123, // 221: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.RenewDelegationToken:output_type -> com.qcloud.cos.goosefs.grpc.file.RenewDelegationTokenPResponse
+	125, // 222: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CancelDelegationToken:output_type -> com.qcloud.cos.goosefs.grpc.file.CancelDelegationTokenPResponse
+	128, // 223: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.CreateSymlink:output_type -> com.qcloud.cos.goosefs.grpc.file.CreateSymlinkPResponse
+	130, // 224: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.GetLinkTarget:output_type -> com.qcloud.cos.goosefs.grpc.file.GetLinkTargetPResponse
+	132, // 225: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.checkPersistenceDone:output_type -> com.qcloud.cos.goosefs.grpc.file.CheckPersistenceDonePResponse
+	134, // 226: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.retryFailedPersistence:output_type -> com.qcloud.cos.goosefs.grpc.file.RetryFailedPersistencePResponse
+	136, // 227: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.countFailedPersistence:output_type -> com.qcloud.cos.goosefs.grpc.file.CountFailedPersistencePResponse
+	138, // 228: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterClientService.listFailedPersistence:output_type -> com.qcloud.cos.goosefs.grpc.file.ListFailedPersistencePResponse
+	139, // 229: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.FileSystemHeartbeat:output_type -> com.qcloud.cos.goosefs.grpc.file.FileSystemHeartbeatPResponse
+	142, // 230: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetFileInfo:output_type -> com.qcloud.cos.goosefs.grpc.file.GetFileInfoPResponse
+	147, // 231: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetPersistenceStateBatch:output_type -> com.qcloud.cos.goosefs.grpc.file.GetPersistenceStateBatchPResponse
+	148, // 232: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterWorkerService.GetUfsInfo:output_type -> com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPResponse
+	142, // 233: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterJobService.GetFileInfo:output_type -> com.qcloud.cos.goosefs.grpc.file.GetFileInfoPResponse
+	148, // 234: com.qcloud.cos.goosefs.grpc.file.FileSystemMasterJobService.GetUfsInfo:output_type -> com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPResponse
+	186, // [186:235] is the sub-list for method output_type
+	137, // [137:186] is the sub-list for method input_type
+	137, // [137:137] is the sub-list for extension type_name
+	137, // [137:137] is the sub-list for extension extendee
+	0,   // [0:137] is the sub-list for field type_name
 }
 
 func init() { file_grpc_file_system_master_proto_init() }

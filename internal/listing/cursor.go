@@ -20,6 +20,9 @@ type Cursor struct {
 // Highest returns the highest name that has come, or "" at the beginning.
 func (c *Cursor) Highest() string { return c.highest }
 
+// Clone returns a cursor at the same position that moves by itself.
+func (c *Cursor) Clone() Cursor { return Cursor{c.highest, slices.Clone(c.prefixes)} }
+
 // Admit moves past a name, and reports whether it was still to come.
 func (c *Cursor) Admit(name string) bool {
 	if name > c.highest {
@@ -47,8 +50,11 @@ func (c *Cursor) Late() (names []string) {
 }
 
 // Token encodes the cursor. It is never empty.
-func (c *Cursor) Token() []byte {
-	token := binary.AppendUvarint(nil, uint64(len(c.prefixes)))
+func (c *Cursor) Token() []byte { return c.AppendToken(nil) }
+
+// AppendToken appends the cursor's token.
+func (c *Cursor) AppendToken(token []byte) []byte {
+	token = binary.AppendUvarint(token, uint64(len(c.prefixes)))
 	for _, n := range c.prefixes {
 		token = binary.AppendUvarint(token, uint64(n))
 	}

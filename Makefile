@@ -189,7 +189,8 @@ RACE_MASTER := ParallelWalkInAnyOrder PagesHaveEachNameOnce ManyAsk ManyChanges 
 	ReadOnlyStopsRunningWork UpdateMount SecretsAreSealed AuditLog
 RACE_MOUNT := SharedMounts SharedPages HeldRecords TruncationsInTurns BusyRivals RandomCalls LocksHoldAcrossMounts ExclusiveFilesOfTwoHosts \
 	PageIsWrittenDuringAPatch SilentHost LateTruncationKeepsAcknowledgedWrites TreeIsPrefetched DirectWritesReachReaders NoZerosInATruncatedLog \
-	OpenMeetsAWriteOfItsHost RenameReachesABusyDirectory ManyHostsReadOneFile PackedFilesAreRepairedAndFreed Direct
+	OpenMeetsAWriteOfItsHost RenameReachesABusyDirectory ManyHostsReadOneFile PackedFilesAreRepairedAndFreed Direct \
+	ReadersOfChangingDirectories
 pattern = '^Test($(subst $() ,|,$(strip $1)))$$'
 # Under the detector sync.Pool drops buffers. Without the threshold it maps new shadow memory for each, which is slow.
 RACE_TEST = CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608 $$GORACE" $(TEST) -race -timeout 20m
@@ -299,7 +300,7 @@ write-chaos: prepare
 
 # shared-mounts has programs work side by side on two mounts, for 1000 seeds, or SEEDS=50 from FIRST=1 on; needs root.
 shared-mounts:
-	$(GO) test -count=1 -timeout 0 -v -run 'Test(SharedMounts|SharedPages|BusyRivals|HeldRecords|PreparedFiles|TruncationsInTurns|NamesInTurns)$$' ./test/mount -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),1)
+	$(GO) test -count=1 -timeout 0 -v -run 'Test(SharedMounts|SharedPages|BusyRivals|HeldRecords|PreparedFiles|TruncationsInTurns|NamesInTurns|ReadersOfChangingDirectories)$$' ./test/mount -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),1)
 
 # coherence simulates mounts that share files, for 2,000 seeds, or SEEDS=100, from FIRST=1 on. make test runs a share.
 coherence:

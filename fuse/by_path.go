@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 )
 
 // The kernel asks about nodes, and most calls to the masters take paths. A node may be moved while such a call is on its way. So the call
@@ -88,7 +89,7 @@ func (n node) changeByPath(ctx context.Context, call func(ctx context.Context, a
 // byName makes a call with the path of a name in directory n, and gives the path that it had last; empty if no call was made.
 func (n node) byName(ctx context.Context, name string, call func(ctx context.Context, at string) error) (at string, err error) {
 	err = n.byPath(ctx, func(ctx context.Context, dir string) error {
-		at = childPath(dir, name)
+		at = names.Child(dir, name)
 		if err := n.m.subscribe(ctx, dir); err != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func (s *fileSystem) openInstead(ctx context.Context, in *gofuse.CreateIn, name 
 		return errno
 	}
 	last := dir.last()
-	sticky := last == nil || last.info.Mode&syscall.S_ISVTX != 0
+	sticky := last == nil || last.Info.Mode&syscall.S_ISVTX != 0
 	if errno, open.NodeId = syscall.ESTALE, out.NodeId; surelyMayOpen(in.Caller, in.Flags, out.Attr, sticky || s.m.opts.ACL) {
 		errno = s.openForWriting(ctx, &open, &out.OpenOut)
 	}
@@ -117,8 +117,8 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 	}
 	as := draft.NewFile{Mode: mode & modeBits, Replace: flags&(syscall.O_TRUNC|syscall.O_EXCL) == syscall.O_TRUNC}
 	as.Owner, as.Group = dir.ownerFor(header.Caller)
-	if last, left := dir.cached(); left > 0 && s.m.trust.confirmed(last.asked) {
-		as.Directory = last.info.ID
+	if last, left := dir.cached(); left > 0 && s.m.trust.confirmed(last.Asked) {
+		as.Directory = last.Info.ID
 	}
 	if repeated(header) {
 		s.m.changes.files.Announce(ctx)

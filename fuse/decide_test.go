@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 	"goosefs/fuse/mountinfo"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -208,7 +209,7 @@ func TestKernelListing(t *testing.T) {
 func TestKernelListingStaysSuspectWhileAnOldOneRuns(t *testing.T) {
 	o, _, _ := Options{}.WithDefaults()
 	_, table := newTable(t)
-	m := &view{Mounted: &Mounted{opts: o, nodes: table}}
+	m := &view{Mounted: &Mounted{opts: o, nodes: table}, names: names.New(1 << 20)}
 	n := node{m, 7}
 	n.learn(client.Info{ID: 7, Dir: true}, 0, time.Now())
 	keeps := func() bool { return n.beginListing() != 0 }

@@ -18,7 +18,19 @@
 //     A node is a number: node_id.go says what that means, and node.go what is known of it.
 //   - Signals. interrupt.go gives each request its context, which internal/callers ends if the caller is killed.
 //   - Masters that are formatted, restored or recovered. views.go replaces all that the mount knows.
-//   - Names. lookup.go finds one name and readdir.go lists a directory. Both use dir_cache.go first.
+//   - Names. lookup.go finds one name and readdir.go reads a directory. Both use the table of internal/names first, as far as known.go allows.
+//
+// # A lookup is answered in one of four ways
+//
+//  1. By the kernel, from an entry that it was given.
+//  2. By a retry, which holds what the kernel's second try has found (retries.go).
+//  3. By the table of names (known.go). It has the entries of listings and the latest ones of nodes. In a complete directory it answers for
+//     absent names too. While no master leads, it is all that a read-only mount has (outage.go).
+//  4. By the masters (lookup.go).
+//
+// A directory is complete from its mkdir or its listing, if the masters grant that (internal/grant), and while the lease holds. Lookups in vain
+// earn a listing. A change, whether pushed or the mount's own, makes only its name unknown. Each change that the mount makes without a push
+// must tell the table.
 //
 // # An inode is a file
 //
@@ -51,7 +63,7 @@
 //
 // [Attach] mounts, and [Serve] serves the mount, in any number of processes one after the other. The kernel sends again what a dead one
 // had read and not answered. They share some memory: a table of the nodes that the kernel knows, in some 90 bytes for each, which files
-// are open and how, and the first request of the kernel with its answer. Nodes have the numbers of files, handles mean little: a file
+// are open and how, the places of readdir, and the first request of the kernel with its answer. Nodes have the numbers of files, handles mean little: a file
 // is read without one. A new process has the kernel ask again for all names. It finds unpublished writes in their journal
 // (draft/resume.go). It adopts what the first one negotiated with the kernel (negotiated.go). On kernels before 6.9 open files end with
 // the process.
@@ -60,9 +72,11 @@
 //
 // A directory is read with READDIRPLUS, in pages (internal/listing): each is shown when the leader has it, and the next is asked for when
 // the program has come to it. The leader decides what to ask the source ahead; list_ahead.go only hides the calls to it.
-// When a program reads only names, the kernel uses READDIR. The kernel caches the names of a listing while they
-// are valid. The mount keeps complete listings in dir_cache.go, some 50 bytes for each entry, until a path in them
-// changes: when the kernel forgets a directory and asks again, no master is called.
+// When a program reads only names, the kernel uses READDIR. The kernel caches the names of a listing while they are valid. The table keeps
+// listings in some 15 bytes for each entry besides its name: when the kernel forgets a directory and asks again, no master is called.
+//
+// An offset names a place among the names (internal/places). So a reading may pass between the kernel's cache, the table, the masters and the
+// mount's next process, and each name that is there all the time comes once.
 //
 // # Decisions
 //

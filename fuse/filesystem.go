@@ -25,7 +25,7 @@ func (m *view) forgotten(id uint64) {
 	}
 	m.inodes.forget(id)
 	node{m, id}.releaseInherited(true)
-	m.answers.drop(id)
+	m.names.Entries.Drop(id)
 	m.firstReads.drop(id)
 	m.pushes.drop(id)
 	if unused := m.open.forgotten(id); unused != 0 {

@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 )
 
 // firstReads are the times at which files were first read. An older answer still says that no worker has the file.
 type firstReads struct{ lockedMap[uint64, int64] } // Unix nanoseconds, by node
 
 // since says whether a file was read after an answer about it came.
-func (r *firstReads) since(node uint64, a *answer) bool {
-	return a != nil && r.of(node) > a.learned.UnixNano()
+func (r *firstReads) since(node uint64, a *names.Entry) bool {
+	return a != nil && r.of(node) > a.Learned.UnixNano()
 }
 
 // firstBlockCached says if a worker has bytes of the file's beginning.
@@ -31,7 +32,7 @@ const smallFile = 1 << 20 // is read at once when it is opened for the first tim
 // during a read, it would be too late for that. What is read stays for the program; what fails would fail again.
 func (h *handle) firstRead(ctx context.Context) error {
 	info := h.opened
-	if info.Length == 0 || h.n.m.firstReads.since(h.n.id, h.n.lastAnswer()) {
+	if info.Length == 0 || h.n.m.firstReads.since(h.n.id, h.n.lastEntry()) {
 		return nil
 	}
 	k := h.use(info)
@@ -53,10 +54,10 @@ func (h *handle) firstRead(ctx context.Context) error {
 	}
 	if p := h.n.path(); p != "" {
 		if now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true}); statErr == nil && now.ID != info.ID {
-			m.dirs.forget(p)
+			m.names.Invalidate(p)
 			m.inodes.giveUp(h.n.id)
 		} else if errors.Is(statErr, syscall.ENOENT) { // the kernel's second try may come before the masters' push
-			m.dirs.forget(p)
+			m.names.Invalidate(p)
 			m.mark(p, m.trust.tick(), false)
 		}
 	}

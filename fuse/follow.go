@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 	"goosefs/internal/kernel"
 )
 
@@ -119,7 +120,7 @@ func (n node) moveTo(ctx context.Context, info client.Info) {
 		if name == "" {
 			break
 		}
-		at = childPath(at, name)
+		at = names.Child(at, name)
 		above, err := m.tree.Stat(ctx, at, client.StatOptions{})
 		if err != nil || !above.Dir { // it has been moved again
 			m.nodes.unname(n.id)
@@ -138,7 +139,7 @@ func (n node) moveTo(ctx context.Context, info client.Info) {
 // wherever is [node.current] for a node that stays what it is if its name goes: a directory, or a file that is open.
 func (n node) wherever(ctx context.Context) (client.Info, time.Duration, error) {
 	if last, left := n.cached(); left > 0 {
-		return last.info, left, nil
+		return last.Info, left, nil
 	}
 	info, left, err := n.current(ctx)
 	if err != syscall.ESTALE {
@@ -212,7 +213,7 @@ func (n node) showOpen(o *openNode, info *client.Info) *client.Info {
 // showLast is show of what is known.
 func (n node) showLast() {
 	if last := n.last(); last != nil {
-		n.show(last.info)
+		n.show(last.Info)
 	}
 }
 
@@ -229,8 +230,8 @@ func (n node) certain() bool {
 }
 
 // certainly is [node.cached] for an answer that must have all of them.
-func (n node) certainly() (last *answer, left time.Duration) {
-	if last, left = n.cached(); left > 0 && n.m.follows() && !n.m.trust.confirmed(last.asked) {
+func (n node) certainly() (last *names.Entry, left time.Duration) {
+	if last, left = n.cached(); left > 0 && n.m.follows() && !n.m.trust.confirmed(last.Asked) {
 		left = 0
 	}
 	return last, left

@@ -13,16 +13,17 @@ import (
 // The kernel asks for an inode of each name that it sees, keeps it until it wants memory itself, and the mount has a row in its table
 // as long. So the kernel is asked to forget nodes when they take more than their share of the mount's memory: the oldest of those that
 // were only listed, and of those that were opened, whose pages it may have. A listing that it asks for again is answered by
-// dir_cache.go.
+// the table of names.
 
 const (
-	nodesShare    = 5                      // nodes take at most so much of the mount's memory, a fifth
-	listingsShare = 7                      // and listings, of about as many names
-	draftsShare   = 16                     // and files that were written, which the next process has to read about, too
-	draftBytes    = 1000                   // of such a file, about
-	nodeBytes     = 100                    // of a node, about
-	forgetEvery   = 100 * time.Millisecond // a listing brings some 15,000 nodes in that time
-	quietTicks    = 20                     // without a node to drop, before memory is given back
+	nodesShare  = 5                      // nodes take at most so much of the mount's memory, a fifth
+	namesShare  = 10                     // and the table of names, which holds about as many
+	placesShare = 24                     // and the places of readdir
+	draftsShare = 16                     // and files that were written, which the next process has to read about, too
+	draftBytes  = 1000                   // of such a file, about
+	nodeBytes   = 100                    // of a node, about
+	forgetEvery = 100 * time.Millisecond // a listing brings some 15,000 nodes in that time
+	quietTicks  = 20                     // without a node to drop, before memory is given back
 )
 
 // maxNodes is how many nodes the kernel may know that no program opened, and that one did.
@@ -42,6 +43,7 @@ func (m *view) forgetNodes(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
+		m.places.Trim()
 		drop := append(m.nodes.excess(m.maxListed, m.maxUsed), m.excessDrafts()...)
 		m.askToForget(drop)
 		switch {

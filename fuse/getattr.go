@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -49,7 +50,7 @@ func (n node) attributes(ctx context.Context, open bool, thread uint32) (client.
 	last, left := n.cached()
 	switch {
 	case left > 0:
-		return last.info, left, nil
+		return last.Info, left, nil
 	case open || n.isOpen():
 		return n.attributesOfOpen(ctx, last)
 	case !n.outlivesName(thread):
@@ -57,7 +58,7 @@ func (n node) attributes(ctx context.Context, open bool, thread uint32) (client.
 	}
 	info, left, err := n.wherever(ctx)
 	if err == syscall.ESTALE && last != nil && n.m.follows() && (n.retried(thread) || n.m.handles.hasDir(n)) {
-		info, err = last.info, nil
+		info, err = last.Info, nil
 		info.Gone = true
 	}
 	return info, left, err
@@ -67,7 +68,7 @@ func (n node) attributes(ctx context.Context, open bool, thread uint32) (client.
 const openAttributesWait = 2 * time.Second
 
 // attributesOfOpen does without the masters if it has to: reads at the end of a file need its attributes, also while no master answers.
-func (n node) attributesOfOpen(ctx context.Context, last *answer) (client.Info, time.Duration, error) {
+func (n node) attributesOfOpen(ctx context.Context, last *names.Entry) (client.Info, time.Duration, error) {
 	var err error
 	if last == nil || n.m.leased() {
 		if last != nil {

@@ -17,6 +17,7 @@ type handles struct {
 	files   lockedMap[uint64, *handle]     // nil: another process opened it, or it is read without being open
 	writers lockedMap[uint64, writeHandle] // zero: it is not open for writing, or another process opened it
 	dirs    lockedMap[uint64, *dirHandle]
+	opened  lockedCounts[uint64] // of dirs, by node
 }
 
 type writeHandle struct {
@@ -29,6 +30,7 @@ const (
 	handlePassed  = 1 << 40 // the kernel reads the file itself
 	handleWritten = 1 << 41 // the file is open for writing
 	handleDirect  = 1 << 42 // and bypasses the kernel's pages
+	handleCounted = 1 << 43 // the directory counts in the shared memory, see places.go
 )
 
 func (h *handles) addFile(f *handle, passed bool) (number uint64) {
@@ -41,9 +43,19 @@ func (h *handles) addFile(f *handle, passed bool) (number uint64) {
 }
 
 func (h *handles) addDir(d *dirHandle) (number uint64) {
-	number = h.process<<handleProcess | h.last.Add(1)
+	number = h.process<<handleProcess | handleCounted | h.last.Add(1)
 	h.dirs.set(number, d)
+	h.opened.add(d.n.id, 1)
 	return number
+}
+
+// dropDir removes a directory, and returns it; nil if this process has not seen it.
+func (h *handles) dropDir(number uint64) *dirHandle {
+	d := h.dirs.drop(number)
+	if d != nil {
+		h.opened.add(d.n.id, -1)
+	}
+	return d
 }
 
 // dir gives an open directory. One that another process opened is opened again, by open.
@@ -51,21 +63,13 @@ func (h *handles) dir(number uint64, open func() *dirHandle) *dirHandle {
 	return h.dirs.change(number, func(d **dirHandle) {
 		if *d == nil {
 			*d = open()
+			h.opened.add((*d).n.id, 1)
 		}
 	})
 }
 
 // hasDir says whether a directory is open.
-func (h *handles) hasDir(n node) bool {
-	h.dirs.mu.RLock()
-	defer h.dirs.mu.RUnlock()
-	for _, d := range h.dirs.values {
-		if d.n == n {
-			return true
-		}
-	}
-	return false
-}
+func (h *handles) hasDir(n node) bool { return h.opened.of(n.id) > 0 }
 
 // addWriter is for a file that is open for writing.
 func (h *handles) addWriter(f *draft.File, direct bool) (number uint64) {

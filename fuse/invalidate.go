@@ -24,6 +24,12 @@ type invalidator struct {
 	placed sync.Map // of dirEntry: a file has been moved there, and the kernel may know another one by the name
 }
 
+// dirEntry is a name in a directory.
+type dirEntry struct {
+	dir  uint64
+	name string
+}
+
 func newInvalidator(m *view) *invalidator {
 	return &invalidator{m: m, nodes: newStage(), names: newStage(), doubts: newStage(), expiries: newExpiries(m.expire)}
 }
@@ -38,9 +44,11 @@ func (f *invalidator) Changed(paths []string, files []int64, lost bool) {
 		f.m.log.Warn("lost the invalidation stream of the masters: attributes are refreshed every second")
 		f.m.trust.lost()
 		f.m.outage.streamLost()
-		f.m.dirs.clear()
 	} else {
 		f.m.outage.streamBack()
+		if f.m.trust.down() {
+			f.m.names.Invalidate("/") // only an outage had a use for it
+		}
 		back = f.m.trust.alive()
 	}
 	var nodes []uint64
@@ -62,10 +70,10 @@ func (f *invalidator) Changed(paths []string, files []int64, lost bool) {
 func (f *invalidator) forget(paths []string, nodes []uint64, all bool) {
 	paths, parents := withoutParents(paths)
 	for _, dir := range parents {
-		f.m.dirs.forgetListing(path.Dir(dir)) // which has its time
+		f.m.names.Touch(dir) // it has another time
 	}
 	for _, p := range paths { // before the push has a date: who found a listing earlier has a node that will be marked
-		f.m.dirs.forget(p)
+		f.m.names.Invalidate(p)
 	}
 	at := f.m.trust.tick()
 	for _, p := range paths {

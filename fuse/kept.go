@@ -30,7 +30,7 @@ const (
 	requestStep  = 2       // from one number of a request to the next
 )
 
-// kept is the part of the shared memory that has a fixed size. The rows of nodes follow, see node_rows.go.
+// kept is the part of the shared memory that has a fixed size. The rows of nodes follow, see node_rows.go, and the places of readdir.
 type kept struct {
 	format   uint32
 	servers  atomic.Uint32 // that served the mount so far
@@ -52,6 +52,8 @@ type kept struct {
 	// Only processes of release 0.4 set these. The kernel cannot be switched back.
 	noOpenAfter atomic.Int32 // not 0: the kernel keeps the locks
 	noOpen      atomic.Bool  // it sends no more OPEN requests
+
+	openDirs atomic.Int64 // see places.go
 }
 
 // presentHistory returns the number and the name of the history that the mount is in.

@@ -55,7 +55,7 @@ func (n node) beginListing() (flags uint32) {
 	defer n.m.listings.mu.Unlock()
 	l := n.m.listings.ofLocked(n.id)
 	confirmed := !l.partly && l.asked >= forgotten && n.m.trust.confirmed(l.asked)
-	if !n.m.trust.confirmed(now) || last == nil || !pushed(last.info) || !l.usable(confirmed, time.Since(l.began), n.m.nameTimeout()) {
+	if !n.m.trust.confirmed(now) || last == nil || !pushed(last.Info) || !l.usable(confirmed, time.Since(l.began), n.m.nameTimeout()) {
 		// The kernel drops what it keeps, as it is told now, but not what may still come from other handles.
 		if l.filling == 0 {
 			*l = kernelListing{}
@@ -79,6 +79,23 @@ func (k *kernelListings) forgotten(dirs map[uint64]bool) {
 			l.partly = true
 		}
 	}
+}
+
+// mayShow reports whether the next open of a directory may be served from what the kernel keeps.
+func (k *kernelListings) mayShow(dir uint64, attrTimeout time.Duration) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	l := k.nodes[dir]
+	return l != nil && !l.began.IsZero() && l.usable(!l.partly, time.Since(l.began), attrTimeout)
+}
+
+// listingsDiffer reports whether several open handles use the kernel's cache of a directory that has changed since the first.
+func (n node) listingsDiffer() bool {
+	changed := n.m.pushes.of(n.id).entries()
+	n.m.listings.mu.Lock()
+	defer n.m.listings.mu.Unlock()
+	l := n.m.listings.nodes[n.id]
+	return l != nil && l.filling > 1 && (l.partly || l.asked < changed || !n.m.trust.confirmed(l.asked))
 }
 
 func (n node) endListing() {

@@ -21,7 +21,7 @@ func (s *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	defer stop()
 	n := node{s.m, in.Oldnodeid}
 	if last := n.last(); last != nil && n.isShownLink() {
-		return s.Symlink(cancel, &in.InHeader, last.info.Symlink, name, out)
+		return s.Symlink(cancel, &in.InHeader, last.Info.Symlink, name, out)
 	}
 	s.m.changes.files.Announce(ctx)
 	if err := n.share(); err != nil {
@@ -47,7 +47,7 @@ func (s *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	dir.changed(at)
 	s.m.pushes.note(n.id, s.m.trust.tick(), false)
 	if old := n.path(); old != "" {
-		s.m.dirs.forget(old)
+		s.m.names.Invalidate(old)
 	}
 	return status(dir.tell(s.m.shown(info), name, asked, time.Now(), out))
 }

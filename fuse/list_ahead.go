@@ -2,10 +2,13 @@ package fuse
 
 import (
 	"context"
+	"path"
 	"slices"
 	"strings"
 
+	"goosefs/fuse/internal/names"
 	"goosefs/fuse/internal/prefetch"
+	"goosefs/internal/listing"
 	"goosefs/internal/namesonly"
 )
 
@@ -18,17 +21,12 @@ const (
 // walkedDir is a directory whose subdirectories a program lists.
 type walkedDir struct {
 	node  uint64
-	first string   // the one that was listed first
-	dirs  []subdir // by name; nil until another one is
+	first string      // the one that was listed first
+	dirs  []names.Dir // by name; nil until another one is
 	walk  prefetch.Walk
 }
 
-type subdir struct {
-	name string
-	ino  uint64
-}
-
-// listing is told of each directory that a program lists. It has the next ones listed for the directory cache, as [prefetch.Walk] decides.
+// listing is told of each directory that a program lists. It has the next ones listed for the table of names, as [prefetch.Walk] decides.
 // That hides the call to the leader, which takes longer than a small directory's other requests. How to ask the source is the leader's decision.
 func (p *prefetcher) listing(n node) {
 	if p.tree == nil {
@@ -38,13 +36,11 @@ func (p *prefetcher) listing(n node) {
 	if known.dir == 0 {
 		return
 	}
-	parent := node{n.m, known.dir}.cachedListing()
-	if parent == nil {
+	parent := node{n.m, known.dir}
+	if !n.m.isListed(parent.asDir()) {
 		return
 	}
-	next := slices.DeleteFunc(p.nextDirs(known.dir, known.name, &parent.list), func(d subdir) bool {
-		return n.m.dirs.find(childPath(parent.list.path, d.name), d.ino) != nil
-	})
+	next := slices.DeleteFunc(p.nextDirs(parent, known.name), n.m.isListed)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, d := range next {
@@ -52,30 +48,30 @@ func (p *prefetcher) listing(n node) {
 			return
 		}
 		p.mu.listing++
-		p.wg.Go(func() { p.listAhead(n.m, childPath(parent.list.path, d.name), d.ino) })
+		p.wg.Go(func() { p.listAhead(n.m, d) })
 	}
 }
 
 // nextDirs notes that a subdirectory is listed, and returns those that are to be listed now.
-func (p *prefetcher) nextDirs(parent uint64, name string, entries *encodedDir) []subdir {
+func (p *prefetcher) nextDirs(parent node, name string) []names.Dir {
 	p.walks.Lock()
 	defer p.walks.Unlock()
-	i := slices.IndexFunc(p.walks.recent, func(w *walkedDir) bool { return w.node == parent })
+	i := slices.IndexFunc(p.walks.recent, func(w *walkedDir) bool { return w.node == parent.id })
 	if i < 0 {
-		p.walks.recent = slices.Insert(p.walks.recent[:min(len(p.walks.recent), walksMost-1)], 0, &walkedDir{node: parent, first: name})
+		p.walks.recent = slices.Insert(p.walks.recent[:min(len(p.walks.recent), walksMost-1)], 0, &walkedDir{node: parent.id, first: name})
 		return nil
 	}
 	w := p.walks.recent[i]
 	p.walks.recent = slices.Insert(slices.Delete(p.walks.recent, i, i+1), 0, w)
 	if w.dirs == nil {
-		w.dirs = subdirsOf(entries)
+		w.dirs = parent.subdirs()
 		w.listed(w.first)
 	}
 	return slices.Clone(w.listed(name))
 }
 
-func (w *walkedDir) listed(name string) (next []subdir) {
-	at, found := slices.BinarySearchFunc(w.dirs, name, func(d subdir, name string) int { return strings.Compare(d.name, name) })
+func (w *walkedDir) listed(name string) (next []names.Dir) {
+	at, found := slices.BinarySearchFunc(w.dirs, name, func(d names.Dir, name string) int { return strings.Compare(path.Base(d.Path), name) })
 	if !found {
 		return nil
 	}
@@ -83,21 +79,27 @@ func (w *walkedDir) listed(name string) (next []subdir) {
 	return w.dirs[first:end]
 }
 
-// subdirsOf leaves out mount points: another source is another tree.
-func subdirsOf(entries *encodedDir) []subdir {
-	dirs, r := []subdir{}, entries.read()
-	for info, more := r.next(); more; info, more = r.next() {
-		if info.Dir && !info.MountPoint {
-			dirs = append(dirs, subdir{strings.Clone(info.Name), inoOf(info)})
+// subdirs returns those that the table has of directory n. It leaves out mount points: another source is another tree.
+func (n node) subdirs() []names.Dir {
+	var cursor listing.Cursor
+	dirs, parent := []names.Dir{}, n.asDir()
+	for {
+		page, _ := n.m.names.Read(parent, &cursor, tablePage)
+		if len(page.Records) == 0 {
+			return dirs
+		}
+		for _, r := range page.Records {
+			if r.State == names.Present && r.Info.Dir && !r.Info.MountPoint {
+				dirs = append(dirs, names.Dir{Path: r.Info.Path, Number: inoOf(r.Info)})
+			}
 		}
 	}
-	return dirs
 }
 
-func (p *prefetcher) listAhead(m *view, at string, ino uint64) {
+func (p *prefetcher) listAhead(m *view, dir names.Dir) {
 	ctx, cancel := context.WithTimeout(m.serving, prefetchTimeout)
 	defer cancel()
-	m.listUpTo(namesonly.Ask(ctx), at, ino, listAheadEntries)
+	m.listUpTo(namesonly.Ask(ctx), dir, names.Listed, listAheadEntries)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.listing--

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -203,21 +204,22 @@ func TestInterruptedListingGoesOn(t *testing.T) {
 	defer release()
 	h := &dirHandle{n: m.root()}
 	defer h.close()
-	ctx := interruptedContext()
-	for off := range uint64(dots) {
-		if e, err := h.entry(ctx, off); err != nil || e == nil {
-			t.Fatal(e, err)
-		}
+	var names []string
+	var offset uint64
+	read := func(ctx context.Context) (int, error) {
+		return h.read(ctx, offset, func(e *placedEntry) bool {
+			names, offset = append(names, e.Info.Name), e.offset
+			return true
+		})
 	}
-	if e, err := h.entry(ctx, dots); errnoOf(err) != syscall.EINTR {
-		t.Fatalf("got %v, %v, want EINTR", e, err)
+	if given, err := read(interruptedContext()); given != dots || errnoOf(err) != syscall.EINTR {
+		t.Fatalf("got %v, %v, want EINTR", names, err)
 	}
 	release()
-	if e, err := h.entry(t.Context(), dots); err != nil || e == nil || e.Name != "d" {
-		t.Errorf("after the interruption came %v, %v", e, err)
-	}
-	if e, err := h.entry(t.Context(), dots+1); e != nil || err != nil {
-		t.Errorf("at the end came %v, %v", e, err)
+	for _, want := range []int{1, 0} {
+		if given, err := read(t.Context()); given != want || err != nil || fmt.Sprint(names) != "[. .. d]" {
+			t.Errorf("after the interruption came %v, %v", names, err)
+		}
 	}
 }
 

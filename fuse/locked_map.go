@@ -48,6 +48,18 @@ func (m *lockedMap[K, V]) drop(key K) V {
 	return value
 }
 
+// lockedCounts is a lockedMap that has no key whose count is 0.
+type lockedCounts[K comparable] struct{ lockedMap[K, int] }
+
+func (c *lockedCounts[K]) add(key K, more int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	setKey(&c.values, key, c.values[key]+more)
+	if c.values[key] == 0 {
+		delete(c.values, key)
+	}
+}
+
 // setKey sets a key of a map, which it makes if that is nil.
 func setKey[K comparable, V any](m *map[K]V, key K, value V) {
 	if *m == nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -52,37 +53,57 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 	if len(name) > nameMax {
 		return syscall.ENAMETOOLONG
 	}
-	if n.cachedLookup(name, out) {
-		return 0
-	}
-	if e := n.cachedListing(); e != nil {
-		if info, ok := e.list.find(name); ok {
-			return n.tell(info, name, e.asked, e.learned, out)
-		}
-	}
-	if n.knownAbsent(name) {
-		return syscall.ENOENT
-	}
-	n.m.stats.lookups.Add(1)
-	asked := n.m.trust.now()
-	info, at, err := n.statName(ctx, name)
-	if err != nil {
-		errno := errnoOf(err)
-		if errno != syscall.ENOENT {
-			return n.m.failed("lookup", at, err)
-		}
-		if now := n.path(); now != path.Dir(at) && now != "" { // it has been moved meanwhile, and the masters are too old to say so
-			return n.lookup(ctx, name, out)
-		}
-		if !n.awaitsAdoption(name) {
-			n.m.nodes.loseName(n.id, name)
-		}
-		if n.m.changes != nil {
-			n.m.absent.setBounded(dirEntry{n.id, name}, absence{asked, time.Now()}, absentMax)
-		}
+	if errno, known := n.lookupKnown(name, out); known {
 		return errno
 	}
-	return n.tell(info, name, asked, time.Now(), out)
+	e, at, err := n.askName(ctx, name)
+	if err == nil {
+		return n.tellAsOf(e, name, e.Asked, out)
+	}
+	if errnoOf(err) != syscall.ENOENT {
+		return n.m.failed("lookup", at, err)
+	}
+	if now := n.path(); now != path.Dir(at) && now != "" { // it has been moved meanwhile, and the masters are too old to say so
+		return n.lookup(ctx, name, out)
+	}
+	if !n.awaitsAdoption(name) {
+		n.m.nodes.loseName(n.id, name)
+	}
+	return syscall.ENOENT
+}
+
+// askName asks the masters what has a name in directory n, and gives their answer to the table.
+func (n node) askName(ctx context.Context, name string) (e names.Entry, at string, err error) {
+	n.m.stats.lookups.Add(1)
+	e.Asked = n.m.trust.now()
+	misses := 0
+	at, err = n.byName(ctx, name, func(ctx context.Context, at string) (err error) {
+		question := n.m.names.Ask(at)
+		defer question.End()
+		e.Info, err = n.m.tree.Stat(ctx, at, client.StatOptions{})
+		e.Learned = time.Now()
+		switch {
+		case !n.m.trust.confirmed(e.Asked) || n.m.nameTimeout() == 0:
+		case err == nil:
+			question.Found(n.ino(), e)
+		case errnoOf(err) == syscall.ENOENT && n.m.opts.NegativeTimeout > 0:
+			misses = question.Missed(n.ino(), e.Date)
+		}
+		return err
+	})
+	if last := n.lastEntry(); last != nil && n.m.follows() && earnsListing(misses, last.Info.Length) {
+		n.m.listUpTo(ctx, n.asDir(), names.Complete, misses*namesPerMiss)
+	}
+	return e, at, err
+}
+
+// namesPerMiss is how many entries of a listing cost about as much as one lookup.
+const namesPerMiss = 64
+
+// earnsListing reports whether so many lookups in vain make it worthwhile to have a directory with so many entries complete. It does so
+// each time that they have doubled, so listings that are refused or too long cost no more than the lookups.
+func earnsListing(misses int, entries int64) bool {
+	return misses >= 4 && misses&(misses-1) == 0 && entries <= int64(misses*namesPerMiss)
 }
 
 // awaitsAdoption reports whether a name in directory n is that of a directory of an earlier history, see [inodes]. It keeps the name while
@@ -92,33 +113,15 @@ func (n node) awaitsAdoption(name string) bool {
 	return ok && known.kind == syscall.S_IFDIR && n.m.inodes.number(known.node) == 0
 }
 
-// nameTimeout is how long the mount believes names and listings. A writable one without an entry timeout asks for each of them.
-func (m *view) nameTimeout() time.Duration {
-	if m.opts.Writable && m.opts.EntryTimeout == 0 {
-		return 0
-	}
-	return m.opts.AttrTimeout
-}
-
-// cachedLookup answers a lookup without asking the tree, if the child is known well enough: by this name, not only by
-// another one that it has.
-func (n node) cachedLookup(name string, out *gofuse.EntryOut) bool {
-	known, ok := n.m.nodes.child(n.id, name)
-	if !ok || !n.m.inodes.current(known.node) || n.m.nameTimeout() == 0 {
-		return false
-	}
-	child := node{n.m, known.node}
-	last, left := child.cached()
-	if left <= 0 || last.info.Gone || last.info.Name != name || !n.m.nodes.toldAgain(child.id) {
-		return false
-	}
-	child.fillEntry(last.info, left, left, out)
-	return true
-}
-
 // tell tells the kernel of what was found as name in directory n, by a question asked at the moment asked, whose answer came at
 // learned.
 func (n node) tell(info client.Info, name string, asked moment, learned time.Time, out *gofuse.EntryOut) syscall.Errno {
+	return n.tellAsOf(names.Entry{Info: info, Date: names.Date{Asked: asked, Learned: learned}}, name, asked, out)
+}
+
+// tellAsOf is tell for an entry that no push before the moment asOf has concerned, whatever else has changed in the directory.
+func (n node) tellAsOf(e names.Entry, name string, asOf moment, out *gofuse.EntryOut) syscall.Errno {
+	info := e.Info
 	child := n.child(name, info)
 	if f := child.draft(); f != nil {
 		info = f.Stat(info)
@@ -131,14 +134,13 @@ func (n node) tell(info client.Info, name string, asked moment, learned time.Tim
 	if !n.m.nodes.told(n.id, name, child.id, typeOf(info), lengthInRow(info), info.BlockSize) {
 		return syscall.ENOMEM
 	}
-	n.m.absent.drop(dirEntry{n.id, name})
-	child.learn(info, asked, learned)
-	if at := n.m.pushes.of(n.id).entries(); asked < at {
+	child.learn(info, e.Asked, e.Learned)
+	if at := n.m.pushes.of(n.id).entries(); asOf < at {
 		n.m.pushes.note(child.id, at, false) // it was not there to be told when something in this directory changed
 	}
-	confirmed, age := n.confirms(asked) && pushed(info), time.Since(learned)
+	confirmed, age := n.confirms(asOf) && n.m.trust.confirmed(e.Asked) && pushed(info), time.Since(e.Learned)
 	attributes, entry := remaining(n.m.opts.AttrTimeout, age, confirmed), remaining(n.m.opts.EntryTimeout, age, confirmed)
-	if n.m.follows() && (n.overtaken(asked) || child.overtaken(asked)) { // the change may have been answered already
+	if n.m.follows() && (n.overtaken(asOf) || child.overtaken(e.Asked)) { // the change may have been answered already
 		attributes, entry = 0, 0
 	}
 	child.fillEntry(info, attributes, entry, out)

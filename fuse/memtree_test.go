@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/grant"
 )
 
 // memTree is a Tree in memory. It counts calls, holds them up, fails them and pushes invalidations as told.
@@ -31,6 +32,7 @@ type memTree struct {
 	changed func(paths []string, lost bool)
 	began   chan struct{} // closed when Watch was called
 	silent  bool          // Watch never says that the stream lives
+	grants  bool          // a listing makes its directory complete
 }
 
 func newMemTree() *memTree {
@@ -227,6 +229,9 @@ func (t *memTree) List(ctx context.Context, at string, _ client.StatOptions) ite
 			if !yield(c, nil) {
 				return
 			}
+		}
+		if t.grants {
+			grant.Receive(ctx, grant.Trailer())
 		}
 	}
 }

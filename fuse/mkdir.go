@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
+	"goosefs/internal/grant"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -24,7 +26,7 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 		if err := s.m.subscribe(ctx, at); err != nil { // for the times of the new directory
 			return err
 		}
-		info, err = s.m.changes.fs.NewDirectory(ctx, at, mode)
+		info, err = s.m.makeDirectory(ctx, at, mode, asked)
 		return err
 	})
 	if err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.EEXIST) {
@@ -37,9 +39,22 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 		dir.created(at, info.Created)
 		errno = dir.tell(dir.owned(ctx, name, info, in.Caller, mode), name, asked, time.Now(), out)
 	}
-	if errno == 0 && (!info.Dir || info.Persistence == "PERSISTED") { // the masters may not know that it is empty there
-		// Until a directory is listed, they ask the under file system twice for each name that is made in it.
-		node{s.m, out.NodeId}.cacheListing()
+	made := node{s.m, out.NodeId}
+	if errno == 0 && (!info.Dir || info.Persistence == "PERSISTED") && !s.m.isListed(made.asDir()) {
+		// The masters may not know that it is empty in the under file system. Until it is listed, they ask there for each new name.
+		s.m.listUpTo(s.m.serving, made.asDir(), names.Listed, namesPerMiss)
 	}
 	return status(errno)
+}
+
+// makeDirectory has the masters make a directory. It is complete from then on, if they grant that.
+func (m *view) makeDirectory(ctx context.Context, at string, mode uint32, asked moment) (client.Info, error) {
+	empty := m.names.List(at, names.Date{Asked: asked, Learned: time.Now()})
+	defer empty.End()
+	ctx, request := grant.Ask(ctx)
+	info, err := m.changes.fs.NewDirectory(ctx, at, mode)
+	if err == nil && info.Dir && request.Granted() && m.trust.confirmed(asked) {
+		empty.Keep(inoOf(info), names.Complete)
+	}
+	return info, err
 }

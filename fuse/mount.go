@@ -46,9 +46,10 @@ type Mounted struct {
 	outlives    bool        // the mount outlives this process
 
 	// What outlives this process, if the mount does; see [Connection].
-	kept  *kept
-	open  *openFiles
-	nodes *nodeTable
+	kept   *kept
+	open   *openFiles
+	nodes  *nodeTable
+	places *dirPlaces
 
 	ended  chan struct{} // closed when all our goroutines have ended
 	endErr error         // set before ended is closed
@@ -140,6 +141,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	m.buffers.Bytes = min(o.Memory, defaultMemory) / 8
 	m.openEnded = k.noOpen.Load()
 	m.callers = callers.NewWatcher(func() bool { return connected(m.notifier.fd) })
+	m.places = newDirPlaces(m, process)
 	m.views.source = tree
 	m.views.current.Store(m.newView(process))
 	return m, nil

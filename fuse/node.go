@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 )
 
 // node is a file, a directory or a link that the kernel asks about. All that is known of it is found by its number.
@@ -57,7 +58,8 @@ func (n node) learn(info client.Info, asked moment, learned time.Time) {
 	info.UFSPath, info.Fingerprint, info.Persistence, info.Xattr = "", "", "", nil // asked for anew when wanted
 	info.ACL, info.DefaultACL, info.Description = nil, nil, nil
 	info.ClusterID = "" // the tree is bound to it
-	if old := n.m.answers.add(n.id, &answer{info, asked, learned}); old != nil && !info.Dir && info.Length < old.info.Length {
+	e := &names.Entry{Info: info, Date: names.Date{Asked: asked, Learned: learned}}
+	if old := n.m.names.Entries.Add(n.id, e); old != nil && !info.Dir && info.Length < old.Info.Length {
 		n.m.pushes.noteCut(n.id)
 	}
 }
@@ -79,55 +81,51 @@ func (n node) confirms(asked moment) bool {
 }
 
 // last is the last answer about the node, however old; nil if there is none. Directories remember what was found in them.
-func (n node) last() *answer {
-	a := n.lastAnswer()
+func (n node) last() *names.Entry {
+	a := n.lastEntry()
 	if f := n.draft(); f != nil && a != nil {
-		a = &answer{f.Stat(a.info), a.asked, a.learned}
+		a = &names.Entry{Info: f.Stat(a.Info), Date: a.Date}
 	}
 	return a
 }
 
-func (n node) lastAnswer() *answer {
-	if a := n.m.answers.find(n.id); a != nil {
+func (n node) lastEntry() *names.Entry {
+	if a := n.m.names.Entries.Find(n.id); a != nil {
 		return a
 	}
 	known, ok := n.m.nodes.get(n.id)
 	if !ok || known.dir == 0 {
 		return nil
 	}
-	e := node{n.m, known.dir}.listingWithin(n.m.opts.AttrTimeout) // for as long as the kernel believes it
-	if e == nil {
+	r := n.m.names.Find(node{n.m, known.dir}.asDir(), known.name)
+	if r.State != names.Present || inoOf(r.Info) != n.ino() || !n.m.believes(r.Date, n.m.opts.AttrTimeout) { // as long as the kernel does
 		return nil
 	}
-	info, ok := e.list.find(known.name)
-	if !ok || inoOf(info) != n.ino() {
-		return nil
-	}
-	return &answer{info, e.asked, e.learned}
+	return &r.Entry
 }
 
 // cached gives the last answer, and how much longer it may be believed; if not above 0 it must be asked for again.
-func (n node) cached() (last *answer, left time.Duration) {
+func (n node) cached() (last *names.Entry, left time.Duration) {
 	last = n.last()
-	if last == nil || last.asked < n.forgotten() {
+	if last == nil || last.Asked < n.forgotten() {
 		return last, 0
 	}
-	return last, remaining(n.m.opts.AttrTimeout, time.Since(last.learned), n.m.trust.confirmed(last.asked) && pushed(last.info))
+	return last, remaining(n.m.opts.AttrTimeout, time.Since(last.Learned), n.m.trust.confirmed(last.Asked) && pushed(last.Info))
 }
 
 // current is what the node is now, from memory or from the tree, and how long the kernel may believe it. It fails with
 // ESTALE if the node's name is gone or means another file: the kernel then looks the name up again.
 func (n node) current(ctx context.Context) (client.Info, time.Duration, error) {
-	if last, left := n.cached(); left > 0 && !last.info.Gone {
-		return last.info, left, nil
+	if last, left := n.cached(); left > 0 && !last.Info.Gone {
+		return last.Info, left, nil
 	}
 	return n.askByName(ctx)
 }
 
 // verified is current for an open, which must see every change that has been answered. The caller does not change what it gets.
 func (n node) verified(ctx context.Context) (*client.Info, error) {
-	if last, left := n.certainly(); left > 0 && !last.info.Gone {
-		return &last.info, nil
+	if last, left := n.certainly(); left > 0 && !last.Info.Gone {
+		return &last.Info, nil
 	}
 	info, _, err := n.askByName(ctx)
 	return &info, err
@@ -141,7 +139,7 @@ func (n node) askByName(ctx context.Context) (client.Info, time.Duration, error)
 	info, err := n.m.tree.Stat(ctx, at, client.StatOptions{})
 	if err != nil {
 		if errno := errnoOf(err); (errno == syscall.ENOENT || errno == syscall.ENOTDIR) && n.id != rootIno {
-			n.m.dirs.forget(at)
+			n.m.names.Invalidate(at)
 			err = syscall.ESTALE
 		}
 		return client.Info{}, 0, err
@@ -151,7 +149,7 @@ func (n node) askByName(ctx context.Context) (client.Info, time.Duration, error)
 		n.m.inodes.adopt(n.id, inoOf(info))
 	}
 	if info.Dir != isDir || n.id != rootIno && inoOf(info) != n.ino() {
-		n.m.dirs.forget(at) // or the name would lead here again
+		n.m.names.Invalidate(at) // or the name would lead here again
 		return client.Info{}, 0, syscall.ESTALE
 	}
 	n.learn(info, asked, time.Now())
@@ -162,7 +160,7 @@ func (n node) askByName(ctx context.Context) (client.Info, time.Duration, error)
 // version is what it takes to read the file, as it was last known. It is false if nothing is.
 func (n node) version() (client.Info, bool) {
 	if last := n.last(); last != nil {
-		return last.info, true
+		return last.Info, true
 	}
 	known, ok := n.m.nodes.get(n.id)
 	return client.Info{

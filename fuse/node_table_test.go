@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"goosefs/fuse/internal/names"
 )
 
 // newTable is a table in memory that the process after this one would get.
@@ -121,7 +123,7 @@ func compareTable(t *testing.T, table *nodeTable, model map[uint64]*modelNode, d
 			t.Fatalf("node %d is %+v, want %+v", node, known, n)
 		}
 		at := table.path("/", node)
-		if dir := table.path("/", n.dir); n.dir != 0 && at != childPath(dir, n.name) || n.dir == 0 && at != "" {
+		if dir := table.path("/", n.dir); n.dir != 0 && at != names.Child(dir, n.name) || n.dir == 0 && at != "" {
 			t.Fatalf("node %d is at %q", node, at)
 		}
 		if child, ok := table.child(n.dir, n.name); n.dir != 0 && (!ok || child.node != node) {

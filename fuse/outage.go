@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 	"goosefs/internal/listing"
 )
 
@@ -19,7 +20,7 @@ const outageAfter = 3 * time.Second
 // outageTree is the tree of a read-only mount that goes on while no master leads, for up to [Options.WithoutLeader].
 //
 // An outage begins when the stream of invalidations is lost and a probe then finds no leader. It ends when the stream is back or a
-// master answers a probe, if only to refuse. Meanwhile Stat and List answer from what the mount knew, unless a push had voided that.
+// master answers a probe, if only to refuse. Meanwhile Stat and List answer from the table of names, however old that is.
 // Calls that are waiting for a leader when it begins are answered so, too. All else waits as ever.
 //
 // Such an answer must never count as confirmed. So [outageTree.streamBack] comes before [trust.alive]: whoever still sees the outage has
@@ -28,11 +29,10 @@ type outageTree struct {
 	Tree
 	m *view
 
-	mu       sync.Mutex
-	begun    context.Context       // done during an outage; replaced at its end
-	begin    context.CancelFunc    // of begun
-	listings map[string]*cachedDir // by path, as of the loss of the stream; it is replaced, never changed
-	stop     context.CancelFunc    // ends the probes; nil: the stream is up
+	mu    sync.Mutex
+	begun context.Context    // done during an outage; replaced at its end
+	begin context.CancelFunc // of begun
+	stop  context.CancelFunc // ends the probes; nil: the stream is up
 }
 
 func newOutageTree(m *view) *outageTree {
@@ -41,7 +41,7 @@ func newOutageTree(m *view) *outageTree {
 	return t
 }
 
-// streamLost is called before the directory cache is cleared. t may be nil.
+// streamLost begins the probes. t may be nil.
 func (t *outageTree) streamLost() {
 	if t == nil {
 		return
@@ -52,7 +52,7 @@ func (t *outageTree) streamLost() {
 		return
 	}
 	ctx, stop := context.WithTimeout(t.m.serving, t.m.opts.WithoutLeader)
-	t.listings, t.stop = t.m.dirs.snapshot(), stop
+	t.stop = stop
 	t.m.running.Go(func() { t.probe(ctx) })
 }
 
@@ -65,7 +65,7 @@ func (t *outageTree) streamBack() {
 	defer t.mu.Unlock()
 	if t.stop != nil {
 		t.stop()
-		t.listings, t.stop = nil, nil
+		t.stop = nil
 		t.setLocked(false)
 	}
 }
@@ -96,17 +96,17 @@ func (t *outageTree) setLocked(outage bool) {
 	}
 }
 
-func (t *outageTree) state() (begun context.Context, listings map[string]*cachedDir) {
+// outage returns a context that is done during an outage.
+func (t *outageTree) outage() context.Context {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.begun, t.listings
+	return t.begun
 }
 
 // untilOutage returns a context for a call to the masters that ends when an outage begins, if the answer is known by then.
 func (t *outageTree) untilOutage(ctx context.Context, known func() bool) (call context.Context, end func()) {
-	begun, _ := t.state()
 	call, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(begun, func() {
+	stop := context.AfterFunc(t.outage(), func() {
 		if known() {
 			cancel()
 		}
@@ -144,21 +144,22 @@ func (t *outageTree) Stat(ctx context.Context, at string, o client.StatOptions) 
 
 // known is what the mount knows of a path during an outage.
 func (t *outageTree) known(at string) (info client.Info, absent, known bool) {
-	if begun, _ := t.state(); begun.Err() == nil {
+	if t.outage().Err() == nil {
 		return info, false, false
 	}
 	if _, _, found := t.m.find(at); found.node != 0 {
 		n := node{t.m, found.node}
-		if a := t.m.answers.find(n.id); a != nil && a.info.Path == at && !a.info.Gone && pushed(a.info) && a.asked >= n.voided(a.info.Dir) {
-			return a.info, false, true
+		if a := t.m.names.Entries.Find(n.id); a != nil && a.Info.Path == at && !a.Info.Gone && pushed(a.Info) && a.Asked >= n.voided(a.Info.Dir) {
+			return a.Info, false, true
 		}
 	}
-	listing := t.listing(path.Dir(at))
-	if listing == nil || at == "/" {
+	dir, listed := t.listed(path.Dir(at))
+	if !listed || at == "/" {
 		return info, false, false
 	}
-	info, exists := listing.list.find(path.Base(at))
-	return info, !exists, !exists || pushed(info)
+	r := t.m.names.Find(dir, path.Base(at))
+	known = r.State != names.Unknown
+	return r.Info, known && r.State != names.Present, known
 }
 
 // voided is [node.forgotten], except that a change of a directory's entries does not count: no path through it would be known otherwise.
@@ -169,13 +170,15 @@ func (n node) voided(dir bool) moment {
 	return max(n.m.pushes.of(n.id).below, n.m.pushes.of(n.m.nodes.parent(n.id)).below)
 }
 
-// listing is that of a directory during an outage, or nil.
-func (t *outageTree) listing(at string) *cachedDir {
-	begun, listings := t.state()
-	if begun.Err() == nil {
-		return nil
+// listed returns the directory at a path, and reports whether there is an outage and the table has all of its names.
+func (t *outageTree) listed(at string) (names.Dir, bool) {
+	if t.outage().Err() == nil {
+		return names.Dir{}, false
 	}
-	return listings[at]
+	_, _, found := t.m.find(at)
+	dir := names.Dir{Path: at, Number: t.m.inodes.number(found.node)}
+	level, _ := t.m.names.Level(dir)
+	return dir, level >= names.Listed
 }
 
 // List implements [Tree]. A listing that an outage interrupts goes on behind its last name.
@@ -185,28 +188,48 @@ func (t *outageTree) List(ctx context.Context, at string, o client.StatOptions) 
 	}
 	return func(yield func(client.Info, error) bool) {
 		var cursor listing.Cursor
-		for t.listLive(ctx, at, &cursor, yield) {
-			kept := t.listing(at)
-			if kept == nil {
-				continue
-			}
-			entries := kept.list.read()
-			for info, more := entries.next(); more; info, more = entries.next() {
-				if cursor.Admit(info.Name) && !yield(info, nil) {
-					break
-				}
-			}
-			return
+		for t.listLive(ctx, at, &cursor, yield) && t.listKnown(ctx, at, &cursor, yield) {
 		}
 	}
 }
 
+// listKnown yields the table's entries behind a cursor. A name that has changed waits for a leader. It reports whether the outage has
+// ended before the listing.
+func (t *outageTree) listKnown(ctx context.Context, at string, cursor *listing.Cursor, yield func(client.Info, error) bool) (interrupted bool) {
+	dir, listed := t.listed(at)
+	for ahead := cursor.Clone(); listed; {
+		var page names.Page
+		page, listed = t.m.names.Read(dir, &ahead, tablePage)
+		if listed && len(page.Records) == 0 {
+			return false
+		}
+		for _, r := range page.Records {
+			var err error
+			if r.State != names.Present {
+				r.Info, err = t.Stat(ctx, names.Child(at, r.Info.Name), client.StatOptions{})
+			}
+			if err != nil && errnoOf(err) != syscall.ENOENT {
+				yield(client.Info{}, err)
+				return false
+			}
+			if err == nil && cursor.Admit(r.Info.Name) && !yield(r.Info, nil) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // listLive yields the leader's entries behind a cursor. It reports whether an outage has interrupted it.
 func (t *outageTree) listLive(ctx context.Context, at string, cursor *listing.Cursor, yield func(client.Info, error) bool) (interrupted bool) {
-	if t.listing(at) != nil {
+	known := func() bool {
+		_, listed := t.listed(at)
+		return listed
+	}
+	if known() {
 		return true
 	}
-	call, end := t.untilOutage(ctx, func() bool { return t.listing(at) != nil })
+	call, end := t.untilOutage(ctx, known)
 	defer end()
 	for info, err := range t.Tree.List(call, at, client.StatOptions{}) {
 		if err != nil && call.Err() != nil && ctx.Err() == nil {
@@ -217,16 +240,4 @@ func (t *outageTree) listLive(ctx context.Context, at string, cursor *listing.Cu
 		}
 	}
 	return false
-}
-
-// snapshot returns the complete listings, by path. They do not change.
-func (c *dirCache) snapshot() map[string]*cachedDir {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	all := make(map[string]*cachedDir, c.mu.recent.Len())
-	for e := c.mu.recent.Front(); e != nil; e = e.Next() {
-		dir := e.Value.(*cachedDir)
-		all[dir.list.path] = dir
-	}
-	return all
 }

@@ -75,11 +75,11 @@ func (p *prefetcher) opened(n node) {
 	if p.tree == nil {
 		return
 	}
-	last := n.lastAnswer()
+	last := n.lastEntry()
 	if last == nil {
 		return
 	}
-	f, counts := p.file(last.info)
+	f, counts := p.file(last.Info)
 	f.Cached = f.Cached || n.m.firstReads.since(n.id, last)
 	if !counts || f.Cached && !p.active.Load() {
 		return

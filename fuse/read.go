@@ -74,7 +74,7 @@ func (n node) readable(ctx context.Context) *client.Info {
 	if o != nil && o.version.Load() != nil {
 		return o.version.Load()
 	}
-	if n.lastAnswer() == nil {
+	if n.lastEntry() == nil {
 		_, _ = n.locate(ctx) // or the table of nodes has to do
 	}
 	info, known := n.version()

@@ -13,7 +13,7 @@ func (s *fileSystem) Readlink(cancel <-chan struct{}, header *gofuse.InHeader) (
 	defer stop()
 	info, _, err := n.current(ctx)
 	if last := n.last(); errnoOf(err) == syscall.ESTALE && last != nil && n.retried(header.Pid) {
-		info, err = last.info, nil
+		info, err = last.Info, nil
 	}
 	if err != nil {
 		return nil, status(n.refuse("readlink", header.Pid, err))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -22,15 +23,20 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 	lost := false
 	defer func() { done(lost) }()
 	if err != nil {
-		return s.m.failed("remove", childPath(dir.path(), name), err)
+		return s.m.failed("remove", names.Child(dir.path(), name), err)
 	}
 	masters := s.m.changes.masters(ctx)
 	when := time.Now()
-	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) (err error) {
-		when, err = masters.RemoveTimed(ctx, at, client.RemoveOptions{Quiet: true})
-		return err
+	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) error {
+		return dir.removing(at, func() (err error) {
+			when, err = masters.RemoveTimed(ctx, at, client.RemoveOptions{Quiet: true})
+			if repeated(header) && errnoOf(err) == syscall.ENOENT {
+				return nil
+			}
+			return err
+		})
 	})
-	if err != nil && !(repeated(header) && errnoOf(err) == syscall.ENOENT) {
+	if err != nil {
 		return dir.refuseChange("remove", header.Pid, at, err)
 	}
 	lost = true

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -44,13 +45,15 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	asked, info := s.m.trust.now(), client.Info{}
 	var src, dst string
 	if err == nil {
-		err = s.m.byPaths(ctx, []node{from, to}, func(ctx context.Context, dirs []string) (err error) {
-			src, dst = childPath(dirs[0], oldName), childPath(dirs[1], newName)
+		err = s.m.byPaths(ctx, []node{from, to}, func(ctx context.Context, dirs []string) error {
+			src, dst = names.Child(dirs[0], oldName), names.Child(dirs[1], newName)
 			if err := s.m.subscribe(ctx, dirs...); err != nil {
 				return err
 			}
-			info, err = s.m.changes.rename(ctx, src, dst, replace, moved.kind == syscall.S_IFREG)
-			return err
+			return from.removing(src, func() (err error) {
+				info, err = s.m.changes.rename(ctx, src, dst, replace, moved.kind == syscall.S_IFREG)
+				return err
+			})
 		})
 	}
 	if err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.ENOENT) {
@@ -60,7 +63,7 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 		return status(from.again(in.Pid, s.m.failed("rename", src, err), err == syscall.ESTALE))
 	}
 	lost = true
-	s.m.absent.drop(dirEntry{to.id, newName})
+	s.m.names.Invalidate(dst)
 	if replaced, ok := s.m.nodes.child(to.id, newName); ok && replaced.node != moved.node {
 		s.m.pushes.note(replaced.node, s.m.trust.tick(), false)
 	}

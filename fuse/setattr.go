@@ -7,6 +7,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
+	"goosefs/fuse/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -50,25 +51,24 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	}
 	before := info
 	change, wanted := s.m.attributes(&info, in, f)
-	// In a tree that is being filled nobody needs the exact time of a change, which only the masters know.
-	change.Quiet = s.m.changes.files.ClaimedRoot(at) != ""
+	var after *names.Entry
 	switch {
 	case !wanted || at == "":
-	case isSo(change, before) && (info.Dir && change.Quiet || f != nil && f.IsOpen() && isSo(change, f.Published())):
+	case isSo(change, before) && (info.Dir && s.m.changes.files.ClaimedRoot(at) != "" || f != nil && f.IsOpen() && isSo(change, f.Published())):
 		// tar and cp -p give all that is new the owner and mode that it has
 	case f != nil && f.SetAttributes(change):
 	default:
-		if err := n.setAttributes(ctx, change); err != nil {
+		if after, err = n.setAttributes(ctx, change); err != nil {
 			return status(n.refuse("setattr", in.Pid, err))
 		}
 		if info.Owner != before.Owner || info.Group != before.Group {
 			s.m.changes.files.Gave(info.Owner, info.Group)
 		}
-		if info.Changed = time.Now(); !change.Quiet {
-			left = 0
-		}
+		info.Changed, left = time.Now(), 0
 	}
-	if f != nil {
+	if after != nil {
+		info, asked, left = after.Info, after.Asked, remaining(s.m.opts.AttrTimeout, 0, pushed(after.Info))
+	} else if f != nil {
 		now := f.Info()
 		info.Length, info.Modified = now.Length, now.Modified
 	}
@@ -82,22 +82,30 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	return gofuse.OK
 }
 
-// setAttributes has the masters change attributes, and forgets what was known of them.
-func (n node) setAttributes(ctx context.Context, change client.Attributes) error {
+// setAttributes has the masters change attributes, and voids what was known of them. The masters push nothing about that. It returns what
+// the node is afterwards, or nil if that has to be asked.
+func (n node) setAttributes(ctx context.Context, change client.Attributes) (after *names.Entry, err error) {
 	if n.isShownLink() {
-		return nil
+		return nil, nil
 	}
 	masters := n.m.changes.masters(ctx)
-	err := n.changeByPath(ctx, func(ctx context.Context, at string) error {
-		defer n.m.dirs.forget(at)
-		return masters.SetAttributes(ctx, at, change)
+	change.Quiet = true
+	err = n.changeByPath(ctx, func(ctx context.Context, at string) error {
+		asked, question := n.m.trust.now(), n.m.names.Ask(at)
+		defer question.End()
+		info, err := masters.ChangeAttributes(ctx, at, change)
+		now := n.m.trust.tick() // a push that the question has not seen will have a later moment
+		alone := question.Touched() && asked >= n.forgotten() && n.m.trust.confirmed(asked)
+		n.m.pushes.note(n.id, now, false)
+		if err != nil || !alone || info.ID == 0 || info.MountPoint || info.FollowedLink != "" { // the tree shows the last two otherwise
+			return err
+		}
+		if info = n.m.shown(info); inoOf(info) == n.ino() {
+			after = &names.Entry{Info: info, Date: names.Date{Asked: now, Learned: time.Now()}}
+		}
+		return nil
 	})
-	if change.Quiet && err == nil {
-		n.m.pushes.noteNames(n.m.nodes.parent(n.id), n.m.trust.tick())
-	} else {
-		n.m.pushes.note(n.id, n.m.trust.tick(), false)
-	}
-	return err
+	return after, err
 }
 
 // isSo says whether a change would leave a file as it is.

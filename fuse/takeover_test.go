@@ -38,7 +38,7 @@ func servedBytes(name string, n int) []byte {
 	return bytes.Repeat([]byte(name+"\n"), n/(len(name)+1)+1)[:n]
 }
 
-// servedTree is the same in all processes. One of its files is on a disk.
+// servedTree is the same in all processes, but for the names in /inbox, which a file lists. One of its files is on a disk.
 func servedTree(dir string) *diskTree {
 	tree := newDiskTree()
 	for d := range servedDirs {
@@ -49,6 +49,11 @@ func servedTree(dir string) *diskTree {
 	}
 	tree.disk.paths[tree.put("/large", servedBytes("/large", largeServed))] = filepath.Join(dir, "large")
 	tree.put("/streamed", servedBytes("/streamed", largeServed))
+	inbox, _ := os.ReadFile(filepath.Join(dir, "inbox"))
+	tree.mkdir("/inbox")
+	for _, name := range strings.Fields(string(inbox)) {
+		tree.put("/inbox/"+name, nil)
+	}
 	return tree
 }
 
@@ -106,12 +111,11 @@ func serveMount(dir string) int {
 	return 0
 }
 
-// The processes that serve a mount are killed, one after the other. Programs that read, list and look notice nothing.
-func TestTakeover(t *testing.T) {
+// startKeeper has [keepMount] run until the test ends. serving waits for the next process, and returns its id.
+func startKeeper(t *testing.T, dir string) (at string, serving func() int) {
 	needFuse(t)
 	needRoot(t)
-	dir := t.TempDir()
-	at := filepath.Join(dir, "at")
+	at = filepath.Join(dir, "at")
 	if err := os.Mkdir(at, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +143,7 @@ func TestTakeover(t *testing.T) {
 		}
 	})
 	lines := bufio.NewScanner(out)
-	serving := func() (pid int) {
+	return at, func() int {
 		for lines.Scan() {
 			if text, ok := strings.CutPrefix(lines.Text(), "serving "); ok {
 				if pid, err := strconv.Atoi(text); err == nil {
@@ -151,6 +155,11 @@ func TestTakeover(t *testing.T) {
 		t.Fatal("nobody serves the mount")
 		return 0
 	}
+}
+
+// The processes that serve a mount are killed, one after the other. Programs that read, list and look notice nothing.
+func TestTakeover(t *testing.T) {
+	at, serving := startKeeper(t, t.TempDir())
 	pid := serving()
 
 	ctx, stop := context.WithCancel(t.Context())

@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 )
 
 // unconfirmed is how long an answer is believed that no stream of invalidations stands behind.
 const unconfirmed = time.Second
 
-// moment is a point in the order of invalidations: a question asked at moment m saw everything pushed before m.
-type moment uint64
+// moment dates questions and invalidations.
+type moment = names.Moment
 
 // trust says which answers the stream of invalidations stands behind.
 type trust struct {
@@ -30,6 +31,9 @@ func (t *trust) tick() moment { return moment(t.clock.Add(1)) }
 func (t *trust) alive() (back bool) {
 	return t.since.Load() == 0 && t.since.CompareAndSwap(0, uint64(t.tick()))
 }
+
+// down reports whether there is no stream.
+func (t *trust) down() bool { return t.since.Load() == 0 }
 
 // lost notes that the stream broke: from now on nothing is confirmed.
 func (t *trust) lost() { t.since.Store(0) }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 )
 
 // A kernel without expire-only can only be told to drop a name. That shows its file as "(deleted)", and detaches what is mounted on it. So
@@ -31,7 +32,7 @@ func (m *view) expire(dir uint64, name string) {
 	if at := (node{m, dir}).path(); ok && !placed && at != "" && m.inodes.current(known.node) {
 		ctx, stop := context.WithTimeout(m.serving, settleWait)
 		defer stop()
-		switch info, err := m.tree.Stat(ctx, childPath(at, name), client.StatOptions{MaxAge: -1}); {
+		switch info, err := m.tree.Stat(ctx, names.Child(at, name), client.StatOptions{MaxAge: -1}); {
 		case err == nil && inoOf(info) == m.inodes.number(known.node):
 			return
 		case err != nil && errnoOf(err) != syscall.ENOENT && (ctx.Err() != nil || !m.leased()):
@@ -47,7 +48,7 @@ func (m *view) doubt(dir uint64, name string, expire func(dir uint64, name strin
 	if m.notifier.expires() {
 		expire(dir, name)
 	} else if at := (node{m, dir}).path(); at != "" {
-		m.invalidator.doubts.add(batch{paths: []string{childPath(at, name)}})
+		m.invalidator.doubts.add(batch{paths: []string{names.Child(at, name)}})
 	}
 }
 

@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/names"
 	"goosefs/internal/history"
 )
 
-// view is all that a mount knows of one history of its cluster: answers, listings, open files, drafts and locks. All of that is kept by
+// view is all that a mount knows of one history of its cluster: names, open files, drafts and locks. All of that is kept by
 // numbers and revisions, which mean nothing in another history. So a view's calls reach only its own, and the mount replaces the whole view
 // when that ends: see [views].
 type view struct {
@@ -26,8 +27,7 @@ type view struct {
 	quotas      quotas
 	firstReads  firstReads
 	trust       trust
-	dirs        dirCache
-	answers     answers
+	names       *names.Table
 	pushes      pushes
 	listings    kernelListings
 	handles     *handles
@@ -35,7 +35,6 @@ type view struct {
 	retries     retries
 	movedDirs   movedDirs
 	renames     renames
-	absent      absentNames
 	sharer      sharer          // nil: the tree is none
 	session     *client.Session // the same
 	readers     readers
@@ -55,7 +54,7 @@ type view struct {
 func (m *Mounted) newView(process uint32) *view {
 	v := &view{Mounted: m, handles: &handles{process: uint64(process)}}
 	v.serving, v.cancel = context.WithCancel(context.Background())
-	v.kernel, v.invalidator, v.dirs.most = &fileSystem{v}, newInvalidator(v), m.opts.Memory/listingsShare
+	v.kernel, v.invalidator, v.names = &fileSystem{v}, newInvalidator(v), names.New(m.opts.Memory/namesShare)
 	number, name := m.kept.presentHistory()
 	v.inodes.history = number
 	tree := m.views.source

@@ -54,7 +54,7 @@ func (m *Mounted) replace(old *view) *view {
 	m.views.retired[old.inodes.history] = old
 	m.views.stopping.Go(func() {
 		old.stop()
-		old.dirs.clear()
+		old.names.Invalidate("/")
 		m.dropIdle()
 	})
 	return next

@@ -3,11 +3,11 @@ package fuse
 import (
 	"cmp"
 	"context"
-	"io/fs"
 	"iter"
 	"path"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"goosefs/client"
 	"goosefs/draft"
@@ -53,8 +53,6 @@ type writableTree struct {
 func (t writableTree) Stat(ctx context.Context, at string, o client.StatOptions) (client.Info, error) {
 	if t.files.HasUnannounced(path.Base(at)) {
 		t.files.Announce(ctx)
-	} else if !o.Sync && t.fs.KnownAbsent(at) {
-		return client.Info{}, &fs.PathError{Op: "stat", Path: at, Err: syscall.ENOENT}
 	}
 	info, err := t.Tree.Stat(ctx, at, o)
 	return t.shown(showLink(info, t.root)), err
@@ -96,7 +94,7 @@ func (m *view) announced(f *draft.File) {
 func (m *view) published(f *draft.File) {
 	n := node{m, m.inodes.identity(uint64(f.Number()))}
 	if at := n.path(); at != "" {
-		m.dirs.forget(at)
+		m.names.Invalidate(at)
 	}
 	if n.learnDraft(f); m.pushes.of(n.id).pages < f.Foreign() {
 		m.notifier.attributes(n.id, syscall.S_IFREG)
@@ -131,10 +129,10 @@ func (n node) draft() *draft.File {
 // learnDraft takes note of what a file is that this mount writes.
 func (n node) learnDraft(f *draft.File) {
 	if last := n.last(); last != nil {
-		info := last.info
+		info := last.Info
 		now := f.Info()
 		info.Length, info.Modified = now.Length, now.Modified
-		n.learn(info, last.asked, last.learned)
+		n.learn(info, last.Asked, last.Learned)
 	}
 }
 
@@ -145,6 +143,8 @@ func (s *fileSystem) changeable(dir uint64, name string, thread uint32) (node, s
 		return node{}, syscall.EROFS
 	case len(name) > nameMax:
 		return node{}, syscall.ENAMETOOLONG
+	case !utf8.ValidString(name): // no call to the masters can carry it
+		return node{}, syscall.EINVAL
 	}
 	n := node{s.m, dir}
 	return n, n.sendBack(thread)
@@ -152,7 +152,7 @@ func (s *fileSystem) changeable(dir uint64, name string, thread uint32) (node, s
 
 // changed notes that this mount has changed a name in directory n.
 func (n node) changed(at string) {
-	n.m.dirs.forget(at)
+	n.m.names.Invalidate(at)
 	n.m.pushes.note(n.id, n.m.trust.tick(), false)
 }
 
@@ -164,23 +164,40 @@ func (n node) refuseChange(op string, thread uint32, at string, err error) sysca
 	return n.again(thread, n.m.failed(op, at, err), err == syscall.ESTALE)
 }
 
-// created notes that this mount has made a file or a directory in directory n. The masters push nothing about that, and need not be asked what the
-// directory is now: the kernel wants to know before each new file.
+// created notes that this mount has made a file or a directory in directory n.
 func (n node) created(at string, when time.Time) {
-	n.m.dirs.forget(at)
-	n.m.dirs.forgetListing(path.Dir(path.Dir(at))) // which has the directory's time
+	n.m.names.Touch(at)
+	n.modified(path.Dir(at), when)
+}
+
+// removed notes that this mount has taken a name from a file in directory n. A listing under way may still show that.
+func (n node) removed(at string, when time.Time) {
+	n.modified(path.Dir(at), when)
+	n.m.pushes.noteNames(n.id, n.m.trust.tick())
+}
+
+// modified notes the time that directory n, at a path, has from a change of its names by this mount. The masters push nothing about that, and
+// need not be asked what the directory is now: the kernel wants to know before each new file.
+func (n node) modified(at string, when time.Time) {
+	last := n.lastEntry()
+	n.m.names.Touch(at)
 	n.m.listings.forgotten(map[uint64]bool{n.id: true})
-	if last := n.m.answers.find(n.id); last != nil {
-		info := last.info
+	if last != nil {
+		info := last.Info
 		info.Modified = when
-		n.learn(info, last.asked, last.learned)
+		n.learn(info, last.Asked, last.Learned)
 	}
 }
 
-// removed is created for a name that is gone, and that a listing under way may still show.
-func (n node) removed(at string, when time.Time) {
-	n.created(at, when)
-	n.m.pushes.noteNames(n.id, n.m.trust.tick())
+// removing makes a call that takes its name from a path in directory n, and tells the table.
+func (n node) removing(at string, call func() error) error {
+	question := n.m.names.Ask(at)
+	defer question.End()
+	err := call()
+	if err == nil {
+		question.Removed(n.ino())
+	}
+	return err
 }
 
 // tellNew tells the kernel of what was just made at a path.
@@ -199,8 +216,8 @@ func (n node) ownerFor(caller gofuse.Caller) (owner, group string) {
 	if !n.m.owners.isDefault(caller.Uid, caller.Gid) {
 		owner, group = n.m.owners.names(caller.Uid, caller.Gid)
 	}
-	if dir := n.last(); dir != nil && dir.info.Mode&syscall.S_ISGID != 0 {
-		group = dir.info.Group
+	if dir := n.last(); dir != nil && dir.Info.Mode&syscall.S_ISGID != 0 {
+		group = dir.Info.Group
 	}
 	return owner, group
 }
@@ -215,7 +232,7 @@ func (n node) owned(ctx context.Context, name string, info client.Info, caller g
 		change.Owner, change.Group = &owner, &group
 	}
 	if dir := n.last(); info.Dir && dir != nil {
-		mode |= dir.info.Mode & syscall.S_ISGID
+		mode |= dir.Info.Mode & syscall.S_ISGID
 	}
 	if mode != 0 {
 		mode = mode&^0o777 | info.Mode&0o777 // an access control list may have its say in these

@@ -51,8 +51,8 @@ func (n node) prepareWriter(ctx context.Context, f *draft.File, in *gofuse.OpenI
 	if !n.certain() { // a change that came just before there was a draft has not reached it
 		_, _ = n.locate(ctx) // or the next publication tells
 	}
-	if last := n.lastAnswer(); last != nil && last.info.Revision > f.Published().Revision {
-		f.Observe(last.info)
+	if last := n.lastEntry(); last != nil && last.Info.Revision > f.Published().Revision {
+		f.Observe(last.Info)
 	}
 	if in.Flags&syscall.O_TRUNC == 0 {
 		return nil
@@ -74,7 +74,7 @@ func (n node) touchEmpty(ctx context.Context, f *draft.File) {
 	if f.SetTime(now) {
 		return
 	}
-	if err := n.setAttributes(ctx, client.Attributes{Modified: &now}); err != nil {
+	if _, err := n.setAttributes(ctx, client.Attributes{Modified: &now}); err != nil {
 		n.m.log.Debug("cannot set the time of an empty file", "path", n.path(), "err", err)
 	}
 }
@@ -292,6 +292,7 @@ func (s *fileSystem) closeWriter(in *gofuse.ReleaseIn) {
 // forgetWritten has the kernel forget the length and the pages of writes that are lost: it would mix them with the version that stays.
 func (n node) forgetWritten() {
 	if at := n.path(); at != "" {
+		n.m.names.Invalidate(at)
 		n.m.mark(at, n.m.trust.tick(), false)
 		n.m.notify(at)
 	}

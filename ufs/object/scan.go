@@ -121,9 +121,7 @@ func (u *UFS) pages(ctx context.Context, op, name string, q query) iter.Seq2[bat
 			u.broken.Or(uint32(seq.add(found)))
 			keys := make([]listed, 0, len(found))
 			for _, o := range found {
-				if !strings.HasSuffix(o.Key, "/") || !strings.HasPrefix(q.after, o.Key) { // a store repeats the prefix that it starts in
-					keys = append(keys, listedOf(o))
-				}
+				keys = append(keys, listedOf(o))
 			}
 			if !q.flat {
 				slices.SortFunc(keys, compareKeys)

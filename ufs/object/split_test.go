@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -205,4 +206,84 @@ func TestListingAfterAKey(t *testing.T) {
 			}
 		}
 	})
+}
+
+// skippingStore has the fault of some releases of MinIO: after a key that it lacks, the token of a page lies behind the next entry.
+type skippingStore struct {
+	*keyStore
+	byToken atomic.Int64 // requests
+}
+
+func (s *skippingStore) List(ctx context.Context, q store.Query) (store.Page, error) {
+	page, err := s.keyStore.List(ctx, q)
+	if q.Token != "" {
+		s.byToken.Add(1)
+	}
+	exists := slices.ContainsFunc(s.keys, func(key string) bool {
+		entry, _ := query{flat: q.Flat}.entryOf(key)
+		return entry == q.StartAfter
+	})
+	if page.More && q.Token == "" && q.StartAfter != "" && !exists {
+		next, _ := slices.BinarySearch(s.keys, page.Next+"\x00")
+		page.Next = s.keys[next]
+	}
+	return page, err
+}
+
+func TestTokenAfterAMadeUpKeyIsNotUsed(t *testing.T) {
+	for name, c := range map[string]struct {
+		format, after string
+		flat          bool
+		keys, names   int
+		most          int // requests
+	}{
+		"a tree":            {"d%08x/f", "d", true, 450, 900, 5},
+		"files":             {"f%08x", "f", false, 450, 450, 5},
+		"directories":       {"d%08x/f", "d", false, 450, 450, 5},
+		"ranges of a tree":  {"d%08x/f", "", true, 6000, 12000, 90},
+		"ranges of entries": {"d%08x/f", "", false, 6000, 6000, 90},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var keys []string
+				for i := range c.keys {
+					keys = append(keys, fmt.Sprintf(c.format, uint32(i)*2654435761)) // scattered, so that no guess is a key
+				}
+				u, plain := overKeys(t, 1, shortPage, keys)
+				s := &skippingStore{keyStore: plain}
+				u.store = s
+				names := stableNames(t, t.Context(), u, c.after, c.flat)
+				if len(names) != c.names || s.answered > c.most || c.after != "" && s.byToken.Load() != 3 {
+					t.Errorf("%d of %d names by %d requests, %d with a token", len(names), c.names, s.answered, s.byToken.Load())
+				}
+			})
+		})
+	}
+}
+
+func TestLastKey(t *testing.T) {
+	for name, c := range map[string]struct {
+		page     string
+		flat     bool
+		possible orders
+		want     string
+	}{
+		"objects before common prefixes": {"c e d/", false, byKey | byTree, "e"},
+		"a common prefix":                {"c d/", false, byKey | byTree, "d/"},
+		"by key":                         {"c-1 c/", false, byKey, "c/"},
+		"by tree":                        {"c-1 c/", false, byTree, "c-1"},
+		"the order is not known":         {"c-1 c/", false, byKey | byTree, ""},
+		"the page shows the order":       {"c/x c-1", true, byKey | byTree, "c-1"},
+		"no order":                       {"e c", true, byKey | byTree, ""},
+		"the start key is ignored":       {"a c", true, byKey | byTree, ""},
+		"an empty page":                  {"", true, byKey | byTree, ""},
+	} {
+		var page []store.Object
+		for key := range strings.FieldsSeq(c.page) {
+			page = append(page, store.Object{Key: key})
+		}
+		if got := (query{after: "b", flat: c.flat}).lastKey(page, c.possible); got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
 }

@@ -213,6 +213,47 @@ func TestChangesArePushedInTime(t *testing.T) {
 	}
 }
 
+// A program is still walking a tree when its first round is due. The directories that it comes to then are part of that round.
+func TestRefreshListsATreeOnceAtATime(t *testing.T) {
+	t.Parallel()
+	for name, fails := range map[string]bool{"the listing succeeds": false, "it fails": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				f := follow(t, 60, 2, nil)
+				f.watch()
+				_, err := f.LoadTree(t.Context(), "/set", client.StatOptions{})
+				must(t, err)
+				walk := func(from, to int) {
+					for i := from; i < to; i++ {
+						names(t, f.FS, fmt.Sprint("/set/d", i), false)
+						time.Sleep(100 * time.Millisecond)
+					}
+				}
+				walk(0, 30)
+				f.bucket.requests()
+				f.bucket.delay.Store(int64(4 * time.Second))
+				f.bucket.down.Store(fails)
+				f.bucket.Delete("set/d59/f0")
+				for f.bucket.lists.Load() == 0 {
+					time.Sleep(100 * time.Millisecond)
+				}
+				walk(30, 60)
+				time.Sleep(3 * time.Second)
+				if lists, _ := f.bucket.requests(); lists != 1 {
+					t.Errorf("one round took %d listings", lists)
+				}
+				f.bucket.down.Store(false)
+				f.bucket.Delete("set/d59/f1")
+				time.Sleep(2 * refreshInterval)
+				if left := below(t, f.FS, "/set/d59", known); len(left) > 0 {
+					t.Errorf("later rounds have left %v", left)
+				}
+			})
+		})
+	}
+}
+
 func TestSlowRefreshDelaysNoCaller(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

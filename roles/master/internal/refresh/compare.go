@@ -26,10 +26,7 @@ type comparison struct {
 }
 
 func (c *comparison) run(ctx context.Context, t task) error {
-	c.age = t.dirs[0].age
-	for _, d := range t.dirs {
-		c.age = min(c.age, d.age)
-	}
+	c.age = t.age
 	if t.limit > 0 {
 		if tooLarge, err := c.compareTree(ctx, t); tooLarge || err != nil { // the rest stays due, and is planned anew
 			return err

@@ -9,6 +9,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
+	"goosefs/roles/master/internal/nspath"
 )
 
 // page is how many entries one request lists.
@@ -50,6 +51,13 @@ type task struct {
 	dirs     []directory // that are in use there
 	expected int64       // entries of the tree
 	limit    int64       // entries after which a flat listing is given up; 0: it is one directory
+
+	age time.Duration // the least of its directories
+}
+
+// covers reports whether a flat listing does for a directory that was not planned with it. It may be too slow for a shorter interval.
+func (t task) covers(d directory) bool {
+	return d.mount.ID == t.dirs[0].mount.ID && nspath.Within(d.path, t.path) && d.age >= t.age
 }
 
 // plan chooses how to compare those of a source's directories that are due.
@@ -109,9 +117,11 @@ func (t *tree) tasks(to []task) []task {
 	case !t.due:
 		return to
 	case t.limit > 0:
-		return append(to, task{path: t.path, dirs: t.directories(nil), expected: t.entries, limit: t.limit})
+		dirs := t.directories(nil)
+		least := slices.MinFunc(dirs, func(a, b directory) int { return cmp.Compare(a.age, b.age) })
+		return append(to, task{path: t.path, dirs: dirs, expected: t.entries, limit: t.limit, age: least.age})
 	case t.own != nil && t.own.due:
-		to = append(to, task{path: t.path, dirs: []directory{*t.own}})
+		to = append(to, task{path: t.path, dirs: []directory{*t.own}, age: t.own.age})
 	}
 	for _, b := range t.below {
 		to = b.tasks(to)

@@ -9,6 +9,7 @@ package refresh
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -68,6 +69,15 @@ type Refresher struct {
 	*Table
 	options Options
 	slots   *semaphore.Weighted
+
+	mu    sync.Mutex // held while tasks are planned, so that none ends meanwhile. It comes before the lock of the table
+	trees []*job     // the jobs that list a tree flat
+}
+
+// job is a task from when it is planned until it ends.
+type job struct {
+	task
+	joined []directory // have come into use since, in the tree that it lists
 }
 
 // New returns a Refresher to which nothing is in use yet.
@@ -99,16 +109,41 @@ func (r *Refresher) startDue(ctx context.Context, running *sync.WaitGroup) (more
 	if r.options.Mounted() {
 		keep = mountsKeep
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	used, more := r.due(time.Now(), keep)
 	for _, dirs := range r.byMount(used) {
+		dirs = r.joinLocked(dirs)
+		if len(dirs) == 0 {
+			continue
+		}
 		mount := dirs[0].mount
 		flat := r.options.Loader.Flat(mount)
 		for _, t := range plan(dirs, flat, r.sizeOf) {
 			r.begin(t, flat)
-			running.Go(func() { r.perform(ctx, mount, t) })
+			j := &job{task: t}
+			if t.limit > 0 {
+				r.trees = append(r.trees, j)
+			}
+			running.Go(func() { r.perform(ctx, mount, j) })
 		}
 	}
 	return more
+}
+
+// joinLocked leaves directories to the flat listings under way that compare them anyway, and returns the others. One that its listing does
+// not reach is still due afterwards.
+func (r *Refresher) joinLocked(dirs []directory) (others []directory) {
+	for _, d := range dirs {
+		i := slices.IndexFunc(r.trees, func(j *job) bool { return j.covers(d) })
+		if i < 0 {
+			others = append(others, d)
+			continue
+		}
+		r.trees[i].joined = append(r.trees[i].joined, d)
+		r.join(d)
+	}
+	return others
 }
 
 // byMount completes directories from the namespace, and drops those that it no longer has in a source.
@@ -137,15 +172,18 @@ func (r *Refresher) resolve(dir int64) (at metastore.Resolution, ok bool) {
 	return at, err == nil && at.Mount.ID != 0 && at.Inode != nil && at.Inode.ID == dir
 }
 
-func (r *Refresher) perform(ctx context.Context, mount metastore.Mount, t task) {
+func (r *Refresher) perform(ctx context.Context, mount metastore.Mount, j *job) {
 	if r.slots.Acquire(ctx, 1) != nil {
 		return
 	}
 	defer r.slots.Release(1)
 	c := &comparison{Options: r.options, table: r.Table, mount: mount, began: time.Now()}
-	err := c.run(ctx, t)
+	err := c.run(ctx, j.task)
 	if err != nil && ctx.Err() == nil {
-		r.options.Log.Warn("cannot compare a directory with its source", "path", t.path, "err", err)
+		r.options.Log.Warn("cannot compare a directory with its source", "path", j.path, "err", err)
 	}
-	r.end(t.dirs, c.began, err != nil)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.trees = slices.DeleteFunc(r.trees, func(other *job) bool { return other == j })
+	r.end(slices.Concat(j.dirs, j.joined), c.began, err != nil)
 }

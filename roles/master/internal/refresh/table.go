@@ -253,6 +253,13 @@ func (t *Table) begin(k task, bucket bool) {
 	}
 }
 
+// join notes that a task under way compares a further directory.
+func (t *Table) join(d directory) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.dirs[d.id].running = true
+}
+
 // noteEntries records how many entries the source has of a directory: all, or at least.
 func (t *Table) noteEntries(dir, entries int64, all bool) {
 	t.mu.Lock()

@@ -398,7 +398,7 @@ func TestRequestsOfWalks(t *testing.T) {
 			slices.Concat(keysLike("t/a%03d/%d", 100, 2), keysLike("t/huge/%d/%05d", 2, 50_000), keysLike("t/z%03d/%d", 100, 2)),
 			func(dir string) bool { return dir != "/t/huge" }, 400, 12, 12,
 		},
-		"only the top of a deep tree": {keysLike("t/%02d/%d/%03d", 60, 3, 400), func(dir string) bool { return len(dir) <= 5 }, 0, 68, 30},
+		"only the top of a deep tree": {keysLike("t/%02d/%d/%03d", 60, 3, 400), func(dir string) bool { return len(dir) <= 5 }, 0, 68, 68},
 	} {
 		t.Run(name, func(t *testing.T) {
 			overBucket(t, c.keys, func(t *testing.T, m *lone, b *keyBucket) {

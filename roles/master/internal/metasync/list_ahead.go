@@ -2,7 +2,6 @@ package metasync
 
 import (
 	"context"
-	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -40,13 +39,13 @@ func listsAhead(r metastore.Resolution, max MaxAge) bool {
 	return inSource(r) && max != CachedOnly && (max < 0 || max.Refreshed())
 }
 
-// listedAlready is called when a program lists a directory that is fresh. It keeps the listings ahead of the program going.
+// listedAlready is called when a program lists a directory that is fresh. It keeps the listing ahead of the program going.
 func (l *Syncer) listedAlready(r metastore.Resolution, max MaxAge) {
 	if !listsAhead(r, max) {
 		return
 	}
-	if f := l.nearestFlat(r, max); f == nil || !l.credit(f, r) {
-		l.listSiblings(r, max, false)
+	if f := l.nearestFlat(r, max); f != nil {
+		l.credit(f, r)
 	}
 }
 
@@ -58,10 +57,9 @@ func (l *Syncer) listAhead(ctx context.Context, r metastore.Resolution, max MaxA
 	if f := l.nearestFlat(r, max); f != nil && l.awaitFlat(ctx, f, r) {
 		return
 	}
-	if f := l.startFlat(r); f != nil && l.awaitFlat(ctx, f, r) && l.credit(f, r) {
-		return
+	if f := l.startFlat(r); f != nil {
+		l.awaitFlat(ctx, f, r)
 	}
-	l.listSiblings(r, max, true)
 }
 
 func (l *Syncer) nearestFlat(r metastore.Resolution, max MaxAge) *flatListing {
@@ -192,30 +190,6 @@ func (p *pass) addDirectories(ctx context.Context, d *listedDir, page listing.Pa
 		}
 	}
 	return p.LoadEntries(ctx, p.look, d.at, command)
-}
-
-// listSiblings lists the first pages of the directories that a program is about to list.
-func (l *Syncer) listSiblings(r metastore.Resolution, max MaxAge, missed bool) {
-	parent := path.Dir(r.Path)
-	var names []string
-	l.ahead.mu.Lock()
-	if w := l.ahead.walks.byPath[parent]; w != nil && r.Inode.MountID == 0 {
-		names = w.siblings(r.Inode.Name, missed, func(after string) (dirs []string) {
-			children, _ := l.store.List(r.Inode.ParentID, after, 4*mostSiblings) // without them nothing is listed ahead
-			for _, n := range children {
-				if n.Dir && n.MountID == 0 { // another source is another tree
-					dirs = append(dirs, n.Name)
-				}
-			}
-			return dirs
-		})
-	}
-	l.ahead.mu.Unlock()
-	for _, name := range names {
-		if sibling, err := l.store.Resolve(nspath.Child(parent, name)); err == nil && decideList(l.atStart.outdate(sibling), max.in(r.Mount), l.now()) {
-			l.listInBackground(sibling.Path, max, 1, fewDescriptions)
-		}
-	}
 }
 
 // lookupCount counts the names of a directory that were looked up in its source.

@@ -9,11 +9,10 @@ import (
 )
 
 const (
-	walkAfter    = 3           // listings that miss below a directory, in two of its subdirectories or more, before it counts as walked
-	walkIdle     = time.Minute // after which a walk is forgotten
-	mostWalks    = 10_000
-	mostFlats    = 8  // flat listings of one walk, for programs that walk in parallel
-	mostSiblings = 16 // directories that are listed ahead one by one
+	walkAfter = 3           // listings that miss below a directory, in two of its subdirectories or more, before it counts as walked
+	walkIdle  = time.Minute // after which a walk is forgotten
+	mostWalks = 10_000
+	mostFlats = 8 // flat listings of one walk, for programs that walk in parallel
 )
 
 // walks decides how to list ahead of programs that walk trees. It has a walk for each directory below which listings have missed lately.
@@ -21,8 +20,6 @@ const (
 // In a bucket, a walked tree is listed flat from the directory that has missed. That listing goes on while the program uses its pages, and
 // never has more pages ahead than it has saved requests. If the program skips a subtree, the next miss starts a listing behind it. After a
 // listing that has not paid, the next one takes twice the misses.
-//
-// Where no flat listing serves, a program that lists siblings in their order earns as many ahead as it has listed.
 //
 // The caller guards it. The zero value is empty.
 type walks struct {
@@ -37,10 +34,6 @@ type walk struct {
 	flats  []*flatListing // the latest last
 	misses int            // since that began
 	needed int            // for the next one
-
-	next  []string // the subdirectories after the one that was listed last
-	run   int      // that were listed in a row
-	front string   // the last one that was listed ahead
 }
 
 // flatListing is a flat load, with the requests that it has saved.
@@ -124,29 +117,4 @@ func (s *walks) began(dir, mount string, f *flatListing, now time.Time) {
 		w.needed, w.misses = w.price(), 0
 		w.flats = append(w.flats[max(0, len(w.flats)-mostFlats+1):], f)
 	}
-}
-
-// siblings notes that a program lists a subdirectory which no flat listing serves, and returns those that are to be listed now.
-// following returns the next subdirectories after a name.
-func (w *walk) siblings(name string, missed bool, following func(after string) []string) (ahead []string) {
-	switch inRun := len(w.next) > 0 && w.next[0] == name; {
-	case inRun && (missed || name <= w.front):
-		w.run, w.next = w.run+1, w.next[1:]
-	case missed:
-		w.run, w.next, w.front = 1, nil, ""
-	default:
-		return nil
-	}
-	if len(w.next) < min(w.run, mostSiblings) {
-		w.next = following(name)
-	}
-	if w.run < walkAfter {
-		return nil
-	}
-	for _, sibling := range w.next[:min(w.run, mostSiblings, len(w.next))] {
-		if sibling > w.front {
-			ahead, w.front = append(ahead, sibling), sibling
-		}
-	}
-	return ahead
 }

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"context"
 	"testing"
 
 	"goosefs/metastore"
@@ -9,6 +10,11 @@ import (
 
 // AskingForTree is how many callers wait for the listing of a tree that is under way.
 func (m *Master) AskingForTree(at string) int { return m.core.Metadata.AskingForTree(at) }
+
+// SyncKey does what a bucket's event about a key does.
+func (m *Master) SyncKey(ctx context.Context, key string) error {
+	return m.core.Metadata.SyncKey(ctx, key)
+}
 
 // LastApplied is the index of the last entry of the journal.
 func (m *Master) LastApplied() uint64 { return m.core.Store.LastApplied() }

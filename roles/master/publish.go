@@ -110,7 +110,7 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 	var result *metastore.Result
 	for try := range publishTries {
 		publish.OpID[0] ^= byte(try) // each is an operation of its own, and the same one when the call is repeated
-		if result, err = s.publish(ctx, publish, req.GetOver()); err == nil || req.GetOver() != clusterpb.PublishRequest_ANY_FILE {
+		if result, err = s.publish(ctx, publish, req.GetOver(), kind); err == nil || req.GetOver() != clusterpb.PublishRequest_ANY_FILE {
 			break
 		}
 		if errno := fserr.Errno(err); errno != syscall.EEXIST && errno != syscall.ESTALE && errno != syscall.ENOENT {
@@ -169,10 +169,10 @@ func (s *writesService) replacedLength(file int64) int64 {
 	return n.Length
 }
 
-func (s *writesService) publish(ctx context.Context, c metastore.PublishFile, over clusterpb.PublishRequest_Over) (*metastore.Result, error) {
+func (s *writesService) publish(ctx context.Context, c metastore.PublishFile, over clusterpb.PublishRequest_Over, kind pb.WritePType) (*metastore.Result, error) {
 	if over != clusterpb.PublishRequest_THIS_FILE && !s.core.Applied(c.OpID) {
 		// What is only in the under file system so far is in the way as well, or is replaced.
-		r, err := s.core.Metadata.Stat(ctx, c.Path, s.core.MaxAgeFor(c.Path, nil))
+		r, err := s.core.StatNew(ctx, c.Path, s.core.MaxAgeFor(c.Path, nil), kind)
 		if err != nil {
 			return nil, err
 		}

@@ -33,13 +33,13 @@ func (co *Core) CreateDirectory(ctx context.Context, req *pb.CreateDirectoryPReq
 	if !co.Applied(create.OpID) {
 		max = co.MaxAgeFor(create.Path, o.GetCommonOptions()) // one that is only in the under file system so far is in the way as well
 	}
-	r, err := co.Metadata.Stat(ctx, create.Path, max)
-	if err != nil {
-		return nil, err
-	}
 	kind := o.GetWriteType()
 	if Persists(kind) && wire.WriteWishOf(ctx) != (wire.WriteWish{}) { // then the request has the type for older masters only
-		kind = co.WriteType(ctx, path.Dir(r.Path), kind)
+		kind = co.WriteType(ctx, path.Dir(path.Clean(create.Path)), kind)
+	}
+	r, err := co.StatNew(ctx, create.Path, max, kind)
+	if err != nil {
+		return nil, err
 	}
 	if co.Options.ReadOnly && r.Mount.ID != 0 && r.Inode != nil && r.Inode.Dir && create.AllowExists {
 		return &pb.CreateDirectoryPResponse{}, nil

@@ -27,7 +27,7 @@ func (co *Core) CreateFile(ctx context.Context, create metastore.CreateFile, o *
 			max = 0
 		}
 	}
-	r, err := co.Metadata.Stat(ctx, create.Path, max)
+	r, err := co.StatNew(ctx, create.Path, max, o.GetWriteType())
 	if err != nil {
 		return nil, err
 	}

@@ -45,6 +45,15 @@ func (co *Core) IsFresh(p string, listing bool, max metasync.MaxAge) bool {
 	return err == nil && co.Metadata.Fresh(r, max)
 }
 
+// StatNew resolves a name that is about to be added with a write type. Under ASYNC_THROUGH, a lookup that has just missed will do:
+// write-back parks the change if the name has been taken since. With the other types, the caller is to hear of that, or nothing would tell.
+func (co *Core) StatNew(ctx context.Context, p string, max metasync.MaxAge, kind pb.WritePType) (metastore.Resolution, error) {
+	if kind != pb.WritePType_ASYNC_THROUGH {
+		return co.Metadata.Stat(ctx, p, max)
+	}
+	return co.Metadata.StatNew(ctx, p, max)
+}
+
 // Refresher is nil unless this master leads.
 func (co *Core) Refresher() *refresh.Refresher {
 	if t := co.CurrentTerm(); t != nil {

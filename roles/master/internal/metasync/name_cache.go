@@ -71,6 +71,17 @@ func (n *nameList) has(after string) bool {
 
 func (n *nameList) whole() bool { return n.has("") }
 
+// contains reports whether the list has a name. n may be nil.
+func (n *nameList) contains(name string) bool {
+	if n == nil {
+		return false
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	_, found := n.findLocked(name)
+	return found
+}
+
 // next moves a cursor past at most so many names, and returns them. more says that the list has others.
 func (n *nameList) next(c *listing.Cursor, most int) (names []Name, more bool) {
 	n.mu.Lock()

@@ -158,9 +158,10 @@ func (l *Syncer) trySyncPath(ctx context.Context, target string, background bool
 		return err
 	}
 	name := path.Base(target)
+	l.misses.take(target) // this lookup replaces it, even if it fails
 	var info ufs.Info
+	began := time.Now()
 	err = src.Call(ctx, func(ctx context.Context, u ufs.UFS) error {
-		began := time.Now()
 		if info, err = u.Stat(ctx, path.Join(parent.Rel, name)); err != nil {
 			return err
 		}
@@ -188,7 +189,13 @@ func (l *Syncer) trySyncPath(ctx context.Context, target string, background bool
 		load.Gone = []metastore.Gone{{Name: name, ID: before.Inode.ID}}
 	}
 	if len(load.Entries)+len(load.Gone) == 0 {
-		return look.Tell(ctx, func(func(string) bool) error { return nil }) // it may have been looked for under an old name
+		missed := err != nil && before.Inode == nil
+		return look.Tell(ctx, func(settled func(string) bool) error { // which fails if it was looked for under an old name
+			if missed && !settled(target) {
+				l.misses.add(target, miss{dir: parent.Inode.ID, began: began})
+			}
+			return nil
+		})
 	}
 	return l.LoadEntries(ctx, look, parent, load, target)
 }

@@ -18,6 +18,7 @@ import (
 // SyncKey compares the namespace with one key of a bucket, without a listing. key is its path, and ends in a slash for a directory's marker.
 func (l *Syncer) SyncKey(ctx context.Context, key string) error {
 	p, marker := strings.CutSuffix(key, "/")
+	l.misses.drop(p)
 	for range Tries {
 		if err := l.trySyncKey(ctx, p, marker); !Outdated(err) {
 			return err

@@ -1,6 +1,6 @@
 // Package metasync brings what an under file system holds into the namespace: lazily, when a path is first asked for, and again when what is
-// known is older than the caller allows. However many ask for one path, it is looked up once. What is in use does not get that old: see
-// refresh.go.
+// known is older than the caller allows. However many ask for one path, it is looked up once, and not again for a create that follows
+// (misses.go). What is in use does not get that old: see refresh.go.
 //
 // All listings are one mechanism. A pass (pass.go) reads the pages of a directory or a tree, and applies what package diff finds
 // (apply.go). A load (loads.go) shares a pass among readers, and runs only as far as they want (reach.go, read.go, read_keys.go), or as
@@ -77,6 +77,7 @@ type Syncer struct {
 	ahead     ahead
 	atStart   startSync
 	names     nameCache
+	misses    misses
 	flatMost  int64
 
 	readers    pagedReaders

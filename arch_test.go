@@ -58,6 +58,7 @@ var mayImport = map[string][]string{
 	"draft/internal/upload":           {"internal/uploads", "internal/extent", "internal/room"},
 	"internal/uploads":                {"ufs", "internal/extent"},
 	"internal/clitest":                {},
+	"internal/pagebudget":             {},
 	"internal/room":                   {},
 	"internal/blockcodec":             {"wire"},
 	"internal/extent":                 {},
@@ -96,7 +97,7 @@ var mayImport = map[string][]string{
 	"diskspace":                       {},
 	"hostcheck":                       {"conf", "internal/pki", "internal/kernel"},
 	"internal/listing":                {"ufs"},
-	"ufs":                             {"internal/hidden", "internal/listing", "accounts", "internal/hostmode", "internal/link", "internal/memory", "internal/uploads", "internal/proof"},
+	"ufs":                             {"internal/hidden", "internal/listing", "internal/pagebudget", "accounts", "internal/hostmode", "internal/link", "internal/memory", "internal/uploads", "internal/proof"},
 	"internal/outage":                 {"internal/link", "secrets", "ufs"},
 	"internal/link":                   {"ufs"},
 	"internal/hidden":                 {},
@@ -113,7 +114,7 @@ var mayImport = map[string][]string{
 }
 
 // What every package of the master may import.
-const masterBasics = "internal/link internal/listing internal/outage roles/master/internal/diff roles/master/internal/fserr roles/master/internal/nspath roles/master/internal/sleep"
+const masterBasics = "internal/link internal/listing internal/outage internal/pagebudget roles/master/internal/diff roles/master/internal/fserr roles/master/internal/nspath roles/master/internal/sleep"
 
 // Which folders may use a library that is one folder's business.
 var mayUse = map[string][]string{

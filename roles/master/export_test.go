@@ -16,6 +16,12 @@ func (m *Master) SyncKey(ctx context.Context, key string) error {
 	return m.core.Metadata.SyncKey(ctx, key)
 }
 
+// LimitListingMemory replaces the bound on what listings keep, and returns what reports their bytes.
+func (m *Master) LimitListingMemory(bytes int) (used func() int) {
+	m.core.Metadata.LimitMemory(bytes)
+	return m.core.Metadata.Memory
+}
+
 // LastApplied is the index of the last entry of the journal.
 func (m *Master) LastApplied() uint64 { return m.core.Store.LastApplied() }
 

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"goosefs/internal/link"
+	"goosefs/internal/pagebudget"
 )
 
 const (
@@ -56,7 +57,8 @@ func Plain[T any](ctx context.Context, next Stream[T]) iter.Seq2[Page[T], error]
 func List[T any](ctx context.Context, src Source[T]) iter.Seq2[Page[T], error] {
 	return func(yield func(Page[T], error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
-		l := &lister[T]{src: src, ctx: ctx, answers: make(chan answer[T]), left: make(chan struct{})}
+		l := &lister[T]{src: src, ctx: ctx, answers: make(chan answer[T]), left: make(chan struct{}), budget: pagebudget.Of(ctx)}
+		defer func() { l.budget.Add(-l.charged) }()
 		defer l.requests.Wait()
 		defer close(l.left)
 		defer cancel()
@@ -71,7 +73,8 @@ func List[T any](ctx context.Context, src Source[T]) iter.Seq2[Page[T], error] {
 // if their items overlap. Otherwise that is dropped, and the earlier span goes on in its place.
 //
 // Speculation is earned. Requests run at most as far ahead as the reader has come, and start only while it asks for
-// a page. A boundary wastes at most one request, so there are only as many as keep the waste below wasteShare.
+// a page. A boundary wastes at most one request, so there are only as many as keep the waste below wasteShare. Without room in the
+// budget of its context, a listing goes on page by page.
 //
 // Only the reader's goroutine uses the lister. Requests report through answers.
 type lister[T any] struct {
@@ -80,6 +83,8 @@ type lister[T any] struct {
 	answers  chan answer[T]
 	left     chan struct{} // closed when the reader has left
 	requests sync.WaitGroup
+	budget   *pagebudget.Budget
+	charged  int // pages
 
 	spans    []*span[T] // the reader is in the first
 	read     float64    // pages
@@ -250,8 +255,9 @@ func (l *lister[T]) schedule() {
 	for _, s := range l.spans {
 		held += len(s.pages) + 1
 	}
-	splits := l.maySplit()
-	for i, distance := 0, 0.0; i < len(l.spans) && held < 2*maxAhead; i++ {
+	splits, room := l.maySplit(), l.charge()
+	defer l.charge()
+	for i, distance := 0, 0.0; i < len(l.spans) && held < 2*maxAhead && room > 0; i++ {
 		s := l.spans[i]
 		if distance += float64(len(s.pages)); distance >= window {
 			return
@@ -262,6 +268,9 @@ func (l *lister[T]) schedule() {
 		if s.ended {
 			return
 		}
+		if !s.busy {
+			room--
+		}
 		l.request(s, min(link.Priority(i), link.Readahead))
 		if splits && distance+rangePages < window && l.wasted+float64(len(l.spans)) <= wasteShare*l.read {
 			l.split(i)
@@ -270,6 +279,20 @@ func (l *lister[T]) schedule() {
 			distance += rangePages * l.forecast.rangesBetween(s.at, l.spans[i+1].after)
 		}
 	}
+}
+
+// charge tells the budget of the pages that are requested and not read, but for one, and returns for how many more it has room.
+func (l *lister[T]) charge() (room int) {
+	pages := 0
+	for _, s := range l.spans {
+		pages += len(s.pages)
+		if s.busy {
+			pages++
+		}
+	}
+	before := l.charged
+	l.charged = max(0, pages-1)
+	return l.budget.Add(l.charged - before)
 }
 
 // maySplit reports whether further boundaries would help, and brings the forecast up to date. They do not help a reader that never waits.

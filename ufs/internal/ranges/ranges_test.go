@@ -7,12 +7,14 @@ import (
 	"hash/crc32"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"goosefs/internal/listing/listingtest"
+	"goosefs/internal/pagebudget"
 )
 
 const testPage = 200
@@ -133,6 +135,44 @@ func TestFailingPageEndsTheListingInItsPlace(t *testing.T) {
 					t.Errorf("%d keys, %v", len(got), err)
 				}
 			})
+		})
+	}
+}
+
+// The readers pause in the middle, where each listing alone would be dozens of pages ahead.
+func TestListingsShareABudget(t *testing.T) {
+	const listings, pages = 4, 120
+	keys := listingtest.Kinds()[0].Keys(nil, pages*testPage)
+	for _, most := range []int{0, 20} {
+		synctest.Test(t, func(t *testing.T) {
+			budget, s := pagebudget.New(most), &sorted{keys: keys}
+			var readers sync.WaitGroup
+			for i := range listings {
+				readers.Go(func() {
+					time.Sleep(time.Duration(i) * 10 * time.Millisecond)
+					var got []string
+					paused := false
+					for page, err := range List(pagebudget.With(t.Context(), budget), s.source()) {
+						got = append(got, page.Items...)
+						if err != nil || budget.Held() > most+listings { // a reader that waits gets its page in any case
+							t.Errorf("%d pages are held of %d, %v", budget.Held(), most, err)
+						}
+						if len(got) >= len(keys)/2 && !paused {
+							paused = true
+							time.Sleep(time.Hour)
+						}
+					}
+					if !slices.Equal(got, keys) {
+						t.Errorf("%d of %d keys", len(got), len(keys))
+					}
+				})
+			}
+			time.Sleep(time.Hour / 2)
+			held := budget.Held()
+			readers.Wait()
+			if requests := s.requests.Load(); held < most/2 || budget.Held() != 0 || most == 0 && requests != listings*pages {
+				t.Errorf("a budget of %d: %d pages in the pause, %d at the end, %d requests", most, held, budget.Held(), requests)
+			}
 		})
 	}
 }

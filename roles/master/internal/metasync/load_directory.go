@@ -71,16 +71,21 @@ func (p *pass) loadPages(ctx context.Context, ld *load, mayBeAbsent func() bool)
 		var upTo string
 		var except []string
 		if names != nil {
+			files = 0
 			upTo, err = names.add(page.Entries)
-			if files = 0; err == nil && page.Last && names.whole() {
-				p.names.put(p.root.Inode.ID, names)
-			}
 		} else {
 			err = p.apply(ctx, dir, page)
 			upTo, except = dir.pairs.Compared()
 		}
 		if err != nil {
 			return err
+		}
+		if names != nil || !page.Last {
+			p.makeRoom(ld)
+			names = ld.state().names
+		}
+		if names != nil && page.Last && names.whole() {
+			p.names.put(p.root.Inode.ID, names)
 		}
 		note := func(to *progress) {
 			to.pages += 1 + files/describedAtOnce

@@ -109,7 +109,9 @@ func (p *pass) loadTreePages(ctx context.Context, ld *load, apply func(context.C
 		if entries += int64(len(page.Entries)); p.flatMost > 0 && entries >= p.flatMost {
 			return errTreeTooLarge
 		}
-		if err := p.applyTree(ctx, tree.Add(page), apply); err != nil || page.Last {
+		err := p.applyTree(ctx, tree.Add(page), apply)
+		p.makeRoom(ld)
+		if err != nil || page.Last {
 			return err
 		}
 		highest := ""

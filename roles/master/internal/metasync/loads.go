@@ -40,7 +40,8 @@ type openFolder struct {
 }
 
 // load is a listing that its readers share, and that goes only as far as they want. After each page it pauses until somebody wants another.
-// It ends when nobody has waited for it, and it has made no progress, for its linger time. The lock of loads guards the fields from progress on.
+// It ends when nobody has waited for it, and it has made no progress, for its linger time, or earlier if memory is short.
+// The lock of loads guards the fields from progress on.
 type load struct {
 	scope
 	all  *loads
@@ -58,7 +59,7 @@ type load struct {
 }
 
 // loads has the listings that are under way, by path. A load of several pages stays for its linger time, for the readers that are behind.
-// The zero value is empty. Only the lock of a nameList is taken while its lock is held.
+// The zero value is empty. Only the locks of the nameCache and of a nameList are taken while its lock is held.
 type loads struct {
 	mu     sync.Mutex
 	byPath map[string][]*load

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"goosefs/internal/listing"
@@ -12,20 +13,26 @@ import (
 )
 
 const (
-	mostNames       = 2 << 20 // in the cache, and in one list
-	describedAtOnce = 32      // files whose attributes a load reads in the time of one lookup
+	fewestNames = 4 * listPage // that a list is cut to. The reader who drives its load is not that far behind
+	nameBytes   = 40           // besides the text
+	listBytes   = 256          // besides the names
+
+	describedAtOnce = 32 // files whose attributes a load reads in the time of one lookup
 )
 
 // nameList is the listing of an unloaded directory, or the last part of one that is under way. In the cache only lookups changes.
+// A list never loses a name, so a reader may go on using one that its load has replaced.
 type nameList struct {
 	began  time.Time
 	record uint64 // the last one of the write-back log then; a later one may have changed the directory
 	start  string // the listing has begun after it
+	after  string // it lacks the names up to this one
+	cached atomic.Bool
 
 	mu      sync.Mutex
 	cursor  listing.Cursor
-	after   string // it lacks the names up to this one
 	names   []Name // sorted
+	bytes   int    // of the names
 	lookups int
 }
 
@@ -51,11 +58,42 @@ func (n *nameList) add(page []ufs.Info) (highest string, err error) {
 		}
 		at, _ := n.findLocked(info.Name)
 		n.names = slices.Insert(n.names, at, Name{strings.Clone(info.Name), info.Dir, !info.Dir && info.Size > 0 && info.Size <= longestLink})
-	}
-	if half := len(n.names) / 2; len(n.names) > mostNames {
-		n.after, n.names = n.names[half-1].Name, slices.Delete(n.names, 0, half)
+		n.bytes += nameBytes + len(info.Name)
 	}
 	return n.cursor.Highest(), nil
+}
+
+// size estimates the list's bytes.
+func (n *nameList) size() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return listBytes + n.bytes
+}
+
+// divisible reports whether half of the list would be enough for its load. n may be nil.
+func (n *nameList) divisible() bool {
+	if n == nil {
+		return false
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.names) >= 2*fewestNames
+}
+
+// newerHalf returns a list that takes the further pages in place of n. Of the older half it has those names that may have come late.
+func (n *nameList) newerHalf() *nameList {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	half := len(n.names) / 2
+	rest := &nameList{began: n.began, record: n.record, start: n.start, after: n.names[half-1].Name, cursor: n.cursor}
+	rest.names = make([]Name, 0, half+listPage)
+	for i, name := range n.names {
+		if i >= half || strings.HasPrefix(rest.after, name.Name) {
+			rest.names = append(rest.names, name)
+			rest.bytes += nameBytes + len(name.Name)
+		}
+	}
+	return rest
 }
 
 func (n *nameList) findLocked(name string) (at int, found bool) {
@@ -63,11 +101,7 @@ func (n *nameList) findLocked(name string) (at int, found bool) {
 }
 
 // has reports whether the list reaches back to a name.
-func (n *nameList) has(after string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.after <= after
-}
+func (n *nameList) has(after string) bool { return n.after <= after }
 
 func (n *nameList) whole() bool { return n.has("") }
 
@@ -114,11 +148,11 @@ func (n *nameList) countLookup(name string) bool {
 	return n.lookups == len(n.names)/describedAtOnce+1
 }
 
-// nameCache has such listings by the ids of their directories. It evicts at random. The zero value is empty.
+// nameCache has such listings by the ids of their directories. [Syncer.makeRoom] keeps it within bounds. The zero value is empty.
 type nameCache struct {
 	mu    sync.Mutex
 	lists map[int64]*nameList
-	names int
+	bytes int
 }
 
 func (c *nameCache) get(dir int64) *nameList {
@@ -134,14 +168,23 @@ func (c *nameCache) put(dir int64, list *nameList) {
 		c.lists = map[int64]*nameList{}
 	}
 	c.dropLocked(dir)
-	c.names += len(list.names)
-	for other := range c.lists {
-		if c.names <= mostNames {
+	c.bytes += list.size()
+	c.lists[dir] = list
+	list.cached.Store(true)
+}
+
+// shrink evicts lists at random until the rest has at most so many bytes. It reports whether it has evicted any.
+func (c *nameCache) shrink(most int) (evicted bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for dir := range c.lists {
+		if c.bytes <= most {
 			break
 		}
-		c.dropLocked(other)
+		c.dropLocked(dir)
+		evicted = true
 	}
-	c.lists[dir] = list
+	return evicted
 }
 
 func (c *nameCache) drop(dir int64) {
@@ -152,7 +195,8 @@ func (c *nameCache) drop(dir int64) {
 
 func (c *nameCache) dropLocked(dir int64) {
 	if old := c.lists[dir]; old != nil {
-		c.names -= len(old.names)
+		c.bytes -= old.size()
+		old.cached.Store(false)
 		delete(c.lists, dir)
 	}
 }

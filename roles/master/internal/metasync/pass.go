@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/internal/listing"
+	"goosefs/internal/pagebudget"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
 	"goosefs/roles/master/internal/forget"
@@ -122,7 +123,7 @@ type sourceError struct{ error }
 
 // read lists the source, and calls take for each page. A directory that is absent there has one empty page if mayBeAbsent says so.
 func (p *pass) read(ctx context.Context, mayBeAbsent func() bool, take func(context.Context, listing.Page) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(pagebudget.With(ctx, p.memory.ahead))
 	defer cancel(nil)
 	stalled := p.source.Failure(fmt.Errorf("the listing of %s has made no progress for %s", p.path, pageLimit))
 	watchdog := time.AfterFunc(pageLimit, func() { cancel(stalled) })

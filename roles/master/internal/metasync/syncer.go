@@ -4,7 +4,7 @@
 //
 // All listings are one mechanism. A pass (pass.go) reads the pages of a directory or a tree, and applies what package diff finds
 // (apply.go). A load (loads.go) shares a pass among readers, and runs only as far as they want (reach.go, read.go, read_keys.go), or as
-// their walks and lookups have earned (walks.go, list_ahead.go).
+// their walks and lookups have earned (walks.go, list_ahead.go). All loads together have one bound on memory (memory.go).
 package metasync
 
 import (
@@ -78,6 +78,7 @@ type Syncer struct {
 	atStart   startSync
 	names     nameCache
 	misses    misses
+	memory    memory
 	flatMost  int64
 
 	readers    pagedReaders
@@ -91,6 +92,7 @@ type Syncer struct {
 func New(o Options) *Syncer {
 	return &Syncer{
 		store: o.Store, leader: o.Leader, sources: o.Sources, blockSize: o.BlockSize, now: o.Now, log: o.Log, flights: newFlights(), atStart: startSync{since: o.Since}, flatMost: o.FlatMost,
+		memory: newMemory(listingMemory),
 	}
 }
 
@@ -104,4 +106,17 @@ func (l *Syncer) AskingForTree(at string) (waiters int) {
 		}
 	}
 	return waiters
+}
+
+// LimitMemory replaces the bound on the memory of listings. It is for tests, which call it before the first listing.
+func (l *Syncer) LimitMemory(bytes int) { l.memory = newMemory(bytes) }
+
+// Memory estimates the bytes that listings keep.
+func (l *Syncer) Memory() int {
+	l.loads.mu.Lock()
+	defer l.loads.mu.Unlock()
+	l.names.mu.Lock()
+	defer l.names.mu.Unlock()
+	used, _ := l.loads.usageLocked(nil)
+	return used + l.names.bytes + l.memory.ahead.Held()*pageBytes
 }

@@ -162,7 +162,7 @@ func (p *prefetcher) fetch(m *view, files []prefetch.File) {
 	}
 }
 
-// list lists a directory for the plan. It asks the masters: the directory cache does not follow which files are cached.
+// list lists a directory for the plan. It asks the masters: the table of names does not follow which files are cached.
 func (p *prefetcher) list(m *view, l prefetch.Listing) {
 	ctx, cancel := context.WithTimeout(m.serving, prefetchTimeout)
 	defer cancel()

@@ -31,7 +31,7 @@ func (e Env) fuseCommand() *cli.Command {
 		Description: "The mount is read-only, unless the option rw is given. PATH is / unless given. Options are those of other FUSE file systems: allow_other (the default\n" +
 			"for root; no_allow_other keeps a mount to root), acl (obey access control lists),\n" +
 			"uid=, gid=,\n" +
-			"umask=, attr_timeout=, entry_timeout=, direct_io, no_open, max_readahead=, nonempty, xattr.\n\n" +
+			"umask=, attr_timeout=, entry_timeout=, negative_timeout=, direct_io, no_open, max_readahead=, nonempty, xattr.\n\n" +
 			"On SIGTERM it releases the mount point at once. Open files stay readable until they are closed, for up to\n" +
 			"goosefs.fuse.umount.timeout; a second signal ends it at once.\n\n" +
 			"On SIGUSR1 it logs statistics, such as the number of opened files and how many of them are read directly from a worker's disk\n" +

@@ -71,6 +71,9 @@ func (r *dirReader) readTable(ctx context.Context) (end, ok bool) {
 	if !ok || !m.believes(page.Date, m.listingTimeout()) {
 		return false, false
 	}
+	if last := r.n.lastEntry(); last != nil && !pushed(last.Info) { // the table has taken its listing for being empty
+		return false, false
+	}
 	entries, changed := make([]listed, len(page.Records)), []int(nil)
 	for i, record := range page.Records {
 		entries[i] = listed{Entry: record.Entry, asOf: asOf}

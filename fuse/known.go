@@ -51,6 +51,10 @@ func (n node) knownChild(name string) (child node, last *names.Entry, left time.
 	return child, last, left
 }
 
+// completeFor bounds how long a directory answers for absent names, whatever the timeouts are. The leader stops following the source some
+// minutes after it was last asked about a directory.
+const completeFor = defaultLifetime / 2
+
 // lacks reports whether a record of the table says, well enough, that a directory has no such name.
 //
 // A writable mount keeps absent names from the kernel. That would believe them for as long as a request in their directory runs, and before
@@ -58,7 +62,7 @@ func (n node) knownChild(name string) (child node, last *names.Entry, left time.
 func (m *view) lacks(r names.Record) bool {
 	switch r.State {
 	case names.Absent:
-		return m.opts.NegativeTimeout > 0 && m.believes(r.Date, m.listingTimeout())
+		return m.opts.NegativeTimeout > 0 && m.believes(r.Date, min(m.listingTimeout(), completeFor))
 	case names.Missed:
 		return m.believes(r.Date, min(m.opts.NegativeTimeout, m.nameTimeout()))
 	}

@@ -165,6 +165,30 @@ func TestListingServesOpensAsLongAsTheKernel(t *testing.T) {
 	}
 }
 
+// The leader does not follow the source for as long as an operator may have the kernel believe attributes.
+func TestLongTimeoutsDoNotHideNewNames(t *testing.T) {
+	_, m, _ := listedMount(t, 1, true, Options{AttrTimeout: 2 * time.Hour})
+	r := m.names.Find(m.root().asDir(), "none")
+	fresh := m.lacks(r)
+	r.Learned = r.Learned.Add(-defaultLifetime)
+	if !fresh || m.lacks(r) {
+		t.Errorf("a new listing answers: %t, an old one: %t", fresh, m.lacks(r))
+	}
+}
+
+func TestEmptyDirectoryOfAConsistentNamespace(t *testing.T) {
+	tree := newMemTree()
+	tree.mkdir("/d")
+	tree.update("/d", func(info *client.Info) { info.ReadPolicy = client.CacheConsistent })
+	dir, _ := mounted(t, tree, Options{})
+	for want := range 2 {
+		if seen := listLong(t, dir+"/d"); len(seen) != want {
+			t.Errorf("it has %v", seen)
+		}
+		tree.put("/d/f", nil)
+	}
+}
+
 func TestEarnsListing(t *testing.T) {
 	for _, c := range []struct {
 		misses  int

@@ -55,7 +55,7 @@ type Options struct {
 	// How long the kernel believes what it was told while invalidations are pushed; without the stream it is a second
 	// at most. 0: the default, negative: not at all. By default AttrTimeout and EntryTimeout are 5 minutes, a bound for
 	// an invalidation that never came, and NegativeTimeout (a name that does not exist) is a second. Unless that is off, a directory that
-	// the mount knows completely answers for absent names as long as for the others.
+	// the mount knows completely answers for absent names for some minutes.
 	AttrTimeout, EntryTimeout, NegativeTimeout time.Duration
 
 	MaxRead       int // bytes asked of the tree at once; 1 MiB by default

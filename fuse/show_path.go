@@ -32,10 +32,13 @@ func (n node) showPath(ctx context.Context) {
 			}
 			time.Sleep(askPause)
 		}
+		if to, _ := n.m.nodes.get(n.id); to.dir != 0 { // the kernel may have found the directory that had the name before
+			node{n.m, to.dir}.recheck(to.name)
+		}
 	})
 }
 
-// recheck has the kernel find out that a name in directory n is gone. Unless a program uses that entry, none is left to be moved.
+// recheck has the kernel find out what has a name in directory n. If that is gone and no program uses its entry, none is left to be moved.
 func (n node) recheck(name string) {
 	n.m.expire(n.id, name)
 	_ = n.lookUp(name)

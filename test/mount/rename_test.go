@@ -47,3 +47,13 @@ func TestMountKnowsAFileThatItHasRenamed(t *testing.T) {
 		return string(got) == "of another host"
 	})
 }
+
+// A rename cannot move the kernel's entry of a directory while it looks up its source. So the mount must have done that, also where the
+// kernel knew another directory by the new name.
+func TestRenameOfADirectoryThatHasReplacedAnother(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	a, b := h.dirs[0], h.dirs[1]
+	check(t, os.MkdirAll(a+"/p/c", 0o755), os.Mkdir(a+"/c", 0o755))
+	check(t, unix.Rename(b+"/c", b+"/p/c"))
+	check(t, unix.Rename(a+"/p/c", a+"/new"))
+}

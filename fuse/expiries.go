@@ -31,6 +31,7 @@ type expiries struct {
 
 // expiry is the work in one directory.
 type expiry struct {
+	dir    uint64
 	thread atomic.Int64 // that tells the kernel; 0: none yet
 
 	// Guarded by the lock of the expiries.
@@ -48,7 +49,7 @@ func (x *expiries) add(dir uint64, name string) {
 	defer x.mu.Unlock()
 	e := x.dirs[dir]
 	if e == nil {
-		e = &expiry{}
+		e = &expiry{dir: dir}
 		x.dirs[dir] = e
 		x.running.Go(func() { x.work(dir, e) })
 	}
@@ -77,8 +78,9 @@ func (x *expiries) work(dir uint64, e *expiry) {
 	delete(x.dirs, dir)
 }
 
-// await returns when the kernel has been told of all names so far, or ctx ends. With skipBlocked it does not wait for a locked directory.
-func (x *expiries) await(ctx context.Context, skipBlocked bool) {
+// await returns when the kernel has been told of all names so far, or ctx ends. It does not wait for a locked directory for which
+// skip reports true. skip may be nil.
+func (x *expiries) await(ctx context.Context, skip func(dir uint64) bool) {
 	pending := map[*expiry]chan struct{}{}
 	x.mu.Lock()
 	for _, e := range x.dirs {
@@ -92,7 +94,7 @@ func (x *expiries) await(ctx context.Context, skipBlocked bool) {
 				delete(pending, e)
 			case <-time.After(blockedAfter):
 				for e, done := range pending {
-					if skipBlocked && e.blocked() {
+					if skip != nil && skip(e.dir) && e.blocked() {
 						x.giveUp(done)
 						delete(pending, e)
 					}

@@ -18,8 +18,16 @@ func (m *view) request(cancel <-chan struct{}, header *gofuse.InHeader) (ctx con
 
 // change is [view.request] for a request that changes something.
 func (m *view) change(cancel <-chan struct{}, header *gofuse.InHeader) (ctx context.Context, stop func()) {
-	ctx, stop = m.callers.Watch(callers.Request{Kind: callers.Change, Thread: header.Pid, Interrupted: cancel})
-	return client.WithDefaultWriteType(linkscope.With(ctx, m.opts.Root), m.opts.WriteType), stop
+	ctx, end := m.callers.Watch(callers.Request{Kind: callers.Change, Thread: header.Pid, Interrupted: cancel})
+	ctx = client.WithDefaultWriteType(linkscope.With(ctx, m.opts.Root), m.opts.WriteType)
+	if m.changes == nil {
+		return ctx, end
+	}
+	m.changes.underWay.Add(1)
+	return ctx, func() {
+		m.changes.underWay.Add(-1)
+		end()
+	}
 }
 
 // readRequest is [view.request] for a read.

@@ -98,7 +98,7 @@ func (f *invalidator) Settle(ctx context.Context) {
 	defer stop()
 	f.nodes.await(waiting)
 	if f.names.await(waiting); waiting.Err() == nil {
-		f.expiries.await(waiting, f.m.changes != nil)
+		f.expiries.await(waiting, f.m.skipsLocked)
 		return
 	}
 	told := make(chan struct{})
@@ -107,8 +107,14 @@ func (f *invalidator) Settle(ctx context.Context) {
 		defer close(told)
 		f.nodes.await(ctx)
 		f.names.await(ctx)
-		f.expiries.await(ctx, false)
+		f.expiries.await(ctx, nil)
 	}()
+}
+
+// skipsLocked reports whether other hosts go on while the kernel cannot be told of a name, since its directory is locked. A change of this
+// mount may be waiting for them. They do wait for programs that only list the directory, whose answers may bring the kernel outdated entries.
+func (m *view) skipsLocked(dir uint64) bool {
+	return m.changes != nil && (m.changes.underWay.Load() > 0 || !m.handles.hasDir(node{m, dir}))
 }
 
 // run tells the kernel, until ctx ends.
@@ -161,7 +167,7 @@ func (f *invalidator) tellNames(b batch) {
 // passFences lets the takers of locks go on, when the kernel has been told of all names before their fences.
 func (f *invalidator) passFences(ctx context.Context, b batch) {
 	if f.m.locks != nil {
-		f.expiries.await(ctx, false)
+		f.expiries.await(ctx, nil)
 		f.m.locks.fences.pass(b.paths, f.m.trust.since.Load())
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"path"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unicode/utf8"
@@ -28,6 +29,15 @@ func (t clientTree) Writer() *client.FS { return t.FS }
 type changes struct {
 	fs    *client.FS
 	files *draft.Files
+
+	underWay atomic.Int64 // requests that may wait for other hosts with a directory locked
+}
+
+// announce is [draft.Files.Announce] for a request that changes nothing itself.
+func (c *changes) announce(ctx context.Context) {
+	c.underWay.Add(1)
+	defer c.underWay.Add(-1)
+	c.files.Announce(ctx)
 }
 
 // masters is the client for a change that may concern new files: the masters have heard of all.
@@ -52,7 +62,7 @@ type writableTree struct {
 
 func (t writableTree) Stat(ctx context.Context, at string, o client.StatOptions) (client.Info, error) {
 	if t.files.HasUnannounced(path.Base(at)) {
-		t.files.Announce(ctx)
+		t.announce(ctx)
 	}
 	info, err := t.Tree.Stat(ctx, at, o)
 	return t.shown(showLink(info, t.root)), err
@@ -60,7 +70,7 @@ func (t writableTree) Stat(ctx context.Context, at string, o client.StatOptions)
 
 func (t writableTree) List(ctx context.Context, path string, o client.StatOptions) iter.Seq2[client.Info, error] {
 	return func(yield func(client.Info, error) bool) {
-		t.files.Announce(ctx)
+		t.announce(ctx)
 		for info, err := range t.Tree.List(ctx, path, o) {
 			if !yield(t.shown(showLink(info, t.root)), err) {
 				return

@@ -20,7 +20,7 @@ type Users interface {
 	Lost(dirs map[uint64]bool)
 }
 
-// Journal has the places that were given out, in some 4 bytes each if names are numbered. It is in the memory that the processes of a mount
+// Journal has the places that were given out, in under 3 bytes each if names are numbered. It is in the memory that the processes of a mount
 // share, so a reading goes on after a takeover.
 //
 // It consists of segments. Each has records of trails, after their length in four bytes and their directory in eight; a length of 0 is the end.

@@ -88,12 +88,12 @@ func TestMemoryFollowsTheNeed(t *testing.T) {
 	j, u := open(t, 1<<20)
 	u.needed[1] = true
 	first, last := j.read(1, 100_000)
-	if bytes := j.memory(); bytes > 5*100_000 {
+	if bytes := j.memory(); bytes > 3*100_000 {
 		t.Errorf("100,000 names take %d bytes", bytes)
 	}
 	j.read(2, 500_000)
 	j.Trim()
-	if !j.has(1, first) || !j.has(1, last) || u.lost[1] || j.memory() > 600_000 {
+	if !j.has(1, first) || !j.has(1, last) || u.lost[1] || j.memory() > 400_000 {
 		t.Errorf("what is not needed has pushed out what is, or stays: %d bytes", j.memory())
 	}
 	u.needed[3] = true

@@ -34,16 +34,21 @@ func (p *position) offset() uint64 {
 //
 // It writes records to the journal. A record has a cursor's token after its length in two bytes, and then the names that followed. Each name
 // is three lengths in a byte each, and the bytes of the last: what it shares with the name before at its beginning and at its end, and the rest.
+// One byte stands for lengths that are those of the name before.
 type Trail struct {
 	journal *Journal
 	dir     uint64
 	position
-	record []byte // that is not saved yet
-	last   string // name in it
+	record  []byte  // that is not saved yet
+	last    string  // name in it
+	lengths [3]byte // of that
 }
 
 // recordBytes is the length at which a record ends.
 const recordBytes = 4096
+
+// sameLengths is no first length: two names do not share 255 bytes.
+const sameLengths = 255
 
 // Trail begins a reading of a directory at a cursor.
 func (j *Journal) Trail(dir uint64, from listing.Cursor) *Trail {
@@ -67,7 +72,13 @@ func (t *Trail) Admit(name string) (offset uint64, ok bool) {
 	}
 	head, tail := shared(t.last, name)
 	rest := name[head : len(name)-tail]
-	t.record, t.last = append(append(t.record, byte(head), byte(tail), byte(len(rest))), rest...), name
+	lengths := [3]byte{byte(head), byte(tail), byte(len(rest))}
+	if t.last != "" && lengths == t.lengths {
+		t.record = append(t.record, sameLengths)
+	} else {
+		t.record = append(t.record, lengths[:]...)
+	}
+	t.record, t.last, t.lengths = append(t.record, rest...), name, lengths
 	return t.offset(), true
 }
 
@@ -99,12 +110,20 @@ func search(record []byte, offset uint64) (listing.Cursor, bool) {
 	end := 2 + int(binary.LittleEndian.Uint16(record))
 	cursor, err := listing.ParseToken(record[2:end])
 	p, name := position{cursor: cursor}, ""
-	for rest := record[end:]; err == nil && len(rest) >= 3; {
-		head, tail, length := int(rest[0]), int(rest[1]), int(rest[2])
-		if head+tail > len(name) || 3+length > len(rest) {
+	var head, tail, length int
+	for rest := record[end:]; err == nil && len(rest) > 0; {
+		switch {
+		case rest[0] == sameLengths:
+			rest = rest[1:]
+		case len(rest) >= 3:
+			head, tail, length, rest = int(rest[0]), int(rest[1]), int(rest[2]), rest[3:]
+		default:
+			return listing.Cursor{}, false
+		}
+		if head+tail > len(name) || length > len(rest) {
 			break
 		}
-		name, rest = name[:head]+string(rest[3:3+length])+name[len(name)-tail:], rest[3+length:]
+		name, rest = name[:head]+string(rest[:length])+name[len(name)-tail:], rest[length:]
 		if p.cursor.Admit(name) && p.offset() == offset {
 			return p.cursor, true
 		}

@@ -16,7 +16,7 @@ type sortedRecords struct {
 	highest string // no name is above it
 }
 
-const chunkBytes = 4096
+const chunkBytes = 1024
 
 func (s *sortedRecords) size() int64 {
 	const sliceHeader = 24
@@ -151,6 +151,11 @@ func appendBytes[T string | []byte](b []byte, v T) []byte {
 type decoder []byte
 
 func (d *decoder) bytes() []byte {
+	if n := int((*d)[0]); n < 0x80 { // nearly all, and a lookup skips many
+		b := (*d)[1 : 1+n]
+		*d = (*d)[1+n:]
+		return b
+	}
 	n := d.unsigned()
 	b := (*d)[:n]
 	*d = (*d)[n:]

@@ -142,7 +142,7 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 	}
 	dir.created(at, f.Info().Created)
 	s.m.kept.carryOut(header.Unique)
-	info := dir.owned(ctx, name, f.Info(), header.Caller, mode&modeBits)
+	info, asked := dir.owned(ctx, name, f.Info(), asked, header.Caller, mode&modeBits)
 	if errno := dir.tell(info, name, asked, time.Now(), out); errno != 0 {
 		f.Close()
 		return nil, errno

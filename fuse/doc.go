@@ -63,10 +63,10 @@
 //
 // [Attach] mounts, and [Serve] serves the mount, in any number of processes one after the other. The kernel sends again what a dead one
 // had read and not answered. They share some memory: a table of the nodes that the kernel knows, in some 90 bytes for each, which files
-// are open and how, the places of readdir, and the first request of the kernel with its answer. Nodes have the numbers of files, handles mean little: a file
-// is read without one. A new process has the kernel ask again for all names. It finds unpublished writes in their journal
-// (draft/resume.go). It adopts what the first one negotiated with the kernel (negotiated.go). On kernels before 6.9 open files end with
-// the process.
+// are open and how, the places of readdir, and the first request of the kernel with its answer. Nodes have the numbers of files, handles
+// mean little: a file is read without one. A new process has the kernel ask again for all names. It finds unpublished writes in their
+// journal (draft/resume.go). It adopts what the first one negotiated with the kernel (negotiated.go). On kernels before 6.9 open files end
+// with the process.
 //
 // # Listing
 //

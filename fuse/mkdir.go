@@ -37,7 +37,8 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 	} else {
 		s.m.changes.files.MadeDirectory(at)
 		dir.created(at, info.Created)
-		errno = dir.tell(dir.owned(ctx, name, info, in.Caller, mode), name, asked, time.Now(), out)
+		info, asked = dir.owned(ctx, name, info, asked, in.Caller, mode)
+		errno = dir.tell(info, name, asked, time.Now(), out)
 	}
 	made := node{s.m, out.NodeId}
 	if errno == 0 && (!info.Dir || info.Persistence == "PERSISTED") && !s.m.isListed(made.asDir()) {

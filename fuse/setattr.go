@@ -82,30 +82,38 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	return gofuse.OK
 }
 
-// setAttributes has the masters change attributes, and voids what was known of them. The masters push nothing about that. It returns what
-// the node is afterwards, or nil if that has to be asked.
+// setAttributes has the masters change attributes, and voids what was known of them. It returns what the node is afterwards, or nil
+// if that has to be asked.
 func (n node) setAttributes(ctx context.Context, change client.Attributes) (after *names.Entry, err error) {
 	if n.isShownLink() {
 		return nil, nil
 	}
-	masters := n.m.changes.masters(ctx)
-	change.Quiet = true
 	err = n.changeByPath(ctx, func(ctx context.Context, at string) error {
-		asked, question := n.m.trust.now(), n.m.names.Ask(at)
-		defer question.End()
-		info, err := masters.ChangeAttributes(ctx, at, change)
-		now := n.m.trust.tick() // a push that the question has not seen will have a later moment
-		alone := question.Touched() && asked >= n.forgotten() && n.m.trust.confirmed(asked)
-		n.m.pushes.note(n.id, now, false)
-		if err != nil || !alone || info.ID == 0 || info.MountPoint || info.FollowedLink != "" { // the tree shows the last two otherwise
-			return err
+		asked := n.m.trust.now()
+		e, err := n.m.changeAttributes(ctx, at, change)
+		if e.Info.ID != 0 && inoOf(e.Info) == n.ino() && asked >= n.forgotten() {
+			after = &e
 		}
-		if info = n.m.shown(info); inoOf(info) == n.ino() {
-			after = &names.Entry{Info: info, Date: names.Date{Asked: now, Learned: time.Now()}}
-		}
-		return nil
+		n.m.pushes.note(n.id, e.Asked, false)
+		return err
 	})
 	return after, err
+}
+
+// changeAttributes has the masters change those of a path, without a push to this mount. The entry that it returns has a new moment, before
+// which the caller voids what it knows of the file. Its Info is what the file is at that moment, or zero if that has to be asked.
+func (m *view) changeAttributes(ctx context.Context, at string, change client.Attributes) (names.Entry, error) {
+	masters := m.changes.masters(ctx)
+	asked, question := m.trust.now(), m.names.Ask(at)
+	defer question.End()
+	change.Quiet = true
+	info, err := masters.ChangeAttributes(ctx, at, change)
+	e := names.Entry{Date: names.Date{Asked: m.trust.tick(), Learned: time.Now()}} // a push that the question has not seen will be later
+	alone := question.Touched() && m.trust.confirmed(asked)
+	if alone && info.ID != 0 && !info.MountPoint && info.FollowedLink == "" { // the tree shows the last two otherwise
+		e.Info = m.shown(info)
+	}
+	return e, err
 }
 
 // isSo says whether a change would leave a file as it is.

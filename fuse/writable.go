@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
+	"goosefs/fuse/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -218,7 +219,8 @@ func (n node) tellNew(ctx context.Context, at, name string, caller gofuse.Caller
 	if err != nil {
 		return n.refuse("stat", caller.Pid, err)
 	}
-	return n.tell(n.owned(ctx, name, info, caller, mode), name, asked, time.Now(), out)
+	info, asked = n.owned(ctx, name, info, asked, caller, mode)
+	return n.tell(info, name, asked, time.Now(), out)
 }
 
 // ownerFor is the owner and the group of what a caller makes in directory n. Empty is what the masters choose.
@@ -234,8 +236,8 @@ func (n node) ownerFor(caller gofuse.Caller) (owner, group string) {
 
 // owned gives what was made in directory n to who made it, where that is another than the user of the mount and the masters allow it. It
 // has the mode that was asked for, which masters take for none if it is 0. A directory with the set-group-ID bit hands on its group, and
-// to directories the bit.
-func (n node) owned(ctx context.Context, name string, info client.Info, caller gofuse.Caller, mode uint32) client.Info {
+// to directories the bit. It takes and returns what the file is as of a moment.
+func (n node) owned(ctx context.Context, name string, info client.Info, asked moment, caller gofuse.Caller, mode uint32) (client.Info, moment) {
 	var change client.Attributes
 	owner, group := n.ownerFor(caller)
 	if owner, group = cmp.Or(owner, info.Owner), cmp.Or(group, info.Group); owner != info.Owner || group != info.Group {
@@ -251,12 +253,22 @@ func (n node) owned(ctx context.Context, name string, info client.Info, caller g
 		change.Mode = &mode
 	}
 	if change == (client.Attributes{}) {
-		return info
+		return info, asked
 	}
-	masters := n.m.changes.masters(ctx)
-	if at, err := n.byName(ctx, name, func(ctx context.Context, at string) error { return masters.SetAttributes(ctx, at, change) }); err != nil {
+	var after names.Entry
+	at, err := n.byName(ctx, name, func(ctx context.Context, at string) (err error) {
+		after, err = n.m.changeAttributes(ctx, at, change)
+		return err
+	})
+	if errno := errnoOf(err); errno != syscall.EPERM && errno != syscall.EACCES {
+		n.m.pushes.noteNames(n.id, after.Asked) // a listing under way may have it as it was made
+	}
+	if err != nil {
 		n.m.log.Debug("cannot set the owner and mode of a new file", "path", at, "err", err)
-		return info
+		return info, asked
+	}
+	if after.Info.ID != 0 && inoOf(after.Info) == inoOf(info) {
+		return after.Info, after.Asked
 	}
 	if change.Owner != nil {
 		info.Owner, info.Group = *change.Owner, *change.Group
@@ -264,7 +276,7 @@ func (n node) owned(ctx context.Context, name string, info client.Info, caller g
 	if change.Mode != nil {
 		info.Mode = mode
 	}
-	return info
+	return info, asked
 }
 
 // repeated says that a request comes again because the process that read it died: it may have been carried out.

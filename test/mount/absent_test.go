@@ -1,8 +1,10 @@
 package mount
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"syscall"
 	"testing"
 	"time"
@@ -10,7 +12,10 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
+
+	"golang.org/x/sys/unix"
 )
 
 func statAbsent(t *testing.T, dir string, from, to int) {
@@ -89,6 +94,29 @@ func TestCopyingATreeNeedsNoLookups(t *testing.T) {
 		if info, err := os.Stat(dir + "/a/b/3"); err != nil || info.Mode() != 0o604 || !info.ModTime().Equal(then) {
 			t.Errorf("%v, %v", info, err)
 		}
+	}
+}
+
+// The masters give a new directory to the user of the mount, which then gives it to the one who has made it.
+func TestDirectoryOfAnotherUserIsComplete(t *testing.T) {
+	need.Root(t)
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	dir, m, _ := showCounted(t, c, fuse.Options{Writable: true, AllowOther: true, UID: -1, GID: -1, DraftDir: t.TempDir()})
+	check(t, os.Mkdir(dir+"/open", 0o777), os.Chmod(dir+"/open", 0o777))
+	parent, made := open(t, dir+"/open"), make(chan error)
+	const nobody = 65534
+	go func() {
+		runtime.LockOSThread() // the thread ends with its user
+		made <- errors.Join(unix.Setfsuid(nobody), unix.Mkdirat(int(parent.Fd()), "d", 0o755))
+	}()
+	check(t, <-made, c.Client().Touch(t.Context(), "/open/later")) // all earlier pushes have come
+	var st unix.Stat_t
+	n := asks(m, func() {
+		check(t, unix.Stat(dir+"/open/d", &st))
+		statAbsent(t, dir+"/open/d", 0, 3)
+	})
+	if n != 0 || st.Uid != nobody {
+		t.Errorf("it belongs to %d, and has taken %d calls", st.Uid, n)
 	}
 }
 

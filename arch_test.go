@@ -18,7 +18,7 @@ import (
 var mayImport = map[string][]string{
 	".":                               {"conf", "roles", "shell", "ufs/s3", "ufs/scheme"},
 	"roles":                           {"internal/hidden", "internal/dropped", "internal/memory", "roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/activity", "hostcheck", "internal/ports", "internal/instant", "shell", "draft", "internal/kernel"},
-	"roles/master":                    {"internal/hidden", "roles/internal/ownstate", "roles/internal/enroll", "roles/internal/backup", "roles/internal/offline", "internal/hits", "roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence", "internal/namesonly", "internal/linkscope", "internal/portcheck"},
+	"roles/master":                    {"internal/hidden", "roles/internal/ownstate", "roles/internal/enroll", "roles/internal/backup", "roles/internal/offline", "internal/hits", "roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence", "internal/namesonly", "internal/grant", "internal/linkscope", "internal/portcheck"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki", "ufs/frozen"},
 	"roles/master/internal/writeback": {"internal/uploads", "internal/extent", "metastore", "ufs", "wire", "secrets"},
 	"roles/master/internal/objects":   {"metastore", "wire", "ufs", "roles/master/internal/writeback", "roles/master/access", "roles/master/internal/core", "roles/master/internal/metasync"},
@@ -81,13 +81,14 @@ var mayImport = map[string][]string{
 	"internal/kernel":                 {},
 	"internal/linkscope":              {},
 	"internal/namesonly":              {},
+	"internal/grant":                  {},
 	"internal/pack":                   {"internal/seekahead"},
 	"internal/pathlist":               {},
 	"internal/seekahead":              {},
 	"internal/shares":                 {},
-	"fuse":                            {"internal/listing", "internal/memory", "internal/activity", "client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache", "internal/kernel", "internal/namesonly", "internal/linkscope"},
+	"fuse":                            {"internal/listing", "internal/memory", "internal/activity", "client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache", "internal/kernel", "internal/namesonly", "internal/grant", "internal/linkscope"},
 	"shell":                           {"internal/portcheck", "internal/dropped", "internal/shorthand", "internal/listing", "internal/linkscope", "internal/activity", "internal/hits", "client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant", "internal/pathlist"},
-	"client":                          {"internal/dropped", "internal/listing", "internal/uploads", "internal/blockcodec", "internal/room", "internal/activity", "internal/hits", "wire", "filelock", "internal/coherence", "internal/extent", "internal/lane", "internal/pack", "internal/pagecache", "internal/pki", "internal/limits", "internal/history", "internal/pathlist", "internal/portcheck"},
+	"client":                          {"internal/dropped", "internal/listing", "internal/grant", "internal/uploads", "internal/blockcodec", "internal/room", "internal/activity", "internal/hits", "wire", "filelock", "internal/coherence", "internal/extent", "internal/lane", "internal/pack", "internal/pagecache", "internal/pki", "internal/limits", "internal/history", "internal/pathlist", "internal/portcheck"},
 	"manifest":                        {"conf"},
 	"accounts":                        {},
 	"raftlog":                         {"diskspace", "latency"},
@@ -118,7 +119,7 @@ const masterBasics = "internal/link internal/listing internal/outage internal/pa
 
 // Which folders may use a library that is one folder's business.
 var mayUse = map[string][]string{
-	"google.golang.org/grpc":           {"wire", "internal/pki", "client", "roles", "test/write", "test/e2e", "kubernetes/test/sanity", "internal/blockcodec", "internal/lane", "internal/limits", "internal/history", "internal/namesonly", "internal/linkscope"},
+	"google.golang.org/grpc":           {"wire", "internal/pki", "client", "roles", "test/write", "test/e2e", "kubernetes/test/sanity", "internal/blockcodec", "internal/lane", "internal/limits", "internal/history", "internal/namesonly", "internal/grant", "internal/linkscope"},
 	"go.etcd.io/bbolt":                 {"metastore", "blockcache"},
 	"go.etcd.io/raft":                  {"raftlog", "roles/master", "test/sim"},
 	"go.etcd.io/etcd":                  {"raftlog", "kubernetes/test/node"},

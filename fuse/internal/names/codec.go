@@ -7,7 +7,6 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/namesonly"
-	"goosefs/wire"
 )
 
 // codec encodes the attributes of one directory's entries, in some 15 bytes each. It stores once what neighbours have in common. It leaves
@@ -35,8 +34,8 @@ type shape struct {
 	link, numbered, aligned bool
 }
 
-// idStep is the distance between the ids of files that were made one after the other.
-const idStep = wire.BlockMask + 1
+// idStep is the distance between the ids of files that were made one after the other. Any value is correct; this one saves bytes.
+const idStep = 1 << 24
 
 // encodable reports whether an entry of a directory can be kept. A consistent namespace pushes nothing.
 func encodable(dir string, info client.Info) bool {

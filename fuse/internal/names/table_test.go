@@ -13,14 +13,13 @@ import (
 	"goosefs/client"
 	"goosefs/internal/listing"
 	"goosefs/internal/namesonly"
-	"goosefs/wire"
 )
 
 func someFile(dir, name string, id int64) client.Info {
 	here := []client.Location{{WorkerID: 7, Host: "w1", Port: 9203, Tier: "SSD", Socket: "/run/s"}}
 	base := id << 24
 	return client.Info{
-		Path: Child(dir, name), Name: name, ID: base | wire.BlockMask, Length: 150, BlockSize: 100, Mode: 0o640, Owner: "o", Group: "g",
+		Path: Child(dir, name), Name: name, ID: base + idStep - 1, Length: 150, BlockSize: 100, Mode: 0o640, Owner: "o", Group: "g",
 		Completed: true, Cacheable: true, Modified: time.Unix(1_700_000_000+id, 0), Accessed: time.Unix(1_700_000_000+id, 0),
 		Blocks: []client.Block{{ID: base, Length: 100, Locations: here}, {ID: base | 1, Offset: 100, Length: 50}},
 	}

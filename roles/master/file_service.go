@@ -41,7 +41,9 @@ func (s *fileService) status(ctx context.Context, p string, o *pb.GetStatusPOpti
 	if o == nil {
 		o = &pb.GetStatusPOptions{}
 	}
-	r, err := s.core.Metadata.Stat(ctx, p, s.core.MaxAgeForRead(p, o.LoadMetadataType, o.CommonOptions))
+	max := s.core.MaxAgeForRead(p, o.LoadMetadataType, o.CommonOptions)
+	defer s.core.BeginSync(ctx, p, max, false)()
+	r, err := s.core.Metadata.Stat(ctx, p, max)
 	if err != nil {
 		return nil, err
 	}

@@ -42,6 +42,7 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 		return err
 	}
 	read.Max = s.core.MaxAgeForRead(req.GetPath(), o.LoadMetadataType, o.CommonOptions)
+	defer s.core.BeginSync(ctx, req.GetPath(), read.Max, true)()
 	if o.GetLoadMetadataOnly() {
 		r, err := s.core.Metadata.Prepare(ctx, req.GetPath(), read.Max)
 		if err == nil && r.Inode == nil {

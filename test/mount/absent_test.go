@@ -180,11 +180,48 @@ func TestMissesEarnAListing(t *testing.T) {
 	if n := asks(m, func() { statAbsent(t, dir+"/d", 0, 1000) }); n > 6 {
 		t.Errorf("1,000 absent names took %d calls", n)
 	}
-	write(t, c, "d/absent1001", nil)
-	_, err := c.Client().Stat(t.Context(), "/d/absent1001", client.StatOptions{Sync: true})
-	check(t, err)
-	wait.Until(t, "what the leader has found in the source shows", func() bool {
-		_, err := os.Stat(dir + "/d/absent1001")
-		return err == nil
-	})
+}
+
+// slowSession is a mount's tree whose pushes arrive late.
+type slowSession struct{ *client.FS }
+
+func (s slowSession) OpenInfo(info client.Info) fuse.File { return s.FS.OpenInfo(info) }
+
+func (s slowSession) NewSession(id uint64, o client.Observer) *client.Session {
+	return s.FS.NewSession(id, slowObserver{o})
+}
+
+type slowObserver struct{ client.Observer }
+
+func (o slowObserver) Changed(paths []string, files []int64, lost bool) {
+	if len(paths) > 0 {
+		time.Sleep(50 * time.Millisecond)
+	}
+	o.Observer.Changed(paths, files, lost)
+}
+
+// Who has had the leader look at the source finds its new names in a mount, as soon as that call has returned.
+func TestSyncWaitsForMounts(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	dir, m := showTree(t, slowSession{c.Client()}, fuse.Options{NegativeTimeout: time.Nanosecond})
+	wait.Until(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
+	admin, now := c.Client(), client.StatOptions{Sync: true}
+	for name, sync := range map[string]func(path string) error{
+		"stat": func(path string) error {
+			_, err := admin.Stat(t.Context(), path, now)
+			return err
+		},
+		"list": func(string) (failed error) {
+			for _, err := range admin.List(t.Context(), "/", now) {
+				failed = errors.Join(failed, err)
+			}
+			return failed
+		},
+	} {
+		_, err := os.ReadDir(dir)
+		check(t, err, os.MkdirAll(c.Root+"/"+name+"/below", 0o755), sync("/"+name+"/below"))
+		if _, err := os.Stat(dir + "/" + name + "/below"); err != nil {
+			t.Errorf("after a %s: %v", name, err)
+		}
+	}
 }

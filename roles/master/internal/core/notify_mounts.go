@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/sessions"
 	"goosefs/wire"
 )
@@ -24,12 +26,35 @@ func (co *Core) notifyMounts(t *Term, c sessions.Change) sessions.Pending {
 	return t.Keeper.Table.Push(c)
 }
 
-// Push pushes paths as they are given, for changes that were found in a source. Nobody waits for them.
+// Push pushes paths as they are given, for changes that were found in a source. Only [Core.BeginSync] waits for them.
 func (co *Core) Push(paths []string) {
 	co.Invalidations.Publish(paths)
 	if t := co.CurrentTerm(); t != nil {
 		t.Keeper.Table.Push(sessions.Change{Paths: paths, Changed: paths, InPlace: true})
 	}
+}
+
+// BeginSync is called before a lookup or a listing of a path with a client's own age. If that is shorter than usual, the client expects mounts to
+// show the new names that it finds. They answer for absent names themselves, so done waits for them.
+//
+// A lookup of a known name waits for nobody: mounts make those while they hold the file's pages.
+func (co *Core) BeginSync(ctx context.Context, p string, max metasync.MaxAge, listing bool) (done func()) {
+	t := co.CurrentTerm()
+	if t == nil || max < 0 {
+		return func() {}
+	}
+	if usual := co.MaxAgeFor(p, nil); usual >= 0 && usual <= max {
+		return func() {}
+	}
+	r, err := co.Store.Resolve(p)
+	if err != nil || r.Inode != nil && !listing {
+		return func() {}
+	}
+	top := r.Path
+	for r.Inode == nil && nspath.Below(path.Dir(top), r.DeepestPath) {
+		top = path.Dir(top)
+	}
+	return func() { t.awaitMounts(ctx, t.Keeper.Table.Unacknowledged(top)) }
 }
 
 // MountUses reports whether a mount is notified of changes of a path. Those without a session hear of all.

@@ -42,6 +42,18 @@ func (t *Table) Push(c Change) Pending {
 	return notifyLocked(concerned, c.Paths, c.Files)
 }
 
+// Unacknowledged returns what the mounts that a path concerns have been sent, and have yet to acknowledge.
+func (t *Table) Unacknowledged(p string) (pending Pending) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for s := range t.concernedLocked([]string{p}, nil) {
+		if s.acknowledged < s.sent {
+			pending = append(pending, acknowledgement{s, s.sent, s.leased})
+		}
+	}
+	return pending
+}
+
 // Fence sends a marker to one session, behind all that has been pushed to it.
 func (t *Table) Fence(id uint64, marker string) {
 	t.mu.Lock()

@@ -120,6 +120,9 @@ func (s *Store) applyOne(t *tree, c command) (*Result, error) {
 	if result, err, known := t.recall(c); known {
 		return result, err
 	}
+	if grants := t.grantsAgainst(c); len(grants) > 0 {
+		return nil, &GrantedError{grants}
+	}
 	if result, err := t.hold(c); result != nil || err != nil {
 		return result, err // the operation is yet to happen: it is not remembered
 	}

@@ -133,7 +133,7 @@ func (st *state) account(n *Inode, sign int64) {
 func (t *tree) touchDir(id int64, children int64) {
 	dir := *t.inode(id)
 	dir.Children += children
-	dir.ModTime, dir.ModNanos = t.header.Time, 0
+	dir.ModTime, dir.ModNanos = t.shownTime(), 0
 	t.update(&dir)
 }
 

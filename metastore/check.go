@@ -43,6 +43,8 @@ func (s *Store) Check() error {
 	c.each(vanished, func(_ string, raw []byte) { unmarshal(raw, new(metapb.InodeRecord)) })
 	c.each(recent, func(string, []byte) {})
 	c.each(accessKeys, func(_ string, raw []byte) { unmarshal(raw, new(metapb.AccessKeyRecord)) })
+	c.each(queues, func(_ string, raw []byte) { unmarshal(raw, new(metapb.QueueRecord)) })
+	c.grants(f.state.grants)
 	c.lists()
 	c.contents()
 	c.counters(f.state)
@@ -368,7 +370,7 @@ func (c *checker) counters(st state) {
 		c.bad("the next container %d or mount %d is in use", st.nextContainer, st.nextMount)
 	}
 	want.format, want.applied, want.commands, want.log = st.format, st.applied, st.commands, st.log
-	want.nextContainer, want.nextMount, want.sessions, want.secrets = st.nextContainer, st.nextMount, st.sessions, st.secrets
+	want.nextContainer, want.nextMount, want.sessions, want.secrets, want.grants = st.nextContainer, st.nextMount, st.sessions, st.secrets, st.grants
 	if st != want {
 		c.bad("state %+v, its records make %+v", st, want)
 	}

@@ -32,6 +32,9 @@ type Header struct {
 
 	// PassedLink is the path of the deepest followed link that the leader lets a removal, rename or change of attributes pass through.
 	PassedLink string
+
+	// Queue is that of the mount which asks for the change, if it holds a tree. See [Grant].
+	Queue uint64
 }
 
 // Abilities say what a UFS can do.
@@ -74,6 +77,9 @@ type Result struct {
 	Touched []string
 	// Files are the numbers of the files and directories whose bytes, attributes or names have changed, from [FilesFormat] on.
 	Files []int64
+	// Refusal is why an [ApplyList] has stopped at the change with the sequence Refused.
+	Refusal error
+	Refused uint64
 }
 
 // command is a decoded command. Its methods are in the file of its operation.
@@ -109,10 +115,14 @@ func (h Header) head() Header { return h }
 //	13 Forget, Inode.Origin, the rights of vanished names, LoadEntries.Retain; ShareFiles; JobOptions.List and Hosts
 //	14 withheld files, followed links, CopyStored
 //	15 early uploads that follow their files; RetireID; BeginUpload.Mount
-const Format = 15
+//	16 ApplyList, grants
+const Format = 16
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
+	if needsQueues(c) {
+		return QueuesFormat
+	}
 	if needsFollows(c) {
 		return FollowsFormat
 	}
@@ -267,14 +277,19 @@ func needsLog(c any) bool {
 // an older program must not overlook.
 const commandVersion = 1
 
-func encode(c command) []byte {
+func encode(c command) []byte { return marshal(messageOf(c)) }
+
+func messageOf(c command) *metapb.Command {
 	h := c.head()
-	m := &metapb.Command{Version: commandVersion, TimeMs: h.Time, User: h.User, Group: h.Group, Client: h.Client, Wait: h.Wait, Abilities: uint32(h.Store), PassedLink: h.PassedLink}
+	m := &metapb.Command{
+		Version: commandVersion, TimeMs: h.Time, User: h.User, Group: h.Group, Client: h.Client, Wait: h.Wait, Abilities: uint32(h.Store),
+		PassedLink: h.PassedLink, Queue: h.Queue,
+	}
 	if h.OpID != (OpID{}) {
 		m.OpId = h.OpID[:]
 	}
 	c.fill(m)
-	return marshal(m)
+	return m
 }
 
 // decode is the inverse of encode. It refuses what it does not know to the last
@@ -284,26 +299,40 @@ func decode(b []byte) (command, error) {
 	if err := proto.Unmarshal(b, &m); err != nil {
 		return nil, err
 	}
+	return decodeMessage(&m)
+}
+
+func decodeMessage(m *metapb.Command) (command, error) {
 	if r, ok := m.Body.(*metapb.Command_RaiseFormat); ok && r.RaiseFormat.Format > Format {
 		return nil, &NewerError{What: "The journal", Format: int(r.RaiseFormat.Format), Program: r.RaiseFormat.Program}
 	}
 	if m.Version != commandVersion {
 		return nil, fmt.Errorf("version %d, this program knows %d", m.Version, commandVersion)
 	}
-	h := Header{Time: m.TimeMs, User: m.User, Group: m.Group, Client: m.Client, Wait: m.Wait, Store: Abilities(m.Abilities), PassedLink: m.PassedLink}
+	h := Header{Time: m.TimeMs, User: m.User, Group: m.Group, Client: m.Client, Wait: m.Wait, Store: Abilities(m.Abilities), PassedLink: m.PassedLink, Queue: m.Queue}
 	if copy(h.OpID[:], m.OpId); len(m.OpId) != 0 && len(m.OpId) != len(h.OpID) {
 		return nil, fmt.Errorf("operation id of %d bytes", len(m.OpId))
 	}
-	body := bodyOf(&m)
+	body := bodyOf(m)
 	if body == nil {
 		return nil, errors.New("no body that this program knows")
 	}
-	for _, part := range []proto.Message{&m, body} {
-		if unknown := part.ProtoReflect().GetUnknown(); len(unknown) > 0 {
-			return nil, fmt.Errorf("%d bytes of unknown fields", len(unknown))
-		}
+	if err := checkKnown(m, body); err != nil {
+		return nil, err
+	}
+	if list, is := body.(*metapb.ApplyList); is {
+		return applyListOf(h, list)
 	}
 	return commandOf(h, body), nil
+}
+
+func checkKnown(parts ...proto.Message) error {
+	for _, part := range parts {
+		if unknown := part.ProtoReflect().GetUnknown(); len(unknown) > 0 {
+			return fmt.Errorf("%d bytes of unknown fields", len(unknown))
+		}
+	}
+	return nil
 }
 
 func bodyOf(m *metapb.Command) proto.Message {
@@ -358,6 +387,10 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.CopyStored
 	case *metapb.Command_RetireId:
 		return b.RetireId
+	case *metapb.Command_ApplyList:
+		return b.ApplyList
+	case *metapb.Command_RevokeGrants:
+		return b.RevokeGrants
 	case *metapb.Command_SetWithholding:
 		return b.SetWithholding
 	case *metapb.Command_Advance:
@@ -446,6 +479,8 @@ func commandOf(h Header, body proto.Message) command {
 		return copyStoredOf(h, b)
 	case *metapb.RetireID:
 		return RetireID{Header: h, ID: b.Id}
+	case *metapb.RevokeGrants:
+		return RevokeGrants{Header: h, Holder: b.Holder, Tree: b.Tree}
 	case *metapb.SetWithholding:
 		return SetWithholding{Header: h, File: b.File, To: Withholding(b.Withholding)}
 	case *metapb.PersistLinks:

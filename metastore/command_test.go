@@ -59,6 +59,8 @@ func everyCommand() []command {
 		AbortMultipart{h, "/b/f", 9, 8},
 		AddAccessKey{h, AccessKey{"id", "u", "s", 4}},
 		RemoveAccessKey{h, "id"},
+		ApplyList{h, 9, []ListedChange{{8, Delete{Path: "/d/f"}, 7, 6, []Expectation{{"/d/f", 5, 4, 3}}}}, []string{"/d"}, 2},
+		RevokeGrants{h, 9, "/d"},
 	}
 }
 
@@ -81,7 +83,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 42 {
+	if len(seen) != 44 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }
@@ -112,8 +114,8 @@ func TestRecords(t *testing.T) {
 	if e := errorOf(errorRecord(errors.New("plain"))); e.Err.Err != syscall.EIO || e.Text != "plain" {
 		t.Errorf("a plain error came back as %+v", e)
 	}
-	st := state{2, 1, 2, 3, 4, 5, 6, 7, 8, sum{9, 10}, logState{true, 11, 12, 13, true}, sessionSetOf([]uint64{7}), 12, SecretsState{14, true, 15}}
-	if got := stateOf(stateRecord(st)); got != st {
+	st := state{2, 1, 2, 3, 4, 5, 6, 7, 8, sum{9, 10}, logState{true, 11, 12, 13, true}, sessionSetOf([]uint64{7}), newGrantSet([]Grant{{"/d", 16, 17}}), 12, SecretsState{14, true, 15}}
+	if got := stateOf(stateRecord(st)); !reflect.DeepEqual(got, st) {
 		t.Errorf("%+v came back as %+v", st, got)
 	}
 }

@@ -150,17 +150,21 @@ func (t *tree) makeDir(parent int64, name string, mode uint32, persisted bool) *
 	return n
 }
 
-// newInode is an inode made now by the command's caller, with the next id.
+// newInode is an inode made now by the command's caller, with the next id or that of a listed change.
 func (t *tree) newInode(parent int64, name string) *Inode {
+	if t.listed != nil {
+		t.useReserved(t.listed.ID)
+		return t.newInodeOf(t.listed.ID, parent, name)
+	}
 	return t.newInodeOf(t.newID(), parent, name)
 }
 
 // newInodeOf is newInode with an id that was reserved.
 func (t *tree) newInodeOf(id, parent int64, name string) *Inode {
-	h := t.header
+	h, now := t.header, t.shownTime()
 	return &Inode{
 		ID: id, ParentID: parent, Name: strings.Clone(name), // of a path, which would stay with it
 		Owner: h.User, Group: h.Group,
-		CreateTime: h.Time, ModTime: h.Time, AccessTime: h.Time,
+		CreateTime: h.Time, ModTime: now, AccessTime: now,
 	}
 }

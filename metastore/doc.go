@@ -52,6 +52,11 @@
 // LoadEntries leaves the name alone. log_order.go says which records wait for which, log_merge.go which become one. The leader carries
 // them out, and says by [Advance] how far each is. The log begins with [OpenLog]; before, a mount's record has its [Intent]s.
 //
+// # Lists and grants
+//
+// A mount that holds a tree ([Grant]) changes it by itself, and sends its changes in order, many in one [ApplyList]. Any other command that
+// concerns the tree is turned away with a [GrantedError], until the leader has recalled the grant.
+//
 // # Exactly once
 //
 // The result of a command that carries an operation id is remembered for

@@ -30,13 +30,14 @@ const (
 	recent     space = 'v' // time (8) + id of a mount (8) + name → 1: see recent_keys.go
 	vanished   space = 'g' // parent id (8) + name → InodeRecord: see vanished.go
 	sharing    space = 'f' // the files of snapshots: see shared.go
+	queues     space = 'l' // id (8) → QueueRecord: see apply_list.go
 )
 
 func spaces() []space {
-	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys, recent, vanished, sharing}
+	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys, recent, vanished, sharing, queues}
 }
 
-const spaceCount = 17
+const spaceCount = 18
 
 // index numbers the spaces from 0.
 func (s space) index() int {
@@ -75,6 +76,8 @@ func (s space) index() int {
 		return 15
 	case sharing:
 		return 16
+	case queues:
+		return 17
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -116,6 +119,8 @@ func (s space) bucket() []byte {
 		return []byte("vanished")
 	case sharing:
 		return []byte("shared")
+	case queues:
+		return []byte("queues")
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }

@@ -25,7 +25,7 @@ type PublishFile struct {
 	Persist   bool   // the UFS is to get it
 	Content   []byte // all bytes of the file, up to [MaxContent], if no worker has them
 
-	Withholding Withholding // of a new file
+	Withholding Withholding // of a new file, or of a listed change
 }
 
 // Encode is the command as the log holds it.
@@ -78,7 +78,11 @@ func (c PublishFile) apply(t *tree) (*Result, error) {
 	if old.Linked {
 		return c.asPatch(old).apply(t)
 	}
-	now := t.replaceVersion(old, c.takeID(t), NotWithheld, func(n *Inode) {
+	withholding := NotWithheld
+	if t.listed != nil && c.Persist {
+		withholding = c.Withholding
+	}
+	now := t.replaceVersion(old, c.takeID(t), withholding, func(n *Inode) {
 		if c.setContent(t, n); t.numbering() {
 			n.History = old.History.rewritten()
 		}

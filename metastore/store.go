@@ -154,6 +154,7 @@ type state struct {
 	sum                      sum
 	log                      logState
 	sessions                 sessionSet
+	grants                   *grantSet
 	patchBytes               int64 // of the sources whose bytes are here
 	secrets                  SecretsState
 }

@@ -31,6 +31,7 @@ type tree struct {
 	otherNames []string         // paths of hard links that it changed along
 	// settling says that the UFS has made the command's change already, so nothing is logged or refused.
 	settling bool
+	listed   *ListedChange // that is being applied; nil: the command is not in a list
 }
 
 // treeLocked is the tree of the present state. The caller must close it.

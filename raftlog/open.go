@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
+	"goosefs/internal/piggyback"
+
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -21,7 +23,8 @@ import (
 type Log struct {
 	cfg      Config
 	waiting  *waiting
-	received chan *raftpb.Message   // from other members
+	received chan *raftpb.Message // from other members
+	riders   piggyback.Queue[*proposal]
 	proposed chan *proposal         // unbuffered: a proposal is either the caller's or the raft goroutine's
 	reading  chan *read             // unbuffered likewise
 	events   *queue[func(*replica)] // to be run by the raft goroutine: answers of the other goroutines, and requests; few at a time

@@ -56,12 +56,8 @@ func (l *Log) propose(ctx context.Context, version byte, cmd []byte) (any, error
 	began := time.Now()
 	p := l.waiting.add(version, cmd)
 	defer l.waiting.remove(p.number)
-	select {
-	case l.proposed <- p:
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	case <-l.stop:
-		return nil, ErrClosed
+	if err := l.handOver(ctx, p); err != nil {
+		return nil, err
 	}
 	select {
 	case o := <-p.done:
@@ -71,6 +67,21 @@ func (l *Log) propose(ctx context.Context, version byte, cmd []byte) (any, error
 		return o.result, o.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
+	}
+}
+
+// handOver gives a proposal to the raft goroutine, or lets it go along with another one if its context allows that.
+func (l *Log) handOver(ctx context.Context, p *proposal) error {
+	if l.riders.Wait(ctx, p) {
+		return nil
+	}
+	select {
+	case l.proposed <- p:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-l.stop:
+		return ErrClosed
 	}
 }
 

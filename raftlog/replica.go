@@ -85,7 +85,7 @@ func (r *replica) run(end func()) {
 		case p := <-r.log.proposed:
 			batch := []*proposal{p}
 			drain(r.log.proposed, func(p *proposal) { batch = append(batch, p) })
-			r.propose(batch)
+			r.propose(append(batch, r.log.riders.Take()...))
 		case w := <-r.log.reading:
 			r.reads.join(w)
 			drain(r.log.reading, r.reads.join)

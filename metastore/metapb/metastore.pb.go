@@ -472,6 +472,7 @@ type Command struct {
 	Wait       bool                   `protobuf:"varint,7,opt,name=wait" json:"wait,omitempty"`
 	Abilities  uint32                 `protobuf:"varint,8,opt,name=abilities" json:"abilities,omitempty"`
 	PassedLink string                 `protobuf:"bytes,9,opt,name=passed_link,json=passedLink" json:"passed_link,omitempty"`
+	Queue      uint64                 `protobuf:"fixed64,90,opt,name=queue" json:"queue,omitempty"`
 	// Types that are valid to be assigned to Body:
 	//
 	//	*Command_CreateFile
@@ -516,6 +517,8 @@ type Command struct {
 	//	*Command_ShareFiles
 	//	*Command_SetWithholding
 	//	*Command_RetireId
+	//	*Command_ApplyList
+	//	*Command_RevokeGrants
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -612,6 +615,13 @@ func (x *Command) GetPassedLink() string {
 		return x.PassedLink
 	}
 	return ""
+}
+
+func (x *Command) GetQueue() uint64 {
+	if x != nil {
+		return x.Queue
+	}
+	return 0
 }
 
 func (x *Command) GetBody() isCommand_Body {
@@ -999,6 +1009,24 @@ func (x *Command) GetRetireId() *RetireID {
 	return nil
 }
 
+func (x *Command) GetApplyList() *ApplyList {
+	if x != nil {
+		if x, ok := x.Body.(*Command_ApplyList); ok {
+			return x.ApplyList
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRevokeGrants() *RevokeGrants {
+	if x != nil {
+		if x, ok := x.Body.(*Command_RevokeGrants); ok {
+			return x.RevokeGrants
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -1171,6 +1199,14 @@ type Command_RetireId struct {
 	RetireId *RetireID `protobuf:"bytes,82,opt,name=retire_id,json=retireId,oneof"`
 }
 
+type Command_ApplyList struct {
+	ApplyList *ApplyList `protobuf:"bytes,83,opt,name=apply_list,json=applyList,oneof"`
+}
+
+type Command_RevokeGrants struct {
+	RevokeGrants *RevokeGrants `protobuf:"bytes,84,opt,name=revoke_grants,json=revokeGrants,oneof"`
+}
+
 func (*Command_CreateFile) isCommand_Body() {}
 
 func (*Command_CompleteFile) isCommand_Body() {}
@@ -1254,6 +1290,10 @@ func (*Command_ShareFiles) isCommand_Body() {}
 func (*Command_SetWithholding) isCommand_Body() {}
 
 func (*Command_RetireId) isCommand_Body() {}
+
+func (*Command_ApplyList) isCommand_Body() {}
+
+func (*Command_RevokeGrants) isCommand_Body() {}
 
 type CreateFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7296,6 +7336,7 @@ type State struct {
 	MountChanges  uint64                 `protobuf:"varint,20,opt,name=mount_changes,json=mountChanges" json:"mount_changes,omitempty"` // this and the next two: see the type SecretsState
 	Sealed        bool                   `protobuf:"varint,21,opt,name=sealed" json:"sealed,omitempty"`
 	Purges        uint64                 `protobuf:"varint,22,opt,name=purges" json:"purges,omitempty"`
+	Grants        []*Grant               `protobuf:"bytes,23,rep,name=grants" json:"grants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7484,11 +7525,410 @@ func (x *State) GetPurges() uint64 {
 	return 0
 }
 
+func (x *State) GetGrants() []*Grant {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+type ApplyList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number" json:"number,omitempty"`
+	Changes       []*ListedChange        `protobuf:"bytes,2,rep,name=changes" json:"changes,omitempty"`
+	Trees         []string               `protobuf:"bytes,3,rep,name=trees" json:"trees,omitempty"`
+	Session       uint64                 `protobuf:"fixed64,4,opt,name=session" json:"session,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ApplyList) Reset() {
+	*x = ApplyList{}
+	mi := &file_metastore_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ApplyList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ApplyList) ProtoMessage() {}
+
+func (x *ApplyList) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ApplyList.ProtoReflect.Descriptor instead.
+func (*ApplyList) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *ApplyList) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ApplyList) GetChanges() []*ListedChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *ApplyList) GetTrees() []string {
+	if x != nil {
+		return x.Trees
+	}
+	return nil
+}
+
+func (x *ApplyList) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+type ListedChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence" json:"sequence,omitempty"`
+	Command       *Command               `protobuf:"bytes,2,opt,name=command" json:"command,omitempty"`
+	Id            int64                  `protobuf:"varint,3,opt,name=id" json:"id,omitempty"`
+	TimeMs        int64                  `protobuf:"varint,4,opt,name=time_ms,json=timeMs" json:"time_ms,omitempty"`
+	Expected      []*Expectation         `protobuf:"bytes,5,rep,name=expected" json:"expected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListedChange) Reset() {
+	*x = ListedChange{}
+	mi := &file_metastore_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListedChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListedChange) ProtoMessage() {}
+
+func (x *ListedChange) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListedChange.ProtoReflect.Descriptor instead.
+func (*ListedChange) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *ListedChange) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *ListedChange) GetCommand() *Command {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *ListedChange) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ListedChange) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+func (x *ListedChange) GetExpected() []*Expectation {
+	if x != nil {
+		return x.Expected
+	}
+	return nil
+}
+
+type Expectation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
+	Directory     int64                  `protobuf:"varint,2,opt,name=directory" json:"directory,omitempty"`
+	File          int64                  `protobuf:"varint,3,opt,name=file" json:"file,omitempty"`
+	Version       int64                  `protobuf:"varint,4,opt,name=version" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Expectation) Reset() {
+	*x = Expectation{}
+	mi := &file_metastore_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Expectation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Expectation) ProtoMessage() {}
+
+func (x *Expectation) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
+func (*Expectation) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{73}
+}
+
+func (x *Expectation) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Expectation) GetDirectory() int64 {
+	if x != nil {
+		return x.Directory
+	}
+	return 0
+}
+
+func (x *Expectation) GetFile() int64 {
+	if x != nil {
+		return x.File
+	}
+	return 0
+}
+
+func (x *Expectation) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+type RevokeGrants struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Holder        uint64                 `protobuf:"fixed64,1,opt,name=holder" json:"holder,omitempty"`
+	Tree          string                 `protobuf:"bytes,2,opt,name=tree" json:"tree,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeGrants) Reset() {
+	*x = RevokeGrants{}
+	mi := &file_metastore_proto_msgTypes[74]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeGrants) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeGrants) ProtoMessage() {}
+
+func (x *RevokeGrants) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[74]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeGrants.ProtoReflect.Descriptor instead.
+func (*RevokeGrants) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{74}
+}
+
+func (x *RevokeGrants) GetHolder() uint64 {
+	if x != nil {
+		return x.Holder
+	}
+	return 0
+}
+
+func (x *RevokeGrants) GetTree() string {
+	if x != nil {
+		return x.Tree
+	}
+	return ""
+}
+
+type Grant struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tree          string                 `protobuf:"bytes,1,opt,name=tree" json:"tree,omitempty"`
+	Queue         uint64                 `protobuf:"fixed64,2,opt,name=queue" json:"queue,omitempty"`
+	Session       uint64                 `protobuf:"fixed64,3,opt,name=session" json:"session,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Grant) Reset() {
+	*x = Grant{}
+	mi := &file_metastore_proto_msgTypes[75]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Grant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Grant) ProtoMessage() {}
+
+func (x *Grant) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[75]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Grant.ProtoReflect.Descriptor instead.
+func (*Grant) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{75}
+}
+
+func (x *Grant) GetTree() string {
+	if x != nil {
+		return x.Tree
+	}
+	return ""
+}
+
+func (x *Grant) GetQueue() uint64 {
+	if x != nil {
+		return x.Queue
+	}
+	return 0
+}
+
+func (x *Grant) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+type QueueRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number" json:"number,omitempty"`
+	Applied       uint64                 `protobuf:"varint,2,opt,name=applied" json:"applied,omitempty"`
+	User          string                 `protobuf:"bytes,3,opt,name=user" json:"user,omitempty"`
+	TimeMs        int64                  `protobuf:"varint,4,opt,name=time_ms,json=timeMs" json:"time_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueRecord) Reset() {
+	*x = QueueRecord{}
+	mi := &file_metastore_proto_msgTypes[76]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueRecord) ProtoMessage() {}
+
+func (x *QueueRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[76]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueRecord.ProtoReflect.Descriptor instead.
+func (*QueueRecord) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{76}
+}
+
+func (x *QueueRecord) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *QueueRecord) GetApplied() uint64 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
+}
+
+func (x *QueueRecord) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *QueueRecord) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
 var File_metastore_proto protoreflect.FileDescriptor
 
 const file_metastore_proto_rawDesc = "" +
 	"\n" +
-	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xae\x17\n" +
+	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xcb\x18\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\fR\x04opId\x12\x17\n" +
@@ -7499,7 +7939,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04wait\x18\a \x01(\bR\x04wait\x12\x1c\n" +
 	"\tabilities\x18\b \x01(\rR\tabilities\x12\x1f\n" +
 	"\vpassed_link\x18\t \x01(\tR\n" +
-	"passedLink\x12@\n" +
+	"passedLink\x12\x14\n" +
+	"\x05queue\x18Z \x01(\x06R\x05queue\x12@\n" +
 	"\vcreate_file\x18\n" +
 	" \x01(\v2\x1d.goosefs.metastore.CreateFileH\x00R\n" +
 	"createFile\x12F\n" +
@@ -7550,7 +7991,10 @@ const file_metastore_proto_rawDesc = "" +
 	"\vshare_files\x18P \x01(\v2\x1d.goosefs.metastore.ShareFilesH\x00R\n" +
 	"shareFiles\x12L\n" +
 	"\x0fset_withholding\x18Q \x01(\v2!.goosefs.metastore.SetWithholdingH\x00R\x0esetWithholding\x12:\n" +
-	"\tretire_id\x18R \x01(\v2\x1b.goosefs.metastore.RetireIDH\x00R\bretireIdB\x06\n" +
+	"\tretire_id\x18R \x01(\v2\x1b.goosefs.metastore.RetireIDH\x00R\bretireId\x12=\n" +
+	"\n" +
+	"apply_list\x18S \x01(\v2\x1c.goosefs.metastore.ApplyListH\x00R\tapplyList\x12F\n" +
+	"\rrevoke_grants\x18T \x01(\v2\x1f.goosefs.metastore.RevokeGrantsH\x00R\frevokeGrantsB\x06\n" +
 	"\x04body\"\xc4\x01\n" +
 	"\n" +
 	"CreateFile\x12\x12\n" +
@@ -8121,7 +8565,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05errno\x18\x03 \x01(\x05R\x05errno\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\xf6\x04\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\"\xa8\x05\n" +
 	"\x05State\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x1a\n" +
@@ -8148,7 +8592,36 @@ const file_metastore_proto_rawDesc = "" +
 	"patchBytes\x12#\n" +
 	"\rmount_changes\x18\x14 \x01(\x04R\fmountChanges\x12\x16\n" +
 	"\x06sealed\x18\x15 \x01(\bR\x06sealed\x12\x16\n" +
-	"\x06purges\x18\x16 \x01(\x04R\x06purges*4\n" +
+	"\x06purges\x18\x16 \x01(\x04R\x06purges\x120\n" +
+	"\x06grants\x18\x17 \x03(\v2\x18.goosefs.metastore.GrantR\x06grants\"\x8e\x01\n" +
+	"\tApplyList\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x129\n" +
+	"\achanges\x18\x02 \x03(\v2\x1f.goosefs.metastore.ListedChangeR\achanges\x12\x14\n" +
+	"\x05trees\x18\x03 \x03(\tR\x05trees\x12\x18\n" +
+	"\asession\x18\x04 \x01(\x06R\asession\"\xc5\x01\n" +
+	"\fListedChange\x12\x1a\n" +
+	"\bsequence\x18\x01 \x01(\x04R\bsequence\x124\n" +
+	"\acommand\x18\x02 \x01(\v2\x1a.goosefs.metastore.CommandR\acommand\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\x03R\x02id\x12\x17\n" +
+	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\x12:\n" +
+	"\bexpected\x18\x05 \x03(\v2\x1e.goosefs.metastore.ExpectationR\bexpected\"m\n" +
+	"\vExpectation\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
+	"\tdirectory\x18\x02 \x01(\x03R\tdirectory\x12\x12\n" +
+	"\x04file\x18\x03 \x01(\x03R\x04file\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\x03R\aversion\":\n" +
+	"\fRevokeGrants\x12\x16\n" +
+	"\x06holder\x18\x01 \x01(\x06R\x06holder\x12\x12\n" +
+	"\x04tree\x18\x02 \x01(\tR\x04tree\"K\n" +
+	"\x05Grant\x12\x12\n" +
+	"\x04tree\x18\x01 \x01(\tR\x04tree\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\x06R\x05queue\x12\x18\n" +
+	"\asession\x18\x03 \x01(\x06R\asession\"l\n" +
+	"\vQueueRecord\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
+	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x17\n" +
+	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs*4\n" +
 	"\aJobKind\x12\b\n" +
 	"\x04LOAD\x10\x00\x12\b\n" +
 	"\x04COPY\x10\x01\x12\b\n" +
@@ -8219,7 +8692,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -8300,107 +8773,119 @@ var file_metastore_proto_goTypes = []any{
 	(*ResultRecord)(nil),    // 76: goosefs.metastore.ResultRecord
 	(*ErrorRecord)(nil),     // 77: goosefs.metastore.ErrorRecord
 	(*State)(nil),           // 78: goosefs.metastore.State
+	(*ApplyList)(nil),       // 79: goosefs.metastore.ApplyList
+	(*ListedChange)(nil),    // 80: goosefs.metastore.ListedChange
+	(*Expectation)(nil),     // 81: goosefs.metastore.Expectation
+	(*RevokeGrants)(nil),    // 82: goosefs.metastore.RevokeGrants
+	(*Grant)(nil),           // 83: goosefs.metastore.Grant
+	(*QueueRecord)(nil),     // 84: goosefs.metastore.QueueRecord
 }
 var file_metastore_proto_depIdxs = []int32{
-	9,  // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
-	10, // 1: goosefs.metastore.Command.complete_file:type_name -> goosefs.metastore.CompleteFile
-	11, // 2: goosefs.metastore.Command.create_directory:type_name -> goosefs.metastore.CreateDirectory
-	12, // 3: goosefs.metastore.Command.delete:type_name -> goosefs.metastore.Delete
-	13, // 4: goosefs.metastore.Command.rename:type_name -> goosefs.metastore.Rename
-	14, // 5: goosefs.metastore.Command.set_attribute:type_name -> goosefs.metastore.SetAttribute
-	15, // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
-	16, // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
-	17, // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	61, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	65, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	66, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	67, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
-	20, // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
-	21, // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
-	22, // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
-	23, // 16: goosefs.metastore.Command.end_job:type_name -> goosefs.metastore.EndJob
-	24, // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
-	32, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
-	33, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	60, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
-	25, // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
-	26, // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
-	30, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
-	37, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
-	39, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
-	53, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
-	54, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
-	18, // 28: goosefs.metastore.Command.replace_secrets:type_name -> goosefs.metastore.ReplaceSecrets
-	40, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
-	41, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
-	43, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
-	44, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
-	47, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
-	48, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
-	29, // 35: goosefs.metastore.Command.persist_links:type_name -> goosefs.metastore.PersistLinks
-	34, // 36: goosefs.metastore.Command.copy_stored:type_name -> goosefs.metastore.CopyStored
-	42, // 37: goosefs.metastore.Command.begin_part:type_name -> goosefs.metastore.BeginPart
-	52, // 38: goosefs.metastore.Command.forget:type_name -> goosefs.metastore.Forget
-	50, // 39: goosefs.metastore.Command.share_files:type_name -> goosefs.metastore.ShareFiles
-	36, // 40: goosefs.metastore.Command.set_withholding:type_name -> goosefs.metastore.SetWithholding
-	35, // 41: goosefs.metastore.Command.retire_id:type_name -> goosefs.metastore.RetireID
-	4,  // 42: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
-	4,  // 43: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	69, // 44: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	69, // 45: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
-	5,  // 46: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 47: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	69, // 48: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
-	19, // 49: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
-	49, // 50: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
-	69, // 51: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
-	0,  // 52: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	57, // 53: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	58, // 54: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
-	1,  // 55: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
-	28, // 56: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
-	27, // 57: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
-	38, // 58: goosefs.metastore.PatchFile.early:type_name -> goosefs.metastore.EarlyParts
-	46, // 59: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
-	49, // 60: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
-	51, // 61: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
-	70, // 62: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
-	5,  // 63: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,  // 64: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	59, // 65: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	69, // 66: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,  // 67: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 68: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 69: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	62, // 70: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	64, // 71: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	63, // 72: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
-	69, // 73: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
-	2,  // 74: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	68, // 75: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,  // 76: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,  // 77: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	69, // 78: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	68, // 79: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	68, // 80: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	69, // 81: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,  // 82: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 83: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 84: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	73, // 85: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,  // 86: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	57, // 87: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,  // 88: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	58, // 89: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	76, // 90: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	77, // 91: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	70, // 92: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	72, // 93: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	94, // [94:94] is the sub-list for method output_type
-	94, // [94:94] is the sub-list for method input_type
-	94, // [94:94] is the sub-list for extension type_name
-	94, // [94:94] is the sub-list for extension extendee
-	0,  // [0:94] is the sub-list for field type_name
+	9,   // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
+	10,  // 1: goosefs.metastore.Command.complete_file:type_name -> goosefs.metastore.CompleteFile
+	11,  // 2: goosefs.metastore.Command.create_directory:type_name -> goosefs.metastore.CreateDirectory
+	12,  // 3: goosefs.metastore.Command.delete:type_name -> goosefs.metastore.Delete
+	13,  // 4: goosefs.metastore.Command.rename:type_name -> goosefs.metastore.Rename
+	14,  // 5: goosefs.metastore.Command.set_attribute:type_name -> goosefs.metastore.SetAttribute
+	15,  // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
+	16,  // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
+	17,  // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
+	61,  // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	65,  // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	66,  // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	67,  // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	20,  // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
+	21,  // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
+	22,  // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
+	23,  // 16: goosefs.metastore.Command.end_job:type_name -> goosefs.metastore.EndJob
+	24,  // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
+	32,  // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
+	33,  // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
+	60,  // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	25,  // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
+	26,  // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
+	30,  // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
+	37,  // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
+	39,  // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
+	53,  // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
+	54,  // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
+	18,  // 28: goosefs.metastore.Command.replace_secrets:type_name -> goosefs.metastore.ReplaceSecrets
+	40,  // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
+	41,  // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
+	43,  // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
+	44,  // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
+	47,  // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
+	48,  // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
+	29,  // 35: goosefs.metastore.Command.persist_links:type_name -> goosefs.metastore.PersistLinks
+	34,  // 36: goosefs.metastore.Command.copy_stored:type_name -> goosefs.metastore.CopyStored
+	42,  // 37: goosefs.metastore.Command.begin_part:type_name -> goosefs.metastore.BeginPart
+	52,  // 38: goosefs.metastore.Command.forget:type_name -> goosefs.metastore.Forget
+	50,  // 39: goosefs.metastore.Command.share_files:type_name -> goosefs.metastore.ShareFiles
+	36,  // 40: goosefs.metastore.Command.set_withholding:type_name -> goosefs.metastore.SetWithholding
+	35,  // 41: goosefs.metastore.Command.retire_id:type_name -> goosefs.metastore.RetireID
+	79,  // 42: goosefs.metastore.Command.apply_list:type_name -> goosefs.metastore.ApplyList
+	82,  // 43: goosefs.metastore.Command.revoke_grants:type_name -> goosefs.metastore.RevokeGrants
+	4,   // 44: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
+	4,   // 45: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
+	69,  // 46: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	69,  // 47: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	5,   // 48: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,   // 49: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	69,  // 50: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	19,  // 51: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
+	49,  // 52: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
+	69,  // 53: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
+	0,   // 54: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
+	57,  // 55: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	58,  // 56: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	1,   // 57: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
+	28,  // 58: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
+	27,  // 59: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
+	38,  // 60: goosefs.metastore.PatchFile.early:type_name -> goosefs.metastore.EarlyParts
+	46,  // 61: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
+	49,  // 62: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
+	51,  // 63: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
+	70,  // 64: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
+	5,   // 65: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,   // 66: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	59,  // 67: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	69,  // 68: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,   // 69: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,   // 70: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,   // 71: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	62,  // 72: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	64,  // 73: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	63,  // 74: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
+	69,  // 75: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
+	2,   // 76: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	68,  // 77: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,   // 78: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,   // 79: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	69,  // 80: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	68,  // 81: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	68,  // 82: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	69,  // 83: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,   // 84: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,   // 85: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,   // 86: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	73,  // 87: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,   // 88: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	57,  // 89: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,   // 90: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	58,  // 91: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	76,  // 92: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	77,  // 93: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	70,  // 94: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	72,  // 95: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	83,  // 96: goosefs.metastore.State.grants:type_name -> goosefs.metastore.Grant
+	80,  // 97: goosefs.metastore.ApplyList.changes:type_name -> goosefs.metastore.ListedChange
+	8,   // 98: goosefs.metastore.ListedChange.command:type_name -> goosefs.metastore.Command
+	81,  // 99: goosefs.metastore.ListedChange.expected:type_name -> goosefs.metastore.Expectation
+	100, // [100:100] is the sub-list for method output_type
+	100, // [100:100] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -8451,6 +8936,8 @@ func file_metastore_proto_init() {
 		(*Command_ShareFiles)(nil),
 		(*Command_SetWithholding)(nil),
 		(*Command_RetireId)(nil),
+		(*Command_ApplyList)(nil),
+		(*Command_RevokeGrants)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -8458,7 +8945,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   71,
+			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,180 @@
+package metastore
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"syscall"
+
+	"goosefs/metastore/metapb"
+)
+
+// Grant gives a tree to the queue of one mount, which checks and applies changes in it before the store has them.
+//
+// Invariants:
+//
+//   - The trees of different queues do not overlap.
+//   - No command changes a granted tree, except the holder's lists and those of its own commands that leave its directories as they are.
+//   - No held record and no early upload concerns a granted tree, so a list under a grant never waits.
+//
+// A grant ends by a list of its holder, or by [RevokeGrants].
+type Grant struct {
+	Tree    string // a clean path
+	Queue   uint64
+	Session uint64 // of the mount
+}
+
+// MostGrants bounds the grants of all queues together.
+const MostGrants = 1024
+
+// GrantedError says that a command was not applied, and can be proposed again when some grants have ended.
+type GrantedError struct{ Grants []Grant }
+
+func (e *GrantedError) Error() string { return fmt.Sprintf("a mount is changing %s", e.Grants[0].Tree) }
+
+func (e *GrantedError) Unwrap() error { return syscall.EBUSY }
+
+// Reach says how much below a path a call reads or changes.
+type Reach uint8
+
+// The reaches.
+const (
+	ReachEntry   Reach = iota
+	ReachListing       // and the attributes of its entries
+	ReachTree
+)
+
+func (g Grant) within(p string, reach Reach) bool {
+	return inside(p, g.Tree) || reach == ReachListing && path.Dir(g.Tree) == p || reach == ReachTree && inside(g.Tree, p)
+}
+
+// GrantsAround returns the grants whose holders may know more of a clean path than the store. It leaves out those of one queue.
+func (s *Store) GrantsAround(p string, reach Reach, except uint64) []Grant {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mu.state.grants.around(nil, p, reach, except)
+}
+
+// Grants returns all grants. The caller does not change them.
+func (s *Store) Grants() []Grant {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mu.state.grants.all()
+}
+
+// grantSet is never modified. It is nil if it is empty.
+type grantSet struct{ grants []Grant }
+
+func newGrantSet(grants []Grant) *grantSet {
+	if len(grants) == 0 {
+		return nil
+	}
+	return &grantSet{grants}
+}
+
+func grantsOf(records []*metapb.Grant) *grantSet {
+	var grants []Grant
+	for _, r := range records {
+		grants = append(grants, Grant{r.Tree, r.Queue, r.Session})
+	}
+	return newGrantSet(grants)
+}
+
+func (s *grantSet) records() (records []*metapb.Grant) {
+	for _, g := range s.all() {
+		records = append(records, &metapb.Grant{Tree: g.Tree, Queue: g.Queue, Session: g.Session})
+	}
+	return records
+}
+
+func (s *grantSet) all() []Grant {
+	if s == nil {
+		return nil
+	}
+	return s.grants
+}
+
+func (s *grantSet) around(found []Grant, p string, reach Reach, except uint64) []Grant {
+	for _, g := range s.all() {
+		if g.Queue != except && g.within(p, reach) && !slices.Contains(found, g) {
+			found = append(found, g)
+		}
+	}
+	return found
+}
+
+func (s *grantSet) holds(queue uint64, dir string) bool {
+	return slices.ContainsFunc(s.all(), func(g Grant) bool { return g.Queue == queue && inside(dir, g.Tree) })
+}
+
+func (s *grantSet) holdsAny(queue uint64) bool {
+	return slices.ContainsFunc(s.all(), func(g Grant) bool { return g.Queue == queue })
+}
+
+// setGrants has a queue hold those of some trees that it can have, and no others.
+func (t *tree) setGrants(queue, session uint64, trees []string) {
+	before := t.s.mu.state.grants
+	after := slices.DeleteFunc(slices.Clone(before.all()), func(g Grant) bool { return g.Queue == queue && !slices.Contains(trees, g.Tree) })
+	for _, tree := range trees {
+		has := slices.ContainsFunc(after, func(g Grant) bool { return g.Tree == tree })
+		if !has && len(after) < MostGrants && len(before.around(nil, tree, ReachTree, queue)) == 0 && t.grantable(tree) {
+			after = append(after, Grant{tree, queue, session})
+		}
+	}
+	t.s.mu.state.grants = newGrantSet(after)
+}
+
+// grantable reports whether a path is a directory of one source, in which no change would have to wait.
+func (t *tree) grantable(tree string) bool {
+	if n := t.walk(tree).inode; n == nil || !n.Dir || len(t.s.mu.mounts.below(tree)) > 0 {
+		return false
+	}
+	var busy []string
+	for _, seq := range t.log().held {
+		busy = append(busy, t.heldPaths(t.log().records[seq])...)
+	}
+	for _, seq := range t.log().following {
+		if u := t.log().records[seq]; u.follows() {
+			busy = append(append(busy, join(t.s.mu.mounts.byID(u.Mount).Path, u.Name)), t.pathsOfFile(PatchFile{Number: u.Early})...)
+		}
+	}
+	return !slices.ContainsFunc(busy, func(p string) bool { return inside(p, tree) || inside(tree, p) })
+}
+
+// RevokeGrants takes a tree from a queue that has not released it. It counts as a list of the queue, so one that is under way fails.
+type RevokeGrants struct {
+	Header
+	Holder uint64
+	Tree   string
+}
+
+// Encode is the command as the log holds it.
+func (c RevokeGrants) Encode() []byte { return encode(c) }
+
+func (c RevokeGrants) name() string { return "revoke" }
+
+func (c RevokeGrants) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_RevokeGrants{RevokeGrants: &metapb.RevokeGrants{Holder: c.Holder, Tree: c.Tree}}
+}
+
+func (c RevokeGrants) apply(t *tree) (*Result, error) {
+	before := t.s.mu.state.grants.all()
+	after := slices.DeleteFunc(slices.Clone(before), func(g Grant) bool { return g.Queue == c.Holder && g.Tree == c.Tree })
+	if len(after) == len(before) {
+		return &Result{}, nil
+	}
+	record := t.queue(c.Holder)
+	record.Number++
+	t.put(queueKey(c.Holder), marshal(record))
+	t.s.mu.state.grants = newGrantSet(after)
+	return &Result{Changed: 1}, nil
+}
+
+// grants checks that each has a queue, and that those of different queues do not overlap.
+func (c *checker) grants(set *grantSet) {
+	for _, g := range set.all() {
+		if others := set.around(nil, g.Tree, ReachTree, g.Queue); len(others) > 0 || c.get(queueKey(g.Queue)) == nil {
+			c.bad("the grant of %s has no queue, or overlaps with %v", g.Tree, others)
+		}
+	}
+}

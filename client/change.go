@@ -36,19 +36,12 @@ func (f *FS) RemoveTimed(ctx context.Context, path string, o RemoveOptions) (tim
 	req := &pb.DeletePRequest{Path: &path, Options: &pb.DeletePOptions{
 		Recursive: &o.Recursive, GoosefsOnly: &o.CacheOnly, Unchecked: &o.Unchecked, CommonOptions: newOperation(),
 	}}
-	ctx, done := f.changing(ctx, path)
+	ctx = f.changing(ctx)
 	if o.Quiet {
 		ctx = f.quietly(ctx)
 	}
-	sent := time.Now()
 	var trailer metadata.MD
 	_, err := f.files("remove", path).Remove(ctx, req, grpc.Trailer(&trailer))
-	done()
-	if !o.CacheOnly && err == nil {
-		f.note(path, noLonger, sent)
-	} else if o.CacheOnly || o.Recursive {
-		f.note(path, anything, sent)
-	}
 	return wire.ChangeTime(trailer), err
 }
 

@@ -105,7 +105,7 @@ func clusterOf(s *clusterpb.ClusterStatus) Cluster {
 
 // Workers are all workers that report to the masters or did, by host.
 func (f *FS) Workers(ctx context.Context) ([]Worker, error) {
-	return callLeader(ctx, f, "workers", "/", askWorkers)
+	return callLeader(unordered(ctx), f, "workers", "/", askWorkers)
 }
 
 func askWorkers(ctx context.Context, conn *grpc.ClientConn) ([]Worker, error) {

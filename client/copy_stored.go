@@ -19,10 +19,9 @@ func (f *FS) CopyStored(ctx context.Context, from, to Info, otherwise WriteType)
 		return Info{}, err
 	}
 	req := &clusterpb.CopyStoredRequest{Original: from.ID, Id: reserved.ID, Number: to.FileNumber(), Replaces: to.ID, Operation: operationID()}
-	ctx, done := f.changingAs(ctx, to.Path, f.cfg.Writes, cmp.Or(otherwise, MustCache))
+	ctx = f.changingAs(ctx, f.cfg.Writes, cmp.Or(otherwise, MustCache))
 	if to.ID == 0 {
 		req.Number, req.Path = from.FileNumber(), to.Path
-		defer done()
 	}
 	reply, err := clusterpb.NewFilesClient(f.toLeader("copy", to.Path)).CopyStored(ctx, req)
 	if err != nil {

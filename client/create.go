@@ -56,7 +56,6 @@ func (f *FS) complete(ctx context.Context, op, path string, length int64, kind W
 	if kind == AsyncThrough {
 		req.Options.AsyncPersistOptions = &pb.ScheduleAsyncPersistencePOptions{}
 	}
-	ctx, done := f.changingAs(ctx, path, kind, 0)
-	defer done()
+	ctx = f.changingAs(ctx, kind, 0)
 	return change(ctx, f.files(op, path).CompleteFile, req)
 }

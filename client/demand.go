@@ -9,7 +9,7 @@ import (
 
 // Holder is an [Observer] that holds changes back. Other clients wait for its methods.
 type Holder interface {
-	// Announce returns when the masters have heard of all files that were made where [FS.KnownAbsent] allowed it.
+	// Announce returns when the masters have heard of all new files. Only leaders up to release 0.6 demand that.
 	Announce(ctx context.Context)
 	// Yield returns when the changes that a demand means are published, unless it declines a timed one.
 	Yield(ctx context.Context, d Demand) (declined bool)

@@ -11,7 +11,7 @@ import (
 // BeginEarly begins the upload of a file that is still being written. [errors.ErrUnsupported] says that no bucket is to get the file.
 // otherwise is as [Patch.Default].
 func (f *FS) BeginEarly(ctx context.Context, path string, number int64, otherwise WriteType) (id uint64, _ uploads.Layout, _ error) {
-	ctx, _ = f.changingAs(ctx, path, f.cfg.Writes, cmp.Or(otherwise, MustCache)) // it adds no name
+	ctx = f.changingAs(ctx, f.cfg.Writes, cmp.Or(otherwise, MustCache))
 	reply, err := clusterpb.NewFilesClient(f.toLeader("upload", path)).BeginEarly(ctx, &clusterpb.EarlyUpload{Number: number})
 	layout := uploads.Layout{First: reply.GetFirst(), Grows: reply.GetGrows(), Parallel: int(reply.GetParallel()), Follows: reply.GetFollows()}
 	return reply.GetId(), layout, err

@@ -26,6 +26,11 @@ import (
 // fetch brings the bytes of the file from off on, which lie in one block. It goes from worker to worker until
 // one gives all of them; what was got before one failed is kept.
 func (x *File) fetch(ctx context.Context, to reader.Sink, off int64) error {
+	if x.barrier != nil {
+		if err := x.barrier.AwaitVersion(ctx, x.info.ID); err != nil {
+			return err
+		}
+	}
 	block := x.block(off)
 	end := off - block.Offset + int64(to.Missing())
 	next := func() int64 { return end - int64(to.Missing()) }

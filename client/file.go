@@ -14,6 +14,7 @@ import (
 // File is an open file: one version of it, for reading. It is safe for concurrent use.
 type File struct {
 	fs           *FS
+	barrier      Barrier // of the client that has opened it; nil: none
 	info         Info
 	ctx          context.Context // ends with Close
 	cancel       context.CancelFunc
@@ -49,7 +50,7 @@ func (f *FS) Open(ctx context.Context, path string) (*File, error) {
 func (f *FS) OpenInfo(info Info) *File {
 	// The id of a version is valid in all epochs of its cluster, so the file may outlive a binding.
 	info.ClusterID = cmp.Or(info.ClusterID, f.binding.Name().Cluster())
-	x := &File{fs: f.unbound(), info: info}
+	x := &File{fs: f.unbound(), barrier: f.barrier, info: info}
 	x.ctx, x.cancel = context.WithCancel(f.ctx)
 	x.reader = f.readers.Open(x.ctx, reader.File{Dir: path.Dir(info.Path), Length: info.Length, BlockSize: info.blockSize(), Cached: x.cached()}, workerSource{x})
 	return x

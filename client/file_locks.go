@@ -62,7 +62,7 @@ func (f *FS) KeepLocks(ctx context.Context, session uint64, locks map[LockedFile
 			req.Locks = append(req.Locks, wire.LockMessage(file, l))
 		}
 	}
-	reply, err := clusterpb.NewLocksClient(f.toLeader("lock", "/")).KeepLocks(ctx, req)
+	reply, err := clusterpb.NewLocksClient(f.toLeader("lock", "/")).KeepLocks(unordered(ctx), req)
 	lost = make(map[LockedFile][]filelock.Lock)
 	for _, l := range reply.GetLost() {
 		lost[LockedFile(l.GetFile())] = append(lost[LockedFile(l.GetFile())], wire.LockOf(l))

@@ -27,8 +27,7 @@ type FS struct {
 	sockets  *sockets
 	packs    *packs
 	reserved reserved
-	leases   nameLeases
-	claims   claims
+	barrier  Barrier // see [FS.OrderBehind]; nil: none
 	readers  *reader.Group
 
 	cluster struct {

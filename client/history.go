@@ -13,7 +13,7 @@ import (
 )
 
 // Bind returns a client whose calls reach only the history of b, and fail with ESTALE once that has ended. It is a client of its own to
-// the masters, with its own leases and reserved ids. It shares the connections of f, and ends with f.
+// the masters, with its own reserved ids. It shares the connections of f, and ends with f.
 func (f *FS) Bind(b *history.Binding) *FS {
 	bound := &FS{
 		cfg: f.cfg, id: rand.Text(), parent: f, binding: b, ctx: f.ctx,
@@ -25,7 +25,7 @@ func (f *FS) Bind(b *history.Binding) *FS {
 
 // History returns the history that the cluster is in. It waits for a leader.
 func (f *FS) History(ctx context.Context) (history.Name, error) {
-	return callLeader(ctx, f, "cluster", "/", func(ctx context.Context, conn *grpc.ClientConn) (history.Name, error) {
+	return callLeader(unordered(ctx), f, "cluster", "/", func(ctx context.Context, conn *grpc.ClientConn) (history.Name, error) {
 		s, err := clusterpb.NewClusterClient(conn).Status(ctx, &clusterpb.StatusRequest{})
 		if err == nil && s.GetLeader() == "" {
 			err = errLeaderless

@@ -80,6 +80,7 @@ func (f *FS) List(ctx context.Context, path string, o StatOptions) iter.Seq2[Inf
 
 // askForListing has a master answer a listing. One of many goes to any master, and to the leader if that one cannot tell all of it.
 func (f *FS) askForListing(ctx context.Context, path string, o StatOptions, read func(context.Context, *grpc.ClientConn) (struct{}, error), stopped *bool) (err error) {
+	ctx = onlyReading(ctx, path)
 	done, busy := false, f.listings.Add(1) > maxAlone
 	defer f.listings.Add(-1)
 	if busy && o.acceptsCached() {

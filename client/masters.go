@@ -132,7 +132,7 @@ const barredFor = 2 * time.Second
 func callLeader[T any](ctx context.Context, f *FS, op, path string, call func(context.Context, *grpc.ClientConn) (T, error)) (T, error) {
 	m := f.masters
 	var none T
-	ctx, err := f.pin(ctx, op, path)
+	ctx, err := f.begin(ctx, op, path)
 	if err != nil {
 		return none, err
 	}

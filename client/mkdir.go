@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"time"
 
 	"goosefs/internal/grant"
 	"goosefs/wire"
@@ -17,8 +16,7 @@ import (
 // Mkdir makes the directory path, here and, unless o.CacheOnly, in the under file system.
 func (f *FS) Mkdir(ctx context.Context, path string, o MkdirOptions) error {
 	req := f.mkdirRequest(path, o)
-	ctx, done := f.changing(ctx, path)
-	defer done()
+	ctx = f.changing(ctx)
 	if o.CacheOnly {
 		ctx = wire.WithWriteWish(ctx, wire.WriteWish{Chosen: pb.WritePType_MUST_CACHE})
 	}
@@ -29,9 +27,7 @@ func (f *FS) Mkdir(ctx context.Context, path string, o MkdirOptions) error {
 // The caller of [FS.Watch] need not hear of it, if there is only one.
 func (f *FS) NewDirectory(ctx context.Context, path string, mode uint32) (Info, error) {
 	req := f.mkdirRequest(path, MkdirOptions{Mode: mode})
-	call, done := f.changing(f.quietly(ctx), path)
-	sent := time.Now()
-	reply, err := callLeader(call, f, "mkdir", path, func(ctx context.Context, conn *grpc.ClientConn) (*pb.GetStatusPResponse, error) {
+	reply, err := callLeader(f.changing(f.quietly(ctx)), f, "mkdir", path, func(ctx context.Context, conn *grpc.ClientConn) (*pb.GetStatusPResponse, error) {
 		var trailer metadata.MD
 		reply, err := clusterpb.NewWritesClient(conn).MakeDirectory(ctx, req, grpc.Trailer(&trailer))
 		grant.Receive(ctx, trailer)
@@ -40,11 +36,9 @@ func (f *FS) NewDirectory(ctx context.Context, path string, mode uint32) (Info, 
 		}
 		return reply, err
 	})
-	done()
 	if err != nil || reply.GetFileInfo() == nil {
 		return Info{}, err
 	}
-	f.note(path, emptyDir, sent)
 	return infoOf(reply.GetFileInfo()), nil
 }
 

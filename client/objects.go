@@ -30,8 +30,7 @@ func (f *FS) objects(op, path string) clusterpb.ObjectsClient {
 func changeObject[Request interface{ GetPath() string }, Reply any](ctx context.Context, f *FS, op string, req Request,
 	call func(clusterpb.ObjectsClient, context.Context, Request, ...grpc.CallOption) (Reply, error),
 ) (Reply, error) {
-	ctx, done := f.changing(ctx, req.GetPath())
-	defer done()
+	ctx = f.changing(ctx)
 	return call(f.objects(op, req.GetPath()), ctx, req)
 }
 

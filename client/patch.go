@@ -73,7 +73,7 @@ func (f *FS) Patch(ctx context.Context, path string, p Patch) (Patched, error) {
 	if !p.Modified.IsZero() {
 		req.ModifiedMs, req.ModifiedNanos = p.Modified.UnixMilli(), nanos(p.Modified)
 	}
-	ctx, _ = f.changingAs(ctx, path, f.cfg.Writes, cmp.Or(p.Default, MustCache)) // it adds no name
+	ctx = f.changingAs(ctx, f.cfg.Writes, cmp.Or(p.Default, MustCache))
 	reply, err := clusterpb.NewFilesClient(f.toLeader("write", path)).Patch(ctx, req)
 	if err != nil {
 		return Patched{}, f.noteContentRefused(err)
@@ -100,8 +100,7 @@ func (f *FS) noteContentRefused(err error) error {
 // revision of which the copy was made. Other errors are those of [FS.Patch].
 func (f *FS) Link(ctx context.Context, file Info, path string, copied NewBytes, otherwise WriteType) (Info, error) {
 	req := &clusterpb.LinkRequest{Number: file.FileNumber(), Revision: file.Revision, Path: path, Bytes: copied.message(), Operation: operationID()}
-	ctx, done := f.changingAs(history.Pin(ctx, file.ClusterID), path, f.cfg.Writes, cmp.Or(otherwise, MustCache))
-	defer done()
+	ctx = f.changingAs(history.Pin(ctx, file.ClusterID), f.cfg.Writes, cmp.Or(otherwise, MustCache))
 	reply, err := clusterpb.NewFilesClient(f.toLeader("link", path)).Link(ctx, req)
 	if err != nil {
 		return Info{}, f.noteContentRefused(err)

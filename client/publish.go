@@ -45,7 +45,7 @@ func (f *FS) Reserve(ctx context.Context) (Info, error) {
 		r.mu.ids = nil
 	}
 	if len(r.mu.ids) == 0 || time.Since(r.mu.since) > reservedFor {
-		reply, err := clusterpb.NewWritesClient(f.toLeader("create", "a new file")).Reserve(ctx, &clusterpb.ReserveRequest{})
+		reply, err := clusterpb.NewWritesClient(f.toLeader("create", "a new file")).Reserve(unordered(ctx), &clusterpb.ReserveRequest{})
 		if err != nil {
 			return Info{}, err
 		}
@@ -91,7 +91,7 @@ type Publication struct {
 
 	Directory    int64  // id of the directory of a new file, which gets it wherever it is by now; 0: not known
 	Owner, Group string // of a new file, if this client is a superuser; its own by default
-	Claim        string // id of the [Claim] that a new file was made under
+	Claim        string // id of the claim under which a mount of an earlier release has made the file
 
 	Unfinished bool // another version follows soon: the under file system can wait for it
 	Quiet      bool // the caller of [FS.Watch] need not hear of it, if there is only one
@@ -117,12 +117,7 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	if len(p.Content) > 0 {
 		call = clusterpb.WritesClient.PublishContent
 	}
-	leased := func(*clusterpb.NameLease) {}
-	if p.Over == OverNothing {
-		leased = f.leases.ask(req)
-	}
-	ctx, done := f.changingAs(history.Pin(ctx, p.Written.ClusterID), p.Path, f.cfg.Writes, cmp.Or(p.Default, MustCache))
-	defer done()
+	ctx = f.changingAs(history.Pin(ctx, p.Written.ClusterID), f.cfg.Writes, cmp.Or(p.Default, MustCache))
 	reply, err := call(clusterpb.NewWritesClient(f.toLeader("publish", p.Path)), ctx, req)
 	if len(p.Content) > 0 && errors.Is(err, errors.ErrUnsupported) {
 		f.reserved.contentRefused.Store(time.Now().UnixNano())
@@ -130,10 +125,6 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	if at := reply.GetInfo().GetPath(); at != p.Path {
-		f.note(at, mayExist, time.Time{})
-	}
-	leased(reply.GetLease())
 	return infoOf(reply.GetInfo()), nil
 }
 

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"time"
 
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -49,17 +48,9 @@ func (f *FS) renameBy(ctx context.Context, src, dst string, replace bool, call f
 	if replace {
 		req.Options.Replace = &replace
 	}
-	ctx, done := f.changing(ctx, dst)
-	defer done()
-	sent := time.Now()
+	ctx = f.changing(ctx)
 	_, err := callLeader(ctx, f, "rename", src, func(ctx context.Context, conn *grpc.ClientConn) (struct{}, error) {
 		return struct{}{}, call(ctx, conn, req)
 	})
-	if err == nil {
-		f.note(src, noLonger, sent)
-	} else {
-		f.note(src, anything, sent)
-	}
-	f.note(dst, anything, sent)
 	return err
 }

@@ -265,6 +265,11 @@ func (c *sessionStream) receive(n *clusterpb.SessionNotice) {
 			c.interest.UnderWay(demandOf(d))
 		}
 	}
+	for _, tree := range n.GetRecalled() {
+		if c.interest != nil && c.interest.Recalled != nil {
+			c.interest.Recalled(tree)
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, confirmed := range n.GetConfirmed() {

@@ -34,8 +34,7 @@ func (f *FS) ChangeAttributes(ctx context.Context, path string, a Attributes) (I
 	o.LastModificationTimeMs, o.LastAccessTimeMs = unixMilli(a.Modified), unixMilli(a.Accessed)
 	o.ModificationNanos, o.AccessNanos = nanosIfAny(a.Modified), nanosIfAny(a.Accessed)
 	req := &pb.SetAttributePRequest{Path: &path, Options: o}
-	ctx, done := f.changing(ctx, path)
-	defer done()
+	ctx = f.changing(ctx)
 	if a.Quiet {
 		ctx = f.quietly(ctx)
 	}

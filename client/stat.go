@@ -26,7 +26,7 @@ func (f *FS) Stat(ctx context.Context, path string, o StatOptions) (Info, error)
 // statAlone asks the leader for one path.
 func (f *FS) statAlone(ctx context.Context, path string, o StatOptions) (Info, error) {
 	req := &pb.GetStatusPRequest{Path: &path, Options: &pb.GetStatusPOptions{CommonOptions: o.common()}}
-	resp, err := f.files("stat", path).GetStatus(ctx, req)
+	resp, err := f.files("stat", path).GetStatus(onlyReading(ctx, path), req)
 	if err != nil {
 		return Info{}, err
 	}
@@ -66,7 +66,7 @@ func (o StatOptions) common() *pb.FileSystemMasterCommonPOptions {
 // followerRead asks one of the masters, leading or not, for what is known, see [wire.Known]. ok is false if that master cannot
 // say: then the leader is to be asked, by [callLeader].
 func followerRead[T any](ctx context.Context, f *FS, op, path string, call func(context.Context, *grpc.ClientConn) (T, error)) (reply T, ok bool, err error) {
-	if ctx, err = f.pin(ctx, op, path); err != nil {
+	if ctx, err = f.begin(ctx, op, path); err != nil {
 		return reply, true, err
 	}
 	addr := f.masters.next()

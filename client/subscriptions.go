@@ -20,6 +20,8 @@ type Interest struct {
 	Directories func() []string
 	// UnderWay is called with each patch of another client that is under way when the mount becomes a writer of its file. It must not wait.
 	UnderWay func(Demand)
+	// Recalled is called with each tree that the mount is to release, before its lease goes on. It must not wait.
+	Recalled func(tree string)
 }
 
 // Declare limits the session to the changes that it subscribes to. It is called before [Session.Run].
@@ -38,6 +40,12 @@ func (s *Session) Declare(i Interest) {
 // trip. It fails only if ctx ends.
 func (s *Session) Subscribe(ctx context.Context, dir string) error {
 	_, err := s.subscribe(ctx, coherence.Subscription{Dir: dir, Scope: coherence.Entries}, nil)
+	return err
+}
+
+// SubscribeTree is [Session.Subscribe] for all that is below a directory.
+func (s *Session) SubscribeTree(ctx context.Context, dir string) error {
+	_, err := s.subscribe(ctx, coherence.Subscription{Dir: dir, Scope: coherence.Tree}, nil)
 	return err
 }
 

@@ -29,8 +29,7 @@ func (f *FS) Symlink(ctx context.Context, target, path string, o SymlinkOptions)
 	if o.Mode != 0 {
 		req.Options.Mode = modeOf(o.Mode)
 	}
-	ctx, done := f.changing(ctx, path)
-	defer done()
+	ctx = f.changing(ctx)
 	return change(ctx, f.files("symlink", path).CreateSymlink, req)
 }
 

@@ -25,9 +25,6 @@ func (f *File) Release(ctx context.Context, path string, closing func()) error {
 }
 
 func (f *File) publishLeft(ctx context.Context, path string) error {
-	if err := f.announceAlone(ctx); err != nil {
-		return err
-	}
 	f.awaitTurn()
 	if closed := !f.closedAt.IsZero() && !f.Dirty && f.size() > 0; f.openings() > 1 && !f.mapped && !closed {
 		return nil
@@ -55,11 +52,14 @@ func (f *File) free(cause error) {
 		return
 	}
 	f.reportDrop(cause)
-	switch f.stage {
-	case removed: // no version has what was written, and programs may still read it
+	refused := f.Unannounced() || f.refusal() != nil && f.info.ID == f.number // the masters have never had it
+	switch {
+	case f.stage == removed: // no version has what was written, and programs may still read it
 		return
-	case unannounced: // the masters refused it
+	case refused:
+		f.unannounced.Store(nil)
 		f.step(lostName)
+		f.forgetRefusal()
 	}
 	f.dropChanges()
 	f.noteIfPossible()

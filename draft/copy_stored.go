@@ -56,7 +56,7 @@ func (f *File) hasChanges() bool {
 }
 
 func (f *File) copyInTurn(ctx context.Context, from client.Info, off, end int64) (err error) {
-	if f.announce(ctx, false) != nil || off != f.size() || off != f.kept(f.info.Length) || !f.onlyTruncated() ||
+	if f.announce(ctx) != nil || off != f.size() || off != f.kept(f.info.Length) || !f.onlyTruncated() ||
 		off > 0 && f.copied != (storedCopy{from.ID, f.info.ID}) {
 		return errors.ErrUnsupported
 	}

@@ -6,7 +6,7 @@
 //	changes.go, write.go   what programs have done, and when they have to wait
 //	truncate.go            changes of the length; superseded.go and overtaken.go are for those that come late
 //	rival.go               two hosts that each write all of a file
-//	stage.go, create.go    how far the masters are with a file; a new one may be unannounced
+//	create.go, queue.go    new files; small ones go into the mount's queue of changes with their bytes
 //	publish.go, patch.go   one publication at a time; apply.go has its conditions, and whole.go is for older clusters
 //	transfer.go, spill.go  the way to the workers, and files that fit nowhere; fillings.go gives back what a dead process has left there
 //	segments.go            the bytes on this host, which its worker adopts; data_file.go names the files
@@ -16,8 +16,8 @@
 //	follow.go              versions that others have published
 //	mapped.go              what mappings write; shared_pages.go and unclear.go are for pages that other hosts write too
 //	timer.go, yield.go     open files that are published without being asked
-//	withhold.go            which versions the source gets
-//	journal.go, resume.go  what outlives the process; older_process.go is for the upgrade of a mount
+//	withhold.go, stage.go  which versions the source gets
+//	journal.go, resume.go  what outlives the process; older_process.go and unannounced.go are for the upgrade of a mount
 //
 // # Decisions
 //
@@ -28,12 +28,10 @@
 //
 // # Terms
 //
-//   - announce: to tell the masters of a new file that the mount has created without asking.
 //   - turn: a draft's one publication in flight. A patch is in doubt if it was sent and is not acknowledged.
 //   - given: the copy of a mapped page as the kernel got it, to find what a program has changed.
 //   - rank: a host that writes its part of a shared file. A rival writes all of it, as another host does.
 //   - demand: a recall. The leader asks a file's writers to publish before another host's patch, and they yield.
-//   - claim: one client's exclusive right to add names in a tree. A name lease is a short claim on one directory.
 //
 // # When a file is published
 //
@@ -147,12 +145,6 @@
 // If one does not fit, the removal from the source waits for the last close, and a call that waits for the source fails with EBUSY. A new
 // file of that name stays pending meanwhile, so it gets ENOSPC unless it fits into the cache. fsadmin report ufs names the open file.
 // Writes that were not published before the removal stay on their host.
-//
-// # New names
-//
-// A new small file takes two calls to the leader, at open and at close. A mount that creates many saves the first. With O_TRUNC it gets a
-// lease on the directory's names. With O_EXCL, as tar and git use, it gets a claim on a tree that it has just created. Another client that
-// adds a name there waits until the mount has reported its new files.
 //
 // # Takeover from release 0.2
 //

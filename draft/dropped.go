@@ -45,7 +45,7 @@ func (f *File) lacksWrites() bool {
 // droppedWrite describes those bytes.
 func (f *File) droppedWrite(path string, cause error) dropped.Write {
 	w := dropped.Write{Path: cmp.Or(path, f.info.Path), Bytes: f.unpublishedBytes(), Reason: cause.Error()}
-	if !f.Unannounced() {
+	if !f.Unannounced() && f.refusal() == nil {
 		w.Number, w.Revision = f.info.FileNumber(), f.latest().Revision
 	}
 	return w

@@ -19,8 +19,9 @@ type File struct {
 	number  int64
 	resumed bool // see [File.Resumed]
 	older   bool // see [File.NotesRequests]
+	made    bool // by this process
 
-	made atomic.Pointer[NewFile] // how it was made, while it is unannounced; changed with mu held
+	unannounced atomic.Pointer[NewFile] // see unannounced.go; changed with mu held
 
 	lacksCopy atomic.Bool // some bytes do, so the next close or sync waits for the under file system; see [client.Writer.LacksCopy]
 

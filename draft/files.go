@@ -16,7 +16,10 @@ type Options struct {
 	Dir  string           // holds what is not published yet; the system's folder for temporary files by default
 	Type client.WriteType // where bytes go if the namespace says nothing; [client.AsyncThrough] by default
 
-	AnnounceAfter time.Duration // how long a new file may stay unknown to the masters; 100 ms by default
+	Queue Queue // nil: each new file and each publication is a call
+
+	// Deprecated: AnnounceAfter has no effect. The queue decides when the masters hear of a new file.
+	AnnounceAfter time.Duration
 }
 
 // Files are the files that one mount writes, or has written.
@@ -24,7 +27,6 @@ type Files struct {
 	fs        *client.FS
 	opts      Options
 	published func(*File)     // see [Files.OnPublished]; nil: nobody is told
-	created   func(*File)     // see [Files.OnAnnounced]; nil: nobody is told
 	session   *client.Session // see [Files.UseSession]; nil: none
 	journal   *journal        // nil: files end with this process
 	refusedAt atomic.Int64    // when the masters last took no patch, Unix nanoseconds
@@ -35,14 +37,7 @@ type Files struct {
 		numbers  map[int64]*File // by the number that programs see
 		versions map[int64]*File // by both parts of their identity
 		open     map[*File]bool
-
-		unannounced map[*File]string // and their names, see create.go
-		announcing  bool             // a timer runs for them
-		models      map[NewFile]client.Info
-		spares      map[int64]*os.File // by the number of the file that had them, see data_file.go
-		givable     map[ownership]bool // the masters have let this mount give files to them
-
-		claiming
+		spares   map[int64]*os.File // by the number of the file that had them, see data_file.go
 	}
 }
 
@@ -56,19 +51,13 @@ func New(fs *client.FS, o Options) *Files {
 	}
 	x := &Files{fs: fs, opts: o}
 	x.mu.numbers, x.mu.versions = make(map[int64]*File), make(map[int64]*File)
-	x.mu.unannounced, x.mu.models = make(map[*File]string), make(map[NewFile]client.Info)
 	x.mu.open = make(map[*File]bool)
 	x.mu.spares = make(map[int64]*os.File)
-	x.mu.givable = make(map[ownership]bool)
-	x.mu.newTrees, x.mu.claims = make(map[string]time.Time), make(map[string]*claimed)
 	return x
 }
 
 // OnPublished has tell called for each file that gets another version from here, without the file's lock. It is called before any file is opened.
 func (x *Files) OnPublished(tell func(*File)) { x.published = tell }
-
-// OnAnnounced is OnPublished for each file that was unannounced, when the masters have made it. tell must not change the file.
-func (x *Files) OnAnnounced(tell func(*File)) { x.created = tell }
 
 // UseSession names the session by which the leader demands what is held back here. It is called before any file is opened.
 func (x *Files) UseSession(s *client.Session) { x.session = s }
@@ -96,9 +85,6 @@ func (x *Files) open(info client.Info) *File {
 func (x *Files) addLocked(f *File) {
 	x.mu.numbers[f.number] = f
 	x.knowLocked(f)
-	if f.Unannounced() {
-		x.announceLaterLocked(f)
-	}
 }
 
 // countLocked notes that a file is opened, or closed.

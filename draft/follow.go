@@ -21,6 +21,7 @@ func (f *File) observe(info client.Info) {
 	if f.unnumbered {
 		f.takeNumber(info)
 	}
+	f.dropRefused(info)
 	switch {
 	case info.ID == f.info.ID:
 		f.info.Path, f.info.Persistence, f.info.Number = info.Path, info.Persistence, info.Number

@@ -40,7 +40,7 @@ type journal struct {
 type entry struct {
 	File      int64        // its number
 	Now       *state       `json:",omitempty"` // all but Opens
-	New       *state       `json:",omitempty"` // the same of an unannounced file: older programs overlook it and answer EIO, or they would drop it in silence
+	New       *state       `json:",omitempty"` // the same of an unannounced file, see unannounced.go
 	Opens     *int         `json:",omitempty"`
 	Written   *extent.Span `json:",omitempty"` // and so the last change was at Time
 	Appended  bool         `json:",omitempty"` // by Request

@@ -223,6 +223,9 @@ func (f *File) lookAgain(ctx context.Context) (err error) {
 
 // gone is for a file that the masters know no more: it was not retained, or its under file system has changed.
 func (f *File) gone(ctx context.Context, path string) (err error) {
+	if err := f.refusal(); err != nil {
+		return err
+	}
 	at := cmp.Or(path, f.info.Path)
 	f.unlocked(func() { _, err = f.files.fs.Stat(ctx, at, client.StatOptions{}) })
 	switch {

@@ -127,18 +127,21 @@ func (f *File) loss() error {
 	case f.dropped:
 		return errUnclear
 	}
-	return nil
+	return f.refusal()
 }
 
 func (f *File) publishInTurn(ctx context.Context, path string, why occasion) error {
 	closedBefore := f.closedAt
-	if err := f.announce(ctx, why <= syncing); err != nil {
+	if err := f.announce(ctx); err != nil {
 		return err
 	}
 	dirty := f.Dirty || f.doubt != nil
 	if dirty && f.stage != removed {
-		err := f.patch(ctx, path, why)
-		if errors.Is(err, errors.ErrUnsupported) && why < shortening {
+		queued, err := f.enqueueContent(ctx, path, why)
+		if !queued && err == nil {
+			err = f.patch(ctx, path, why)
+		}
+		if !queued && errors.Is(err, errors.ErrUnsupported) && why < shortening {
 			err = f.publishWhole(ctx, path)
 		}
 		if err != nil {

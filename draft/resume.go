@@ -57,7 +57,6 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 		}
 		f.resumeThrough(s.Streamed)
 	}
-	x.releaseEarlierClaims()
 	x.removeUnusedDataLocked(names)
 	return nil
 }
@@ -76,11 +75,11 @@ func (x *Files) resume(number int64, s *state, names []string) (*File, error) {
 	if f.Anew {
 		f.rewriting = &rewriting{}
 	}
-	switch f.made.Store(s.Unannounced); {
+	switch f.unannounced.Store(s.Unannounced); {
 	case s.Removed:
 		f.stage = removed
 	case s.Unannounced != nil:
-		f.stage = unannounced
+		f.stage = unfinished
 	case f.resumed: // it may be withheld
 		f.stage, f.closedAt = unfinished, time.Now()
 	}
@@ -99,7 +98,6 @@ func (f *File) NotesRequests() bool { return !f.older }
 
 // End removes what [Files.Resume] would go on with: no program has a file open any more.
 func (x *Files) End() error {
-	x.endClaims()
 	if x.journal == nil {
 		return nil
 	}
@@ -122,7 +120,7 @@ func (f *File) noteAs(info client.Info, c changes) error {
 	s := &state{
 		Published: versionOf(info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Dropped: f.dropped, Time: f.time,
 		changes: c, Doubt: f.doubt, Appended: f.appended, Based: c.kept(info.Length), Length: c.length(info.Length), Patches: true,
-		Unannounced: f.made.Load(), Fillings: f.fillings, Streamed: f.upload.Save(c.Released), Unnumbered: f.unnumbered, Outdated: f.outdated,
+		Unannounced: f.unannounced.Load(), Fillings: f.fillings, Streamed: f.upload.Save(c.Released), Unnumbered: f.unnumbered, Outdated: f.outdated,
 	}
 	return f.files.journal.note(s.entry(f.number))
 }

@@ -33,7 +33,6 @@ type space struct {
 // makeRoom is called before a write.
 func (f *File) makeRoom() error {
 	if err := f.awaitWorkers(); err != nil {
-		_ = f.announceAlone(context.Background()) // or its publication does
 		f.space.cache = f.measureCache(context.Background())
 		if f.space.cache == 0 || !f.stored() {
 			return err

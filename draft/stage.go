@@ -1,13 +1,12 @@
 package draft
 
-// stage is how far the masters and the under file system are with a file.
+// stage is how far the under file system is with a file.
 type stage uint8
 
 const (
-	unannounced stage = iota // the masters have not heard of it, see create.go
-	unfinished               // the under file system waits for another version, or to hear that none follows
-	finished                 // it goes to the under file system as it is published
-	removed                  // no path leads to it: what is written stays on this host
+	unfinished stage = iota // the under file system waits for another version, or to hear that none follows
+	finished                // it goes to the under file system as it is published
+	removed                 // no path leads to it: what is written stays on this host
 )
 
 // event is what moves a file to another stage.
@@ -23,10 +22,9 @@ const (
 func (s stage) after(e event) stage {
 	return [...][3]stage{
 		// publishedOpen, publishedLast, lostName
-		unannounced: {unfinished, finished, removed},
-		unfinished:  {unfinished, finished, removed},
-		finished:    {unfinished, finished, removed},
-		removed:     {removed, removed, removed},
+		unfinished: {unfinished, finished, removed},
+		finished:   {unfinished, finished, removed},
+		removed:    {removed, removed, removed},
 	}[s][e]
 }
 
@@ -35,12 +33,5 @@ func (f *File) step(e event) {
 	if e == lostName {
 		f.endUpload()
 	}
-	was := f.stage
-	if f.stage = was.after(e); was != unannounced {
-		return
-	}
-	f.made.Store(nil)
-	f.files.mu.Lock()
-	defer f.files.mu.Unlock()
-	delete(f.files.mu.unannounced, f)
+	f.stage = f.stage.after(e)
 }

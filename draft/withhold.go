@@ -88,7 +88,16 @@ func (f *File) sendWithholding(ctx context.Context, at string, w client.Withhold
 		Withholding: w, Unfinished: w == client.WithheldOpen,
 	}
 	f.withholdingSent = true
-	f.unlocked(func() { _, err = f.files.fs.Publish(ctx, p) })
+	mayQueue := f.made && f.foreign == 0 && f.info.Length <= client.MaxContent
+	f.unlocked(func() {
+		queued := false
+		if mayQueue {
+			_, queued, err = f.files.enqueue(ctx, p)
+		}
+		if !queued {
+			_, err = f.files.fs.Publish(ctx, p)
+		}
+	})
 	f.withholdingSent = false
 	f.changed.Broadcast()
 	return err

@@ -133,7 +133,7 @@ func (f *File) SetTime(t time.Time) bool {
 	defer f.mu.Unlock()
 	f.awaitTurn()
 	f.time = t
-	if !f.Dirty && f.stage != removed && f.stage != unannounced {
+	if !f.Dirty && f.stage != removed {
 		return false
 	}
 	return f.note() == nil

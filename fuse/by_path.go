@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
 )
 
 // The kernel asks about nodes, and most calls to the masters take paths. A node may be moved while such a call is on its way. So the call
@@ -93,6 +93,7 @@ func (n node) byName(ctx context.Context, name string, call func(ctx context.Con
 		if err := n.m.subscribe(ctx, dir); err != nil {
 			return err
 		}
+		n.m.aboutToChange(ctx, at)
 		return call(ctx, at)
 	})
 	return at, err

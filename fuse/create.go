@@ -117,11 +117,8 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 	}
 	as := draft.NewFile{Mode: mode & modeBits, Replace: flags&(syscall.O_TRUNC|syscall.O_EXCL) == syscall.O_TRUNC}
 	as.Owner, as.Group = dir.ownerFor(header.Caller)
-	if last, left := dir.cached(); left > 0 && s.m.trust.confirmed(last.Asked) {
+	if last := dir.lastEntry(); last != nil && !repeated(header) {
 		as.Directory = last.Info.ID
-	}
-	if repeated(header) {
-		s.m.changes.files.Announce(ctx)
 	}
 	asked := s.m.trust.now()
 	var f *draft.File
@@ -140,7 +137,11 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 	if err != nil {
 		return nil, dir.refuseChange("create", header.Pid, at, err)
 	}
-	dir.created(at, f.Info().Created)
+	if s.m.names.Find(dir.asDir(), name).Info.ID == f.Number() { // the table has it from the queue
+		dir.retime(dir.lastEntry(), f.Info().Created)
+	} else {
+		dir.created(at, f.Info().Created)
+	}
 	s.m.kept.carryOut(header.Unique)
 	info, asked := dir.owned(ctx, name, f.Info(), asked, header.Caller, mode&modeBits)
 	if errno := dir.tell(info, name, asked, time.Now(), out); errno != 0 {

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

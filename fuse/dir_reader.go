@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/internal/names"
 	"goosefs/internal/listing"
+	"goosefs/internal/names"
 	"goosefs/internal/namesonly"
 )
 

@@ -18,7 +18,7 @@
 //     A node is a number: node_id.go says what that means, and node.go what is known of it.
 //   - Signals. interrupt.go gives each request its context, which internal/callers ends if the caller is killed.
 //   - Masters that are formatted, restored or recovered. views.go replaces all that the mount knows.
-//   - Names. lookup.go finds one name and readdir.go reads a directory. Both use the table of internal/names first, as far as known.go allows.
+//   - Names. lookup.go finds one name and readdir.go reads a directory. Both use the table of package names first, as far as known.go allows.
 //
 // # A lookup is answered in one of four ways
 //
@@ -31,6 +31,11 @@
 // A directory is complete from its mkdir or its listing, if the masters grant that (internal/grant), and while the lease holds. Lookups in vain
 // earn a listing. A change, whether pushed or the mount's own, makes only its name unknown. Each change that the mount makes without a push
 // must tell the table.
+//
+// # A change is made in one of two ways
+//
+//  1. By the mount itself, in an exclusive directory of a tree that it holds (queue.go). It enters the table and the queue in one step.
+//  2. By a call to the masters, which waits for the queue first.
 //
 // # An inode is a file
 //

@@ -2,10 +2,12 @@ package fuse
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"goosefs/draft"
 
@@ -13,6 +15,9 @@ import (
 )
 
 const draftsPrefix = "goosefs-drafts-"
+
+// announceWait is how long a takeover waits for the masters to make the new files of an older process. Otherwise their close does.
+const announceWait = 2 * time.Second
 
 // draftDirName returns the name of the folder that has the view's drafts, and the prefix of those of all its mount's views. They are named
 // after the shared memory, which is the mount's as long as there is one.
@@ -62,6 +67,9 @@ func (m *view) resumeDrafts() {
 	if err != nil {
 		m.log.Error("files that are being written end with this process", "at", m.at.point, "err", err)
 	}
+	ctx, stop := context.WithTimeout(m.serving, announceWait)
+	defer stop()
+	m.changes.files.Announce(ctx)
 }
 
 // freeAbandonedDrafts gives back the room in the cache that mounts have left which were killed.

@@ -215,9 +215,6 @@ func (l *fileLocks) takeNow(ctx context.Context, n node, in *gofuse.LkIn, want f
 
 // ask asks the masters for a lock. Those that are older than this mount know none: then it holds among the programs of this mount.
 func (l *fileLocks) ask(ctx context.Context, n node, want filelock.Lock, test bool, wait time.Duration) (client.LockReply, error) {
-	if f := n.draft(); f != nil && f.Unannounced() {
-		l.m.changes.files.Announce(ctx)
-	}
 	at, file := l.place(n)
 	reply, err := l.masters.LockNumber(ctx, at, n.number(), file, want, test, wait)
 	if errnoOf(err) != syscall.ENOTSUP {

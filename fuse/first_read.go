@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
 )
 
 // firstReads are the times at which files were first read. An older answer still says that no worker has the file.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
 	"goosefs/internal/kernel"
+	"goosefs/internal/names"
 )
 
 // A node is a file, whatever its name and version are. What others do to a file that is open here, or to a directory, is followed: the

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -7,6 +7,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse/internal/callers"
 	"goosefs/internal/linkscope"
+	"goosefs/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -24,9 +25,24 @@ func (m *view) change(cancel <-chan struct{}, header *gofuse.InHeader) (ctx cont
 		return ctx, end
 	}
 	m.changes.underWay.Add(1)
-	return ctx, func() {
+	changing := new([]*names.Question)
+	return context.WithValue(ctx, changingKey{}, changing), func() {
+		for _, question := range *changing {
+			question.End()
+		}
 		m.changes.underWay.Add(-1)
 		end()
+	}
+}
+
+type changingKey struct{}
+
+// aboutToChange tells the table that the request of a context calls the masters about some names, if it is one of [view.change].
+func (m *view) aboutToChange(ctx context.Context, paths ...string) {
+	if changing, is := ctx.Value(changingKey{}).(*[]*names.Question); is {
+		for _, at := range paths {
+			*changing = append(*changing, m.names.Change(at))
+		}
 	}
 }
 

@@ -43,6 +43,7 @@ func (f *invalidator) Changed(paths []string, files []int64, lost bool) {
 	if lost {
 		f.m.log.Warn("lost the invalidation stream of the masters: attributes are refreshed every second")
 		f.m.trust.lost()
+		f.m.changes.recallAll()
 		f.m.outage.streamLost()
 	} else {
 		f.m.outage.streamBack()

@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -55,6 +55,11 @@ func (n node) knownChild(name string) (child node, last *names.Entry, left time.
 // minutes after it was last asked about a directory.
 const completeFor = defaultLifetime / 2
 
+// believesComplete reports whether a complete directory still answers for absent names.
+func (m *view) believesComplete(d names.Date) bool {
+	return m.opts.NegativeTimeout > 0 && m.believes(d, min(m.listingTimeout(), completeFor))
+}
+
 // lacks reports whether a record of the table says, well enough, that a directory has no such name.
 //
 // A writable mount keeps absent names from the kernel. That would believe them for as long as a request in their directory runs, and before
@@ -62,7 +67,7 @@ const completeFor = defaultLifetime / 2
 func (m *view) lacks(r names.Record) bool {
 	switch r.State {
 	case names.Absent:
-		return m.opts.NegativeTimeout > 0 && m.believes(r.Date, min(m.listingTimeout(), completeFor))
+		return m.believesComplete(r.Date)
 	case names.Missed:
 		return m.believes(r.Date, min(m.opts.NegativeTimeout, m.nameTimeout()))
 	}

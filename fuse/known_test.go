@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
 	"goosefs/test/wait"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"

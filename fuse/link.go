@@ -23,7 +23,6 @@ func (s *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	if last := n.last(); last != nil && n.isShownLink() {
 		return s.Symlink(cancel, &in.InHeader, last.Info.Symlink, name, out)
 	}
-	s.m.changes.files.Announce(ctx)
 	if err := n.share(); err != nil {
 		return status(s.m.failed("link", n.path(), err))
 	}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
 	"goosefs/internal/grant"
 	"goosefs/internal/listing"
+	"goosefs/internal/names"
 )
 
 // list calls each with the entries of directory n, or with the error that ends the listing, until it returns false. If the directory is
@@ -51,14 +51,21 @@ func (m *view) list(ctx context.Context, dir names.Dir, least names.Level, each 
 			all.Add(info)
 		}
 	}
-	level := names.Listed
-	if request.Granted() {
-		level = names.Complete
-	}
-	if level >= least && m.trust.confirmed(date.Asked) && ctx.Err() == nil {
+	if level := levelOf(request); level >= least && m.trust.confirmed(date.Asked) && ctx.Err() == nil {
 		all.Keep(dir.Number, level)
 	}
 	return nil
+}
+
+// levelOf returns how much the masters' answer lets the table know of a directory.
+func levelOf(request *grant.Request) names.Level {
+	switch {
+	case !request.Granted():
+		return names.Listed
+	case request.Plain():
+		return names.Exclusive
+	}
+	return names.Complete
 }
 
 // listUpTo is list for the table alone. It gives up at more than so many entries.

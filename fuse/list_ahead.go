@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/fuse/internal/names"
 	"goosefs/fuse/internal/prefetch"
 	"goosefs/internal/listing"
+	"goosefs/internal/names"
 	"goosefs/internal/namesonly"
 )
 

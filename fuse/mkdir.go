@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/exclusive"
 	"goosefs/internal/grant"
+	"goosefs/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -21,6 +22,12 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	mode, asked := in.Mode&modeBits, s.m.trust.now()
+	if errno, queued := dir.queueNew(&in.InHeader, "mkdir", name, mode, out, func(n exclusive.Name, as exclusive.NewEntry) (names.Entry, error) {
+		as.Mode |= n.Dir.Mode & syscall.S_ISGID
+		return s.m.changes.holder.Mkdir(ctx, n, as)
+	}); queued {
+		return status(errno)
+	}
 	var info client.Info
 	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) (err error) {
 		if err := s.m.subscribe(ctx, at); err != nil { // for the times of the new directory
@@ -35,7 +42,7 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 	if !info.Dir { // older masters do not say what they have made
 		errno = dir.tellNew(ctx, at, name, in.Caller, mode, out)
 	} else {
-		s.m.changes.files.MadeDirectory(at)
+		s.m.changes.madeDirectory(at)
 		dir.created(at, info.Created)
 		info, asked = dir.owned(ctx, name, info, asked, in.Caller, mode)
 		errno = dir.tell(info, name, asked, time.Now(), out)
@@ -55,7 +62,7 @@ func (m *view) makeDirectory(ctx context.Context, at string, mode uint32, asked 
 	ctx, request := grant.Ask(ctx)
 	info, err := m.changes.fs.NewDirectory(ctx, at, mode)
 	if err == nil && info.Dir && request.Granted() && m.trust.confirmed(asked) {
-		empty.Keep(inoOf(info), names.Complete)
+		empty.Keep(inoOf(info), levelOf(request))
 	}
 	return info, err
 }

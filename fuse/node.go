@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
 )
 
 // node is a file, a directory or a link that the kernel asks about. All that is known of it is found by its number.

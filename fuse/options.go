@@ -78,6 +78,11 @@ type Options struct {
 
 	// DraftDir is the folder that holds what is written until the file is closed; the system's for temporary files by default.
 	DraftDir string
+	// QueueDir is a folder on a disk that lasts as long as the masters' own. If it is set, a change in a tree that the mount holds returns
+	// when it is synced there, and the next mount sends what is left. By default it returns when the masters have it.
+	QueueDir string
+	// LazySync has such a change return at once, as on a local disk. fsync waits for all changes before it.
+	LazySync bool
 	// AnnounceAfter is how long a new file that is still open may stay unknown to the masters; 100 ms by default.
 	AnnounceAfter time.Duration
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
 	"goosefs/internal/listing"
+	"goosefs/internal/names"
 )
 
 // outageAfter is how long a call has to find no leader before a mount does without one. An election takes a second or two.

@@ -102,6 +102,8 @@ func (o *Options) flag(name string) (known bool, set func()) {
 		return true, func() { o.NoExec = true }
 	case "exec":
 		return true, func() { o.NoExec = false }
+	case "lazy_sync":
+		return true, func() { o.LazySync = true }
 	case "acl":
 		return true, func() { o.ACL = true }
 	case "user_xattr", "xattr":

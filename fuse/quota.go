@@ -1,7 +1,6 @@
 package fuse
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -95,8 +94,7 @@ func (n node) mayGrow(f *draft.File, end int64) error {
 			return fmt.Errorf("a hole up to byte %d is too large: %w", end, syscall.EFBIG)
 		}
 	}
-	// The directories of a new tree have no quotas of their own yet.
-	if !n.m.quotas.allow(cmp.Or(n.m.changes.files.ClaimedRoot(at), path.Dir(at)), more, unpublished) {
+	if held, _ := n.m.changes.holds(path.Dir(at)); !held && !n.m.quotas.allow(path.Dir(at), more, unpublished) { // no tree with a quota is granted
 		return syscall.EDQUOT
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -25,11 +25,14 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 	if err != nil {
 		return s.m.failed("remove", names.Child(dir.path(), name), err)
 	}
-	masters := s.m.changes.masters(ctx)
+	if errno, queued := dir.queueRemoval(ctx, header, name); queued {
+		lost = errno == 0
+		return errno
+	}
 	when := time.Now()
 	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) error {
 		return dir.removing(at, func() (err error) {
-			when, err = masters.RemoveTimed(ctx, at, client.RemoveOptions{Quiet: true})
+			when, err = s.m.changes.fs.RemoveTimed(ctx, at, client.RemoveOptions{Quiet: true})
 			if repeated(header) && errnoOf(err) == syscall.ENOENT {
 				return nil
 			}
@@ -40,12 +43,33 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 		return dir.refuseChange("remove", header.Pid, at, err)
 	}
 	lost = true
-	if known, ok := s.m.nodes.child(dir.id, name); ok {
-		s.m.pushes.note(known.node, s.m.trust.tick(), false)
-	}
-	s.m.nodes.loseName(dir.id, name)
+	dir.unlink(name)
 	dir.removed(at, when)
 	return 0
+}
+
+// queueRemoval removes a name in directory n through the queue, and reports whether that has taken the change.
+func (n node) queueRemoval(ctx context.Context, header *gofuse.InHeader, name string) (errno syscall.Errno, queued bool) {
+	number, closed := n.closedChild(name)
+	at, ok := n.queueable(header, name)
+	if !ok || number == 0 || !closed {
+		return 0, false
+	}
+	when, err := n.m.changes.holder.Remove(ctx, at, number)
+	if err != nil {
+		return n.refuseQueued("remove", header.Pid, err, at)
+	}
+	n.unlink(name)
+	n.removedInTable(when)
+	return 0, true
+}
+
+// unlink notes that this mount has removed a name in directory n.
+func (n node) unlink(name string) {
+	if known, ok := n.m.nodes.child(n.id, name); ok {
+		n.m.pushes.note(known.node, n.m.trust.tick(), false)
+	}
+	n.m.nodes.loseName(n.id, name)
 }
 
 // losingName is called before a name is removed or replaced, so that programs here that have the file open can go on. done follows when the

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -33,7 +33,6 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	}
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
-	defer s.m.changes.files.Renaming(ctx)()
 	replace, lost, done := in.Flags == 0, false, func(bool) {}
 	defer func() { done(lost) }()
 	var err error
@@ -42,6 +41,12 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	}
 	moved, _ := s.m.nodes.child(from.id, oldName)
 	defer s.m.renames.begin(moved.node)()
+	if err == nil {
+		if errno, queued := from.queueRename(ctx, &in.InHeader, oldName, to, newName, replace); queued {
+			lost = errno == 0
+			return status(errno)
+		}
+	}
 	asked, info := s.m.trust.now(), client.Info{}
 	var src, dst string
 	if err == nil {
@@ -50,6 +55,7 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 			if err := s.m.subscribe(ctx, dirs...); err != nil {
 				return err
 			}
+			s.m.aboutToChange(ctx, src, dst)
 			return from.removing(src, func() (err error) {
 				info, err = s.m.changes.rename(ctx, src, dst, replace, moved.kind == syscall.S_IFREG)
 				return err
@@ -64,10 +70,7 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	}
 	lost = true
 	s.m.names.Invalidate(dst)
-	if replaced, ok := s.m.nodes.child(to.id, newName); ok && replaced.node != moved.node {
-		s.m.pushes.note(replaced.node, s.m.trust.tick(), false)
-	}
-	s.m.nodes.moveName(moved.node, from.id, oldName, to.id, newName)
+	from.moveName(moved.node, oldName, to, newName)
 	if !to.learnRenamed(node{s.m, moved.node}, info, asked) {
 		s.m.mark(dst, s.m.trust.tick(), false) // it has another time of change
 		from.changed(src)
@@ -77,6 +80,45 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	from.removed(src, info.Changed)
 	to.removed(dst, info.Changed)
 	return gofuse.OK
+}
+
+// queueRename moves a name of directory n through the queue, and reports whether that has taken the change.
+func (n node) queueRename(ctx context.Context, header *gofuse.InHeader, oldName string, to node, newName string, replace bool) (errno syscall.Errno, queued bool) {
+	known, _ := n.m.nodes.child(n.id, oldName)
+	moved := node{n.m, known.node}
+	replaced, closed := to.closedChild(newName)
+	src, ok := n.queueable(header, oldName)
+	if !ok || known.node == 0 || !closed || replaced != 0 && !replace {
+		return 0, false
+	}
+	dst, ok := to.queueable(header, newName)
+	if !ok {
+		return 0, false
+	}
+	settled := n.m.changes.outdating.ended.Load()
+	e, err := n.m.changes.holder.Rename(ctx, src, dst, moved.number(), replaced)
+	if err != nil {
+		return n.refuseQueued("rename", header.Pid, err, src, dst)
+	}
+	n.moveName(moved.id, oldName, to, newName)
+	if n.m.changes.outdating.begun.Load() != settled { // the table may have been told of a new version by its old path
+		n.m.names.Invalidate(dst.Path())
+	}
+	n.m.pushes.note(moved.id, e.Asked, false)
+	if e.Info.ID != 0 {
+		to.learnRenamed(moved, moved.withDraft(e.Info), e.Asked)
+	}
+	n.removedInTable(e.Info.Changed)
+	to.removedInTable(e.Info.Changed)
+	return 0, true
+}
+
+// moveName notes that this mount has moved a node from a name in directory n to another one.
+func (n node) moveName(moved uint64, oldName string, to node, newName string) {
+	if replaced, ok := n.m.nodes.child(to.id, newName); ok && replaced.node != moved {
+		n.m.pushes.note(replaced.node, n.m.trust.tick(), false)
+	}
+	n.m.nodes.moveName(moved, n.id, oldName, to.id, newName)
 }
 
 // rename has the masters rename. Of a file they tell what it is now, and push nothing to this mount.

@@ -7,7 +7,8 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
+	"goosefs/internal/queue"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -54,15 +55,11 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	var after *names.Entry
 	switch {
 	case !wanted || at == "":
-	case isSo(change, before) && (info.Dir && s.m.changes.files.ClaimedRoot(at) != "" || f != nil && f.IsOpen() && isSo(change, f.Published())):
+	case isSo(change, before) && (info.Dir && s.m.changes.fills(at) || f != nil && f.IsOpen() && isSo(change, f.Published())):
 		// tar and cp -p give all that is new the owner and mode that it has
-	case f != nil && f.SetAttributes(change):
 	default:
 		if after, err = n.setAttributes(ctx, change); err != nil {
 			return status(n.refuse("setattr", in.Pid, err))
-		}
-		if info.Owner != before.Owner || info.Group != before.Group {
-			s.m.changes.files.Gave(info.Owner, info.Group)
 		}
 		info.Changed, left = time.Now(), 0
 	}
@@ -88,6 +85,9 @@ func (n node) setAttributes(ctx context.Context, change client.Attributes) (afte
 	if n.isShownLink() {
 		return nil, nil
 	}
+	if after, err := n.queueAttributes(ctx, change); err != queue.ErrNotQueued {
+		return after, err
+	}
 	err = n.changeByPath(ctx, func(ctx context.Context, at string) error {
 		asked := n.m.trust.now()
 		e, err := n.m.changeAttributes(ctx, at, change)
@@ -100,14 +100,35 @@ func (n node) setAttributes(ctx context.Context, change client.Attributes) (afte
 	return after, err
 }
 
+// queueAttributes is [node.setAttributes] through the queue.
+func (n node) queueAttributes(ctx context.Context, change client.Attributes) (*names.Entry, error) {
+	known, _ := n.m.nodes.get(n.id)
+	if known.dir == 0 {
+		return nil, queue.ErrNotQueued
+	}
+	at, ok := node{n.m, known.dir}.queueable(nil, known.name)
+	if !ok {
+		return nil, queue.ErrNotQueued
+	}
+	e, err := n.m.changes.holder.SetAttributes(ctx, at, n.number(), change)
+	if err == queue.ErrNotQueued {
+		return nil, err
+	}
+	n.m.pushes.note(n.id, e.Asked, false)
+	if err != nil || e.Info.ID == 0 {
+		return nil, err
+	}
+	e.Info = n.withDraft(e.Info)
+	return &e, nil
+}
+
 // changeAttributes has the masters change those of a path, without a push to this mount. The entry that it returns has a new moment, before
 // which the caller voids what it knows of the file. Its Info is what the file is at that moment, or zero if that has to be asked.
 func (m *view) changeAttributes(ctx context.Context, at string, change client.Attributes) (names.Entry, error) {
-	masters := m.changes.masters(ctx)
 	asked, question := m.trust.now(), m.names.Ask(at)
 	defer question.End()
 	change.Quiet = true
-	info, err := masters.ChangeAttributes(ctx, at, change)
+	info, err := m.changes.fs.ChangeAttributes(ctx, at, change)
 	e := names.Entry{Date: names.Date{Asked: m.trust.tick(), Learned: time.Now()}} // a push that the question has not seen will be later
 	alone := question.Touched() && m.trust.confirmed(asked)
 	if alone && info.ID != 0 && !info.MountPoint && info.FollowedLink == "" { // the tree shows the last two otherwise

@@ -40,6 +40,9 @@ func (m *view) newSession(tree Tree) Tree {
 		m.session.Dropped().LogTo(m.log)
 		interest.UnderWay = func(d client.Demand) { m.changes.files.SharePages(d) } // an open that follows drops those pages
 	}
+	if m.changes != nil && m.changes.queue != nil {
+		interest.Recalled = m.changes.queue.Recall
+	}
 	m.session.Declare(interest)
 	return subscribedTree{tree, m.session}
 }

@@ -5,6 +5,8 @@ import (
 	"syscall"
 
 	"goosefs/client"
+	"goosefs/internal/exclusive"
+	"goosefs/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -20,6 +22,11 @@ func (s *fileSystem) Symlink(cancel <-chan struct{}, header *gofuse.InHeader, ta
 	}
 	ctx, stop := s.m.change(cancel, header)
 	defer stop()
+	if errno, queued := dir.queueNew(header, "symlink", name, 0, out, func(n exclusive.Name, as exclusive.NewEntry) (names.Entry, error) {
+		return s.m.changes.holder.Symlink(ctx, n, target, as)
+	}); queued {
+		return status(errno)
+	}
 	return status(dir.makeLink(ctx, "symlink", header, name, target, 0, out))
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
 )
 
 // unconfirmed is how long an answer is believed that no stream of invalidations stands behind.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/names"
 )
 
 // A kernel without expire-only can only be told to drop a name. That shows its file as "(deleted)", and detaches what is mounted on it. So

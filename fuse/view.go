@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/names"
 	"goosefs/internal/history"
+	"goosefs/internal/names"
 )
 
 // view is all that a mount knows of one history of its cluster: names, open files, drafts and locks. All of that is kept by
@@ -71,7 +71,7 @@ func (m *Mounted) newView(process uint32) *view {
 		v.locks = newFileLocks(v, masters)
 	}
 	if !m.opts.ReadOnly {
-		v.changes = newChanges(tree.(writer), m.opts, v.announced, v.published)
+		v.changes = v.newChanges(tree.(writer))
 	}
 	if v.sharer != nil {
 		tree = v.newSession(tree)
@@ -85,6 +85,9 @@ func (m *Mounted) newView(process uint32) *view {
 		v.tree = v.outage
 	}
 	v.capacity.tree = v.tree
+	if v.changes != nil && v.changes.queue != nil {
+		v.changes.queue.Recover()
+	}
 	return v
 }
 
@@ -153,6 +156,7 @@ func (m *view) stop() {
 	m.readers.close()
 	if !m.abandoned.Load() {
 		m.publishOpen(m.unpublished)
+		m.closeQueue()
 	}
 	m.cancel()
 	m.prefetcher.end()
@@ -165,6 +169,9 @@ func (m *view) close() {
 	m.locks.close()
 	if m.changes == nil {
 		return
+	}
+	if m.changes.queue != nil {
+		m.changes.queue.Abandon()
 	}
 	if err := m.changes.files.End(); err != nil {
 		m.log.Warn("cannot remove what is left of written files", "err", err)

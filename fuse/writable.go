@@ -12,7 +12,9 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
-	"goosefs/fuse/internal/names"
+	"goosefs/internal/exclusive"
+	"goosefs/internal/names"
+	"goosefs/internal/queue"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -31,27 +33,25 @@ type changes struct {
 	fs    *client.FS
 	files *draft.Files
 
+	// See queue.go. Both are nil if the tree has no client of its own, or no session.
+	queue  *queue.Queue
+	holder *exclusive.Holder
+
 	underWay atomic.Int64 // requests that may wait for other hosts with a directory locked
+
+	outdating struct{ begun, ended atomic.Int64 } // calls of [node.outdateName]
 }
 
-// announce is [draft.Files.Announce] for a request that changes nothing itself.
-func (c *changes) announce(ctx context.Context) {
-	c.underWay.Add(1)
-	defer c.underWay.Add(-1)
-	c.files.Announce(ctx)
-}
-
-// masters is the client for a change that may concern new files: the masters have heard of all.
-func (c *changes) masters(ctx context.Context) *client.FS {
-	c.files.Announce(ctx)
-	return c.fs
-}
-
-func newChanges(w writer, o Options, announced, published func(*draft.File)) *changes {
-	files := draft.New(w.Writer(), draft.Options{Dir: o.DraftDir, Type: o.WriteType, AnnounceAfter: o.AnnounceAfter})
-	files.OnAnnounced(announced)
-	files.OnPublished(published)
-	return &changes{fs: w.Writer(), files: files}
+func (m *view) newChanges(w writer) *changes {
+	c := &changes{fs: w.Writer()}
+	o := draft.Options{Dir: m.opts.DraftDir, Type: m.opts.WriteType}
+	if m.binding != nil && m.sharer != nil {
+		c.queue, c.holder = m.newQueue(c.fs)
+		o.Queue = queuedFiles{c.queue, m}
+	}
+	c.files = draft.New(c.fs, o)
+	c.files.OnPublished(m.published)
+	return c
 }
 
 // writableTree shows files that this mount writes, or has written, as they are here.
@@ -62,16 +62,12 @@ type writableTree struct {
 }
 
 func (t writableTree) Stat(ctx context.Context, at string, o client.StatOptions) (client.Info, error) {
-	if t.files.HasUnannounced(path.Base(at)) {
-		t.announce(ctx)
-	}
 	info, err := t.Tree.Stat(ctx, at, o)
 	return t.shown(showLink(info, t.root)), err
 }
 
 func (t writableTree) List(ctx context.Context, path string, o client.StatOptions) iter.Seq2[client.Info, error] {
 	return func(yield func(client.Info, error) bool) {
-		t.announce(ctx)
 		for info, err := range t.Tree.List(ctx, path, o) {
 			if !yield(t.shown(showLink(info, t.root)), err) {
 				return
@@ -93,35 +89,36 @@ func (c *changes) shown(info client.Info) client.Info {
 	return f.Stat(info)
 }
 
-// announced takes note of the time that the masters have given to the directory of a new file.
-func (m *view) announced(f *draft.File) {
-	n := node{m, m.inodes.identity(uint64(f.Number()))}
-	if at := n.path(); at != "" {
-		node{m, m.nodes.parent(n.id)}.created(at, f.Published().Created)
-	}
-}
-
 // published takes note of a version that this mount has made. The masters push nothing to it about that.
 func (m *view) published(f *draft.File) {
 	n := node{m, m.inodes.identity(uint64(f.Number()))}
-	if at := n.path(); at != "" {
-		m.names.Invalidate(at)
-	}
+	n.outdateName()
 	if n.learnDraft(f); m.pushes.of(n.id).pages < f.Foreign() {
 		m.notifier.attributes(n.id, syscall.S_IFREG)
 		go n.showLast() // the kernel may hold back the writing of pages until the request has its answer
 	}
 }
 
+// outdateName makes the name of a file unknown whose bytes have changed, and returns its path.
+func (n node) outdateName() (at string) {
+	n.m.changes.outdating.begun.Add(1)
+	defer n.m.changes.outdating.ended.Add(1)
+	if at = n.path(); at != "" {
+		n.m.names.Invalidate(at)
+	}
+	return at
+}
+
 // publishWait bounds how long a mount that ends waits for masters and workers.
 const publishWait = 15 * time.Second
 
-// publishOpen publishes the files that are still open.
+// publishOpen publishes the files that are still open, and all that is queued.
 func (m *view) publishOpen(failed func(path string, err error)) {
 	if m.changes != nil {
 		ctx, stop := context.WithTimeout(context.Background(), publishWait)
 		defer stop()
 		m.changes.files.PublishOpen(ctx, failed)
+		m.changes.flush(ctx)
 	}
 }
 
@@ -192,6 +189,11 @@ func (n node) removed(at string, when time.Time) {
 func (n node) modified(at string, when time.Time) {
 	last := n.lastEntry()
 	n.m.names.Touch(at)
+	n.retime(last, when)
+}
+
+// retime is [node.modified] for a change that the table has. last is the directory's entry from before.
+func (n node) retime(last *names.Entry, when time.Time) {
 	n.m.listings.forgotten(map[uint64]bool{n.id: true})
 	if last != nil {
 		info := last.Info

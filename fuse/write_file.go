@@ -251,18 +251,7 @@ func (n node) share() error {
 }
 
 func (n node) publish(f *draft.File, do func(ctx context.Context, path string) error) error {
-	at := n.path()
-	if at == "" {
-		return do(context.Background(), "") // another host may have moved it
-	}
-	unannounced := f.Unannounced()
-	if err := do(context.Background(), at); err != nil {
-		return err
-	}
-	if unannounced {
-		n.m.published(f)
-	}
-	return nil
+	return do(context.Background(), n.path()) // which is empty if another host has moved it
 }
 
 // closeWriter ends a file that was opened for writing. Pages that were mapped may have been written after its close.
@@ -291,8 +280,7 @@ func (s *fileSystem) closeWriter(in *gofuse.ReleaseIn) {
 
 // forgetWritten has the kernel forget the length and the pages of writes that are lost: it would mix them with the version that stays.
 func (n node) forgetWritten() {
-	if at := n.path(); at != "" {
-		n.m.names.Invalidate(at)
+	if at := n.outdateName(); at != "" {
 		n.m.mark(at, n.m.trust.tick(), false)
 		n.m.notify(at)
 	}

@@ -225,6 +225,7 @@ func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fus
 		NoOpen:        c.Bool("goosefs.fuse.no.open.enabled"),
 		WriteType:     configuredWrites(c),
 		DraftDir:      c.String("goosefs.fuse.drafts.folder"),
+		QueueDir:      c.String(queueProperty),
 		Space:         c.String(spaceProperty),
 		UnmountWait:   orNone(c.Duration("goosefs.fuse.umount.timeout")),
 	}

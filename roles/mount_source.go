@@ -21,6 +21,7 @@ import (
 	"goosefs/fuse/mountinfo"
 	"goosefs/internal/dropped"
 	"goosefs/internal/kernel"
+	"goosefs/internal/queue"
 	"goosefs/raftlog"
 	"goosefs/roles/master"
 	"goosefs/roles/standalone"
@@ -30,7 +31,10 @@ import (
 // `goosefs mount` is the cluster of `goosefs local` and the holder of `goosefs fuse` in one process; a child serves the mount. They talk
 // over Unix sockets in the mount's folder. The mount ends first, then the source gets the pending changes, then the cluster ends.
 
-const draftsProperty = "goosefs.fuse.drafts.folder"
+const (
+	draftsProperty = "goosefs.fuse.drafts.folder"
+	queueProperty  = "goosefs.fuse.queue.folder"
+)
 
 // sourceMount is a request that is being served.
 type sourceMount struct {
@@ -42,14 +46,16 @@ type sourceMount struct {
 	root     string                           // what it shows of the cluster
 	image    string                           // the frozen state that shows the same; empty: none
 	say      func(format string, args ...any) // to the user
+	alone    bool                             // its own cluster has no other host
 	quiet    bool                             // it does not announce the mount
 	starter  *standalone.Starter              // nil in the foreground
+	parked   error                            // see [sourceMount.replayQueue]
 	leftOpen bool                             // files were still open when the mount ended
 }
 
 // runMount serves a request until it is unmounted, or the process is told to stop. Warnings and progress go to user.
 func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer, starter *standalone.Starter) error {
-	s := &sourceMount{Request: r, attached: "/", root: "/", say: sayTo(user), starter: starter}
+	s := &sourceMount{Request: r, attached: "/", root: "/", alone: true, say: sayTo(user), starter: starter}
 	e, cfg, err := s.probe(ctx, e, user)
 	if err != nil {
 		return err
@@ -185,6 +191,9 @@ func (s *sourceMount) plan(e Env, network []string) (l local, holder Env, err er
 		return l, e, err
 	}
 	common, own := sourceProperties(s.Request, dir, cmp.Or(s.Size, s.folder.Size()), network)
+	if s.alone {
+		common = append(common, queueProperty+"="+s.queueDir())
+	}
 	if segment, small := s.folder.JournalSegment(); small {
 		raftlog.SetSegmentBytes(segment)
 		own = append(own, "goosefs.master.journal.space.reserved="+conf.FormatSize(2*segment))
@@ -277,8 +286,11 @@ func mountIsKept() bool { return os.Getenv("LISTEN_FDS") != "" }
 // told that they are stored.
 func clearDrafts(dir string) string {
 	drafts := filepath.Join(dir, "drafts")
-	if !mountIsKept() {
-		os.RemoveAll(drafts) // what stays costs only space
+	left, _ := os.ReadDir(drafts)
+	for _, e := range left {
+		if !mountIsKept() && !queue.Keeps(e.Name()) {
+			os.RemoveAll(filepath.Join(drafts, e.Name())) // what stays costs only space
+		}
 	}
 	return drafts
 }
@@ -291,6 +303,9 @@ func prepareFolder(dir string, properties []string) error {
 
 // setAccess lets the cluster change the source only if the mount is writable, or an earlier one has left changes.
 func (s *sourceMount) setAccess(ctx context.Context, masters *client.FS) error {
+	if err := s.replayQueue(ctx, masters); err != nil {
+		return err
+	}
 	left, err := masters.Backlog(ctx, "/", 0)
 	if err != nil {
 		return err
@@ -356,12 +371,15 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 		return held
 	}
 	manager.stopping()
-	err := masters.Drain(lives, "/", localFailingFor, client.ProgressLines(func(format string, args ...any) {
-		record.Status = fmt.Sprintf(format, args...)
-		s.say("%s", record.Status)
-		manager.tell(manager.StillStopping(record.Status))
-		s.save()
-	}))
+	err := s.replayQueue(lives, masters)
+	if err == nil {
+		err = masters.Drain(lives, "/", localFailingFor, client.ProgressLines(func(format string, args ...any) {
+			record.Status = fmt.Sprintf(format, args...)
+			s.say("%s", record.Status)
+			manager.tell(manager.StillStopping(record.Status))
+			s.save()
+		}))
+	}
 	if lives.Err() != nil {
 		err = m.Err()
 	}
@@ -375,6 +393,7 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 	if s.Writable && lives.Err() == nil {
 		lost = s.checkDropped(lives, masters, dropped.Query{Path: "/"})
 	}
+	lost = errors.Join(lost, s.parked)
 	record.Status, record.Pending = "", record.Pending && err != nil
 	switch {
 	case record.Pending:

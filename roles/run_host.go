@@ -107,7 +107,7 @@ func (h *jobHost) start(ctx context.Context, e Env) error {
 	case inCluster:
 		return h.openCluster(ctx, e, cfg)
 	}
-	h.masterHost = max(slices.Index(pending, true), 0)
+	h.masterHost, h.alone = max(slices.Index(pending, true), 0), len(pending) == 1
 	var own masterInfo
 	if h.hasMaster() {
 		own, err = h.startMaster(ctx, e)
@@ -218,7 +218,7 @@ func (h *jobHost) store(ctx context.Context) error {
 		if own.Stored = err == nil; err != nil {
 			own.Failure = err.Error()
 		}
-		if err := h.checkWrites(ctx); err != nil {
+		if err := errors.Join(h.checkWrites(ctx), h.parked); err != nil {
 			own.Dropped = err.Error()
 		}
 	}
@@ -247,6 +247,9 @@ func (h *jobHost) store(ctx context.Context) error {
 
 // drain waits for all pending changes, and warns of what the source cannot hold.
 func (h *jobHost) drain(ctx context.Context) error {
+	if err := h.replayQueue(ctx, h.masters); err != nil {
+		return err
+	}
 	began, lines := time.Now(), client.ProgressLines(h.say)
 	err := h.flush(ctx, func(left client.Backlog) {
 		if time.Since(began) > time.Second {

@@ -9,16 +9,20 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// MaxLeasedNames is the number of entries of the largest directory whose names are leased (clusterpb.NameLease).
+// MaxLeasedNames is the number of entries of the largest directory whose names were leased.
+//
+// Deprecated: masters give no leases of names.
 const MaxLeasedNames = 1 << 17
 
 // NameHash stands for a name in a lease.
+//
+// Deprecated: masters give no leases of names.
 func NameHash(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) }
 
 // clientKey is the metadata of a call that [AsClient] makes. Official clients never send it.
 const clientKey = "goosefs-client"
 
-// AsClient makes a call say which client it comes from. That client takes note of the names that the call adds, so its leases go on.
+// AsClient makes a call say which client it comes from. Its mount is not waited for, and its changes keep their order.
 func AsClient(ctx context.Context, id string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, clientKey, id)
 }

@@ -2,11 +2,14 @@
 //
 // A master grants that with the last page of a listing, or with a new directory, if it would answer such lookups without the source. The
 // grant needs no state there: whatever ends it is a change of the directory, and is pushed. Older masters grant nothing.
+//
+// The grant also says whether the mount may change the directory by itself, while it holds a tree around it (package queue).
 package grant
 
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
@@ -19,10 +22,13 @@ const (
 	wanted   = "wanted"
 	required = "required"
 	complete = "complete"
+	plain    = "plain"
+
+	holderKey = "goosefs-queue"
 )
 
 // Request is a mount's request for a grant.
-type Request struct{ granted atomic.Bool }
+type Request struct{ granted, plain atomic.Bool }
 
 type requestKey struct{}
 
@@ -40,10 +46,14 @@ func Require(ctx context.Context) context.Context {
 // Granted reports whether the last answer came with a grant.
 func (r *Request) Granted() bool { return r.granted.Load() }
 
+// Plain reports whether the masters have no rule for that directory which the mount could not apply itself.
+func (r *Request) Plain() bool { return r.plain.Load() }
+
 // Receive passes the trailer of an answer to the request of a context, if it has one.
 func Receive(ctx context.Context, trailer metadata.MD) {
 	if r, asked := ctx.Value(requestKey{}).(*Request); asked {
 		r.granted.Store(slices.Contains(trailer.Get(key), complete))
+		r.plain.Store(slices.Contains(trailer.Get(key), plain))
 	}
 }
 
@@ -58,7 +68,24 @@ func Required(ctx context.Context) bool {
 // Trailer returns the trailer of an answer that grants.
 func Trailer() metadata.MD { return metadata.Pairs(key, complete) }
 
-// Give adds a grant to the answer of a call.
-func Give(ctx context.Context) {
-	_ = grpc.SetTrailer(ctx, Trailer()) // or the mount asks for each name
+// Give adds a grant to the answer of a call. See [Request.Plain].
+func Give(ctx context.Context, isPlain bool) {
+	trailer := Trailer()
+	if isPlain {
+		trailer.Append(key, plain)
+	}
+	_ = grpc.SetTrailer(ctx, trailer) // or the mount asks for each name
+}
+
+// AsHolder returns a context whose call comes behind the changes of a queue, and so recalls none of its trees.
+func AsHolder(ctx context.Context, queue uint64) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, holderKey, strconv.FormatUint(queue, 16))
+}
+
+// HolderOf returns the queue that the client of a call has named, or 0.
+func HolderOf(ctx context.Context) (queue uint64) {
+	if values := metadata.ValueFromIncomingContext(ctx, holderKey); len(values) > 0 {
+		queue, _ = strconv.ParseUint(values[0], 16, 64) // anything else names none
+	}
+	return queue
 }

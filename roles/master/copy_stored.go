@@ -44,11 +44,11 @@ func (s *filesService) copyStored(ctx context.Context, req *clusterpb.CopyStored
 	original, _, gone := s.core.Store.Get(c.Original)
 	c.Length, c.ModTime, c.BlockSize = original.Length, c.Time, core.RoundBlockSize(0, s.core.Options.BlockSize)
 	to, grows := f.Path, c.Length-f.Length
-	var end func()
+	end := func() {}
 	if req.GetPath() != "" {
 		to, grows = path.Clean(req.GetPath()), c.Length
 		c.Path = to
-		end, err = s.admitLinked(ctx, f.Path, req.GetPath())
+		err = s.mayLink(ctx, f.Path, req.GetPath())
 	} else if err = s.allowWrite(ctx, to); err == nil {
 		rewrite := metastore.PatchFile{Number: f.FileNumber(), ID: c.ID, Base: f.Revision, Cut: new(int64(0)), WasEmpty: f.Length == 0, Writes: extent.Spans{{To: c.Length}}}
 		end, err = s.awaitOtherWriters(ctx, rewrite, f, false)
@@ -77,13 +77,6 @@ func (s *filesService) copyStored(ctx context.Context, req *clusterpb.CopyStored
 		return s.core.ProposeReserved(ctx, c)
 	}
 	return result, err
-}
-
-func (s *filesService) admitLinked(ctx context.Context, from, to string) (done func(), err error) {
-	if err := s.mayLink(ctx, from, to); err != nil {
-		return nil, err
-	}
-	return s.core.AdmitName(ctx, path.Clean(to))
 }
 
 // checkCopy returns an error unless the under file system may copy a version to a path.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/grant"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/metasync"
@@ -34,6 +35,7 @@ func (s *fileService) catchUp(ctx context.Context) error {
 type freshness struct {
 	ageOf   func(path string) metasync.MaxAge
 	vouched map[string]metasync.MaxAge // by the leader, for that age
+	queue   uint64                     // of the caller
 }
 
 // of returns the age by which this master is to judge a path.
@@ -47,7 +49,7 @@ func (f freshness) of(p string) metasync.MaxAge {
 
 // prepareRead has the leader vouch for the paths that need it, and catches up.
 func (s *fileService) prepareRead(ctx context.Context, paths []string, listing bool, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) (freshness, error) {
-	f := freshness{ageOf: func(p string) metasync.MaxAge { return s.core.MaxAgeForRead(p, load, common) }}
+	f := freshness{ageOf: func(p string) metasync.MaxAge { return s.core.MaxAgeForRead(p, load, common) }, queue: grant.HolderOf(ctx)}
 	if s.core.CurrentTerm() == nil {
 		req := &clusterpb.VouchRequest{Listing: listing}
 		for _, p := range paths {
@@ -98,7 +100,12 @@ func (s *fileService) resolveLocally(p string, f freshness) (r metastore.Resolut
 		return r, true, err
 	}
 	max := f.of(p)
-	return r, s.mayAnswer(r, max) && s.core.Metadata.Fresh(r, max), nil
+	return r, s.mayAnswer(r, max) && s.core.Metadata.Fresh(r, max) && !s.heldByOthers(r.Path, metastore.ReachEntry, f), nil
+}
+
+// heldByOthers reports whether a mount may know more of a path. Only the leader can recall that.
+func (s *fileService) heldByOthers(p string, reach metastore.Reach, f freshness) bool {
+	return len(s.core.Store.GrantsAround(p, reach, f.queue)) > 0
 }
 
 // mayAnswer reports whether this master may answer for a path that is known well enough.
@@ -154,7 +161,7 @@ func (s *fileService) followerList(ctx context.Context, p string, o *pb.ListStat
 	switch {
 	case err != nil:
 		return err
-	case !s.mayAnswer(r, max) || !s.core.Metadata.ListingFresh(r, max):
+	case !s.mayAnswer(r, max) || !s.core.Metadata.ListingFresh(r, max) || s.heldByOthers(r.Path, metastore.ReachListing, fresh):
 		return s.core.NotLeader()
 	case r.Inode == nil:
 		return r.Absent("list")

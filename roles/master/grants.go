@@ -22,7 +22,7 @@ func grantListed(ctx context.Context, co *core.Core, page metasync.Page, max met
 		dir = now
 	}
 	if co.Metadata.Complete(dir, max) {
-		grant.Give(ctx)
+		grant.Give(ctx, co.Plain(dir))
 	}
 }
 
@@ -30,7 +30,7 @@ func grantListed(ctx context.Context, co *core.Core, page metasync.Page, max met
 func grantNew(ctx context.Context, co *core.Core, p string) {
 	dir, err := co.Store.Resolve(p)
 	if err == nil && grant.Asked(ctx) && co.Metadata.Complete(dir, co.MaxAgeFor(p, nil)) && dir.Inode.Children == 0 {
-		grant.Give(ctx)
+		grant.Give(ctx, co.Plain(dir))
 	}
 }
 

@@ -22,11 +22,6 @@ func (s *filesService) Link(ctx context.Context, req *clusterpb.LinkRequest) (*c
 	if err != nil {
 		return nil, err
 	}
-	admitted, err := s.core.AdmitName(ctx, p)
-	if err != nil {
-		return nil, err
-	}
-	defer admitted()
 	kind := s.core.WriteType(ctx, path.Dir(p), pb.WritePType_MUST_CACHE)
 	c := metastore.Link{
 		Header: s.core.Header(), Number: f.FileNumber(), Revision: req.GetRevision(), Path: p, ID: b.GetId(), Content: b.GetContent(),

@@ -28,6 +28,7 @@ import (
 	"goosefs/roles/master/internal/jobs"
 	"goosefs/roles/master/internal/membership"
 	"goosefs/roles/master/internal/objects"
+	"goosefs/roles/master/internal/queues"
 	"goosefs/roles/master/internal/readthrough"
 	"goosefs/roles/metrics"
 	"goosefs/wire"
@@ -161,7 +162,8 @@ func (m *Master) serveClients() error {
 		return err
 	}}
 	server := wire.NewServer(m.log, slices.Concat(
-		m.calls.ServerOptions(), m.audited(gate.ServerOptions()), guard.ServerOptions(), m.limiter.ServerOptions(), m.core.Rights.ServerOptions(), explainingMoves(m.core),
+		m.calls.ServerOptions(), m.audited(gate.ServerOptions()), guard.ServerOptions(), m.limiter.ServerOptions(), recalling(m.core),
+		m.core.Rights.ServerOptions(), explainingMoves(m.core),
 	)...)
 	gate.Register(server)
 	services := m.limiter.Registrar(server, gate)
@@ -180,6 +182,7 @@ func (m *Master) serveClients() error {
 	})
 	clusterpb.RegisterJobsServer(services, m.jobs)
 	clusterpb.RegisterWritesServer(services, &writesService{fileService: &fileService{core: m.core, unfenced: m.unfenced}})
+	clusterpb.RegisterQueuesServer(services, queues.New(m.core))
 	clusterpb.RegisterWritebackServer(services, &writebackService{core: m.core})
 	clusterpb.RegisterFilesServer(services, &filesService{core: m.core})
 	objects := objects.New(m.core, m.options.MultipartAfter)

@@ -80,7 +80,7 @@ type Options struct {
 	BacklogBytes   int64         // likewise; 256 GiB by default
 	PersistEvery   time.Duration // between two looks at all files that are to be persisted; 1 s by default
 	PersistTries   time.Duration // before a file that could not be persisted is tried again, at first; 1 s by default
-	NameLease      time.Duration // how long a client that fills a directory may trust its names; the same on all masters, 50 ms by default
+	NameLease      time.Duration // has no effect: masters give no leases of names
 
 	Election        time.Duration // raft; 1 s by default
 	Heartbeat       time.Duration // raft; 100 ms by default
@@ -169,7 +169,6 @@ func (o Options) WithDefaults() Options {
 	o.AuditBytes = cmp.Or(o.AuditBytes, d.AuditBytes)
 	o.SecretsEvery = cmp.Or(o.SecretsEvery, time.Second)
 	o.PersistTries = cmp.Or(o.PersistTries, time.Second)
-	o.NameLease = cmp.Or(o.NameLease, nameLeaseFor)
 	o.Format = cmp.Or(o.Format, Format)
 	o.User = cmp.Or(o.User, auth.ProcessUser())
 	o.Auth.Open = append(slices.Clone(o.Auth.Open), access.WithoutSession()...)
@@ -386,7 +385,7 @@ func (o Options) coreOptions(self Member) core.Options {
 		ReadThroughRate: o.ReadThroughRate, BlockSize: o.BlockSize, ContentBytes: o.ContentBytes, StripeSize: o.StripeSize,
 		VirtualNodes: o.VirtualNodes, WorkerTimeout: o.WorkerTimeout, NewMountsOnly: o.NewMountsOnly, AbandonedAfter: o.AbandonedAfter,
 		TTLEvery: o.TTLEvery, CopiesEvery: o.CopiesEvery, BacklogChanges: o.BacklogChanges, BacklogBytes: o.BacklogBytes,
-		PersistEvery: o.PersistEvery, PersistTries: o.PersistTries, NameLease: o.NameLease, Election: o.Election,
+		PersistEvery: o.PersistEvery, PersistTries: o.PersistTries, Election: o.Election,
 		Heartbeat: o.Heartbeat, CacheShares: o.CacheShares, Auth: o.Auth,
 		Supergroup: o.Supergroup, User: o.User, Release: o.Release, Format: o.Format,
 	}

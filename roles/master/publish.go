@@ -39,11 +39,6 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 	if err != nil {
 		return nil, err
 	}
-	admitted, err := admitPublished(ctx, s.core, req, p)
-	if err != nil {
-		return nil, err
-	}
-	defer admitted()
 	kind := s.core.WriteType(ctx, path.Dir(p), cmp.Or(pb.WritePType(req.GetWriteType()), pb.WritePType_MUST_CACHE))
 	n, err := s.newVersion(ctx, t.Writeback, req, p, kind)
 	if err != nil {
@@ -58,7 +53,7 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 	if err != nil {
 		return nil, err
 	}
-	return &clusterpb.PublishedFile{Info: s.core.FileInfo(n, p, r.Mount, r.UFSPath), Lease: s.leaseNames(ctx, t, p, req)}, nil
+	return &clusterpb.PublishedFile{Info: s.core.FileInfo(n, p, r.Mount, r.UFSPath)}, nil
 }
 
 // placeOf is the path that a file is published at: the version before, or the directory of a new file, may have been moved.

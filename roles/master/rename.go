@@ -21,13 +21,8 @@ func (s *fileService) Rename(ctx context.Context, req *pb.RenamePRequest) (*pb.R
 	if err := core.Nameable("rename", req.GetDstPath()); err != nil {
 		return nil, err
 	}
-	admitted, err := admitMove(ctx, s.core, req.GetPath(), req.GetDstPath())
-	if err != nil {
-		return nil, err
-	}
-	defer admitted()
 	rename := metastore.Rename{Header: s.core.HeaderWith(req.GetOptions().GetCommonOptions()), Src: req.GetPath(), Dst: req.GetDstPath(), Replace: req.GetOptions().GetReplace()}
-	err = s.rename(ctx, rename)
+	err := s.rename(ctx, rename)
 	if errno := fserr.Errno(err); errno == syscall.ESTALE || errno == syscall.EEXIST || errno == syscall.ENOENT {
 		// The under file system may have said so. If the source is another version by now, that is what has the name.
 		target := s.idAt(rename.Dst)

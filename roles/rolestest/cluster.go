@@ -56,7 +56,7 @@ type Options struct {
 	TTLEvery         time.Duration  // the same
 	CopiesEvery      time.Duration  // the same
 	DurableCopies    int            // of masters and clients; 1 by default
-	NameLease        time.Duration  // the same. A client can use a lease only if a write takes less time
+	NameLease        time.Duration  // has no effect
 	WorkerTimeout    time.Duration  // a silent worker is lost; half of [Patience] by default
 	ReadThroughRate  int64          // bytes a second that the leader reads for clients without a worker; none by default
 	OpenUFS          master.OpenUFS // by the URI's scheme by default
@@ -180,7 +180,7 @@ func (c *Cluster) StartMaster(i int) {
 		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
 		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, DurableCopies: max(1, c.options.DurableCopies), OpenUFS: c.openUFS(name), SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
 		FollowInterval: c.options.FollowInterval, EventsToken: c.options.EventsToken, ChangesKept: c.options.ChangesKept,
-		NameLease: c.options.NameLease, ReadThroughRate: c.options.ReadThroughRate, Version: "test", Network: c.network(name), Log: c.options.Log,
+		ReadThroughRate: c.options.ReadThroughRate, Version: "test", Network: c.network(name), Log: c.options.Log,
 	}
 	if c.options.Simulated {
 		o.Election, o.Heartbeat, o.JournalBallast, o.FlushInterval = 2*time.Second, 500*time.Millisecond, 4096, 10*time.Second

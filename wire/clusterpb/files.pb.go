@@ -391,6 +391,7 @@ type SessionNotice struct {
 	NameChanges   uint64                 `protobuf:"varint,11,opt,name=name_changes,json=nameChanges,proto3" json:"name_changes,omitempty"`      // how many the leader has pushed, to any mount
 	UnderWay      []*Demand              `protobuf:"bytes,12,rep,name=under_way,json=underWay,proto3" json:"under_way,omitempty"`                // of patches that began before the mount registered as a writer; they get no answer
 	EndedDrops    []uint64               `protobuf:"fixed64,13,rep,packed,name=ended_drops,json=endedDrops,proto3" json:"ended_drops,omitempty"` // ids of dropped writes that the mount is to forget
+	Recalled      []string               `protobuf:"bytes,14,rep,name=recalled,proto3" json:"recalled,omitempty"`                                // trees that the mount is to release, see Queues
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -516,11 +517,18 @@ func (x *SessionNotice) GetEndedDrops() []uint64 {
 	return nil
 }
 
+func (x *SessionNotice) GetRecalled() []string {
+	if x != nil {
+		return x.Recalled
+	}
+	return nil
+}
+
 // Demand has a mount publish what it holds back, because another client's change has to come after that.
 type Demand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	File          int64                  `protobuf:"varint,2,opt,name=file,proto3" json:"file,omitempty"`                         // its number; 0: the mount is to tell of all files that it has made under name leases
+	File          int64                  `protobuf:"varint,2,opt,name=file,proto3" json:"file,omitempty"`                         // its number; 0, from releases up to 0.6: the mount is to tell of all files that it has made
 	CutBelow      int64                  `protobuf:"varint,3,opt,name=cut_below,json=cutBelow,proto3" json:"cut_below,omitempty"` // changes are meant that shorten the file to less than this
 	Growth        bool                   `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                     // and those that make it longer, other than by appending
 	Emptied       int64                  `protobuf:"varint,5,opt,name=emptied,proto3" json:"emptied,omitempty"`                   // the revision at which it was last emptied
@@ -1761,7 +1769,7 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x04TREE\x10\x03\"@\n" +
 	"\fConfirmation\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\x04R\arequest\x12\x16\n" +
-	"\x06missed\x18\x02 \x01(\bR\x06missed\"\xcd\x03\n" +
+	"\x06missed\x18\x02 \x01(\bR\x06missed\"\xe9\x03\n" +
 	"\rSessionNotice\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x14\n" +
@@ -1777,7 +1785,8 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\fname_changes\x18\v \x01(\x04R\vnameChanges\x127\n" +
 	"\tunder_way\x18\f \x03(\v2\x1a.goosefs.cluster.v1.DemandR\bunderWay\x12\x1f\n" +
 	"\vended_drops\x18\r \x03(\x06R\n" +
-	"endedDrops\"\xc3\x01\n" +
+	"endedDrops\x12\x1a\n" +
+	"\brecalled\x18\x0e \x03(\tR\brecalled\"\xc3\x01\n" +
 	"\x06Demand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\x03R\x04file\x12\x1b\n" +

@@ -415,7 +415,7 @@ func (x *PublishedFile) GetLease() *NameLease {
 	return nil
 }
 
-// NameLease says which names a directory has. Until it ends, no other client is told that it has added one.
+// NameLease says which names a directory has. Only masters up to release 0.6 give one.
 type NameLease struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                           // that of the request: no other client has added a name since that lease began

@@ -46,11 +46,9 @@ type WritesClient interface {
 	MakeDirectory(ctx context.Context, in *pb.CreateDirectoryPRequest, opts ...grpc.CallOption) (*pb.GetStatusPResponse, error)
 	// RenameFile is Rename of what is not a directory. It answers with what has the new name, or with nothing if that is gone again.
 	RenameFile(ctx context.Context, in *pb.RenamePRequest, opts ...grpc.CallOption) (*pb.GetStatusPResponse, error)
-	// Claim makes the caller the only client that adds names in a tree. A change by another one recalls the claim, and waits for its end.
+	// Claim is always refused. Mounts up to release 0.6 call it and the next two, and then ask for each new name. Queues has replaced them.
 	Claim(ctx context.Context, in *ClaimRequest, opts ...grpc.CallOption) (*ClaimState, error)
-	// HoldClaim renews a claim. It answers after half a second, or when the claim is recalled. A claim ends 10 s after its last renewal.
 	HoldClaim(ctx context.Context, in *ClaimID, opts ...grpc.CallOption) (*ClaimState, error)
-	// ReleaseClaim ends a claim. Its holder has published all files that it made under it.
 	ReleaseClaim(ctx context.Context, in *ClaimID, opts ...grpc.CallOption) (*ClaimState, error)
 }
 
@@ -158,11 +156,9 @@ type WritesServer interface {
 	MakeDirectory(context.Context, *pb.CreateDirectoryPRequest) (*pb.GetStatusPResponse, error)
 	// RenameFile is Rename of what is not a directory. It answers with what has the new name, or with nothing if that is gone again.
 	RenameFile(context.Context, *pb.RenamePRequest) (*pb.GetStatusPResponse, error)
-	// Claim makes the caller the only client that adds names in a tree. A change by another one recalls the claim, and waits for its end.
+	// Claim is always refused. Mounts up to release 0.6 call it and the next two, and then ask for each new name. Queues has replaced them.
 	Claim(context.Context, *ClaimRequest) (*ClaimState, error)
-	// HoldClaim renews a claim. It answers after half a second, or when the claim is recalled. A claim ends 10 s after its last renewal.
 	HoldClaim(context.Context, *ClaimID) (*ClaimState, error)
-	// ReleaseClaim ends a claim. Its holder has published all files that it made under it.
 	ReleaseClaim(context.Context, *ClaimID) (*ClaimState, error)
 	mustEmbedUnimplementedWritesServer()
 }

@@ -228,7 +228,8 @@ func open(method string) bool {
 		clusterpb.Files_Link_FullMethodName,
 		clusterpb.Files_CopyStored_FullMethodName,
 		clusterpb.Files_Layout_FullMethodName,
-		clusterpb.Writes_HoldClaim_FullMethodName, // only its holder knows the id
+		clusterpb.Queues_Submit_FullMethodName,    // its handler checks each change
+		clusterpb.Writes_HoldClaim_FullMethodName, // these do nothing
 		clusterpb.Writes_ReleaseClaim_FullMethodName,
 		clusterpb.Writes_Reserve_FullMethodName:
 		return true

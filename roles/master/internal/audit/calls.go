@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -12,6 +13,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/wire"
 	"goosefs/wire/auth"
+	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
 	"golang.org/x/sys/unix"
@@ -137,6 +139,10 @@ func (r recorder) record(ctx context.Context, c *call, reply any, err error) {
 	if s.cmd != "" && c.id.ActsAs(auth.Worker) {
 		e.user, e.by, e.cmd = s.user, c.id.User, s.cmd
 	}
+	if state, is := reply.(*clusterpb.QueueState); is && err == nil {
+		r.recordChanges(e, s.changes, state)
+		return
+	}
 	if len(s.batch) > 0 {
 		r.recordBatch(e, s.batch, reply)
 		return
@@ -175,6 +181,38 @@ func (r recorder) recordBatch(whole event, paths []string, reply any) {
 		}
 		r.log.add(&e)
 	}
+}
+
+// recordChanges writes a line for each change of a list that was applied or refused, as if it had been a call.
+func (r recorder) recordChanges(whole event, changes []*clusterpb.QueuedChange, state *clusterpb.QueueState) {
+	for _, c := range changes {
+		e := whole
+		if refusal := state.GetRefusal(); refusal != nil && refusal.GetSequence() == c.GetSequence() {
+			e.succeeded = false
+			e.failure, e.allowed = outcome(syscall.Errno(refusal.GetErrno()))
+		} else if c.GetSequence() > state.GetApplied() {
+			return
+		}
+		e.cmd, e.src, e.dst = commandOfChange(c.GetKind()), c.GetAt().GetPath(), cmp.Or(c.GetTo().GetPath(), c.GetTarget())
+		e.inode = r.inodeAt(cmp.Or(c.GetTo().GetPath(), e.src))
+		r.log.add(&e)
+	}
+}
+
+func commandOfChange(kind clusterpb.QueuedChange_Kind) string {
+	switch kind {
+	case clusterpb.QueuedChange_MKDIR:
+		return "mkdirs"
+	case clusterpb.QueuedChange_SYMLINK:
+		return "createSymlink"
+	case clusterpb.QueuedChange_ATTRIBUTES:
+		return "setAttribute"
+	case clusterpb.QueuedChange_RENAME:
+		return "rename"
+	case clusterpb.QueuedChange_REMOVE:
+		return "delete"
+	}
+	return "publish"
 }
 
 // outcome names the error of a call, and says whether the caller was allowed to make it.

@@ -45,10 +45,11 @@ func routine(method string) bool {
 // subject is what a request is about.
 type subject struct {
 	src, dst  string
-	inode     *metastore.Inode // at src, before the call
-	batch     []string         // instead of src
-	claimed   auth.Identity    // of a client that logs in
-	user, cmd string           // whom a worker asks for, and what that user wants
+	inode     *metastore.Inode          // at src, before the call
+	batch     []string                  // instead of src
+	changes   []*clusterpb.QueuedChange // likewise
+	claimed   auth.Identity             // of a client that logs in
+	user, cmd string                    // whom a worker asks for, and what that user wants
 }
 
 func subjectOf(req any, names Namespace) (s subject) {
@@ -64,6 +65,8 @@ func subjectOf(req any, names Namespace) (s subject) {
 		return s
 	case *pb.GetStatusBatchPRequest:
 		return subject{batch: r.GetPaths()}
+	case *clusterpb.ChangeList:
+		return subject{changes: r.GetChanges()}
 	case *clusterpb.CopyStoredRequest:
 		return subject{src: byNumber(r.GetOriginal()), dst: cmp.Or(r.GetPath(), byNumber(r.GetNumber()))}
 	case *clusterpb.LinkRequest:

@@ -1,7 +1,7 @@
 // Package core is what all services of a master share: it resolves paths, authorizes callers, proposes commands and reaches sources.
 //
 // propose.go has the path of a command through the journal, writeback.go that of a change which a source has to follow, and term.go the
-// state of one leadership. Operations that several services perform, such as creating and removing a file, have a file each.
+// state of one leadership. recall.go takes trees back from mounts. Operations that several services perform, such as creating and removing a file, have a file each.
 //
 // # Decisions
 //
@@ -65,7 +65,6 @@ type Options struct {
 	BacklogBytes    int64
 	PersistEvery    time.Duration
 	PersistTries    time.Duration
-	NameLease       time.Duration
 	Election        time.Duration
 	Heartbeat       time.Duration
 	CacheShares     []shares.Share
@@ -78,7 +77,7 @@ type Options struct {
 
 // Core is the namespace as one master serves it. Its exported fields are set before the master serves clients, and do not change afterwards.
 //
-// A change is admitted by the claims ([Core.Admit]) before it takes any lock. The lock of the leadership is never held during a call.
+// A list of changes under a grant waits for no lock that a recalling change may hold. The lock of the leadership is never held during a call.
 type Core struct {
 	Options  Options
 	Log      *slog.Logger

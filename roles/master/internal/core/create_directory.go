@@ -19,11 +19,6 @@ func (co *Core) CreateDirectory(ctx context.Context, req *pb.CreateDirectoryPReq
 	if err := Nameable("mkdir", req.GetPath()); err != nil {
 		return nil, err
 	}
-	admitted, err := co.AdmitName(ctx, req.GetPath())
-	if err != nil {
-		return nil, err
-	}
-	defer admitted()
 	o := req.GetOptions()
 	create := metastore.CreateDirectory{
 		Header: co.HeaderOf(ctx, o.GetCommonOptions()), Path: req.GetPath(), Mode: ModeOf(o.GetMode()),

@@ -13,11 +13,6 @@ import (
 )
 
 func (co *Core) CreateFile(ctx context.Context, create metastore.CreateFile, o *pb.CreateFilePOptions) (*pb.FileInfo, error) {
-	admitted, err := co.AdmitName(ctx, create.Path)
-	if err != nil {
-		return nil, err
-	}
-	defer admitted()
 	max := metasync.CachedOnly
 	if !co.Applied(create.OpID) {
 		// A file that is only in the under file system so far is in the way as well. One that will be written there must

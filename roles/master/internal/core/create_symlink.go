@@ -21,11 +21,6 @@ func (co *Core) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPRequest
 	if err := Nameable("symlink", req.GetLink()); err != nil {
 		return nil, err
 	}
-	admitted, err := co.AdmitName(ctx, req.GetLink())
-	if err != nil {
-		return nil, err
-	}
-	defer admitted()
 	o := req.GetOptions()
 	create := metastore.CreateSymlink{
 		Header: co.HeaderOf(ctx, o.GetCommonOptions()), Path: req.GetLink(), Target: o.GetTarget(), Mode: ModeOf(o.GetMode()), Recursive: o.GetCreateParent(),

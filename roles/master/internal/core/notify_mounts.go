@@ -111,6 +111,7 @@ func changeOf(ctx context.Context, store *metastore.Store, c command, result *me
 		change.Paths, change.InPlace = append(change.Paths, result.Path), true
 	case metastore.LoadEntries:
 		change.Changed = append(change.Changed, c.Dir)
+	case metastore.ApplyList: // the caller names all its paths
 	default:
 		change.InPlace = changesOnlyAttributes(c)
 		if _, advances := c.(metastore.Advance); advances || len(named) == 0 { // its paths may not name its files
@@ -135,7 +136,8 @@ func changesOnlyAttributes(c command) bool {
 // knowerOf is the client that needs no invalidation for a command, because it has asked for it and said so; empty: all need one.
 func knowerOf(ctx context.Context, c command, result *metastore.Result) string {
 	switch c.(type) {
-	case metastore.CreateDirectory, metastore.Delete, metastore.Rename, metastore.SetAttribute, metastore.PublishFile, metastore.PatchFile:
+	case metastore.CreateDirectory, metastore.Delete, metastore.Rename, metastore.SetAttribute, metastore.PublishFile, metastore.PatchFile,
+		metastore.ApplyList:
 		if wire.IsQuiet(ctx) && len(result.Touched) == 0 && ctx.Err() == nil { // it knows no other names of a file, and nothing once it has given up
 			return wire.ClientOf(ctx)
 		}
@@ -148,7 +150,7 @@ func awaited(c command) bool {
 	switch c.(type) {
 	case metastore.CreateFile, metastore.CompleteFile, metastore.CreateDirectory, metastore.CreateSymlink, metastore.Delete, metastore.Rename,
 		metastore.SetAttribute, metastore.SetACL, metastore.PublishFile, metastore.PatchFile, metastore.Link, metastore.AddMount, metastore.RemoveMount,
-		metastore.PutObject:
+		metastore.PutObject, metastore.ApplyList:
 		return true
 	}
 	return false

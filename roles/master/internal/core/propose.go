@@ -6,6 +6,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/grants"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -43,13 +44,15 @@ func (co *Core) ProposeReserved(ctx context.Context, c command, paths ...string)
 	if t != nil && awaited(c) && ctx.Err() == nil {
 		commit = context.WithoutCancel(ctx) // mounts must be notified even if the caller gives up. The wait ends with the term
 	}
+	pushed := t.beginChange()
+	defer pushed()
 	v, err := co.Raft.ProposeReserved(commit, c.Encode())
 	if err != nil {
-		co.awaitNameLeases(ctx, t, namesAddedBy(c, paths)) // it may still be applied
 		return nil, co.Redirect(err)
 	}
-	if held, busy := v.(*metastore.HeldError); busy {
-		if err := co.WithLog(func(l *writeback.Log) error { return l.AwaitHeld(ctx, held) }); err != nil {
+	if wait := co.obstacle(v); wait != nil {
+		pushed()
+		if err := wait(ctx); err != nil {
 			return nil, err
 		}
 		return co.ProposeReserved(ctx, c, paths...)
@@ -63,9 +66,12 @@ func (co *Core) ProposeReserved(ctx context.Context, c command, paths ...string)
 	}
 	change := changeOf(ctx, co.Store, c, result, paths, settled)
 	pending := co.notifyMounts(t, change)
+	pushed()
 	co.useChanged(settled)
 	if awaited(c) {
 		co.useChanged(change.Paths)
+	}
+	if awaited(c) && !isUnderGrant(ctx) {
 		t.awaitMounts(ctx, pending)
 	}
 	co.Workers.FreeOnHolders(result.Removed) // only now: mounts have moved on to the new versions
@@ -77,8 +83,20 @@ func (co *Core) ProposeReserved(ctx context.Context, c command, paths ...string)
 			t.wakeReaper()
 		}
 	}
-	co.awaitNameLeases(ctx, t, namesAddedBy(c, paths))
 	return result, nil
+}
+
+// obstacle returns the wait after which a command that was turned away can be proposed again. It is nil for any other answer of the store.
+func (co *Core) obstacle(answer any) func(context.Context) error {
+	switch answer := answer.(type) {
+	case *metastore.HeldError:
+		return func(ctx context.Context) error {
+			return co.WithLog(func(l *writeback.Log) error { return l.AwaitHeld(ctx, answer) })
+		}
+	case *metastore.GrantedError:
+		return func(ctx context.Context) error { return co.Recall(ctx, answer.Grants, grants.Contending) }
+	}
+	return nil
 }
 
 // Redirect words an error of the log for clients: what another master can do better is UNAVAILABLE, with a hint.

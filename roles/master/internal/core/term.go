@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/claims"
 	"goosefs/roles/master/internal/events"
+	"goosefs/roles/master/internal/grants"
 	"goosefs/roles/master/internal/locks"
 	"goosefs/roles/master/internal/refresh"
 	"goosefs/roles/master/internal/sessions"
@@ -39,7 +39,9 @@ type Term struct {
 	Rivals rivalCuts
 	async  asyncFiles
 
-	Claims func() *claims.Table // only when it is ready
+	Recalls     *grants.Recalls
+	unpushed    grants.Unpushed
+	olderClaims func() []olderClaim // only when it is ready
 
 	Writeback     *writeback.Log
 	Keeper        *sessions.Keeper
@@ -86,8 +88,9 @@ func (co *Core) BeginTerm(number uint64) *Term {
 	co.Log.Info("leading", "term", number, "locksWait", wait)
 	t := &Term{number: number, reap: make(chan struct{}, 1), Locks: locks.New(number, time.Now().Add(wait)), began: time.Now()}
 	t.Ctx, t.end = context.WithCancel(co.ctx)
-	t.Claims = sync.OnceValue(func() *claims.Table { return co.claimsOf(t) })
+	t.olderClaims = sync.OnceValue(func() []olderClaim { return co.readOlderClaims(t) })
 	t.Keeper = co.newKeeper()
+	t.Recalls = co.newRecalls(t)
 	t.Refresher, t.Hints = co.newRefresher(), co.newHints()
 	t.Writeback = co.newWriteback(t.Ctx, t.Keeper)
 	co.leadership.mu.Lock()
@@ -171,6 +174,9 @@ func (t *Term) SessionMetrics(p *metrics.Page) {
 			float64(ms)/1000, "host", m.host, "point", m.point)
 	}
 	p.Gauge("goosefs_sessions", "FUSE mounts that have a session.", float64(t.Keeper.Table.Len()))
+	recalled, revoked := t.Recalls.Counts()
+	p.Counter("goosefs_sessions_recalls_total", "Trees that were recalled from the mounts that held them.", float64(recalled))
+	p.Counter("goosefs_sessions_revocations_total", "Trees that were taken from mounts which did not answer a recall.", float64(revoked))
 	p.Counter("goosefs_sessions_rival_cuts_total", "Times that a host which wrote a whole file cut off the rest of another host's version.", float64(t.Rivals.count.Load()))
 	p.Counter("goosefs_sessions_rival_cut_bytes_total", "Bytes that were cut off so.", float64(t.Rivals.bytes.Load()))
 }

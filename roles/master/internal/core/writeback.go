@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"goosefs/internal/grant"
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/membership"
@@ -61,6 +62,12 @@ func (co *Core) Change(ctx context.Context, c writeback.Change) (result *metasto
 	if err := cmp.Or(snapshots.Refuse(co.Store.MountAt(c.Path), c.Path), co.checkUnlocked(c)); err != nil {
 		return nil, err
 	}
+	if err := co.awaitOlderClaims(ctx, c); err != nil {
+		return nil, err
+	}
+	if c.Header.Queue == 0 && len(co.Store.Grants()) > 0 { // so all masters know that field
+		c.Header.Queue = grant.HolderOf(ctx)
+	}
 	done, err := co.admitChange(c)
 	if err != nil {
 		return nil, err
@@ -78,7 +85,6 @@ func (co *Core) Change(ctx context.Context, c writeback.Change) (result *metasto
 	})
 	if err == nil && result.Held != 0 { // the names have come only now
 		t.awaitMounts(ctx, co.notifyMounts(t, sessions.Change{Paths: c.Touched}))
-		co.awaitNameLeases(ctx, t, namesAddedBy(c.Command(c.Header), c.Touched))
 	}
 	return result, err
 }

@@ -53,11 +53,6 @@ func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirector
 func (s *Service) makeDirectory(ctx context.Context, c metastore.PutObject) error {
 	storing := s.writeType(ctx, c.Path)
 	c.Persist = core.Persists(storing) && s.core.Store.MountAt(c.Path).ID != 0
-	admitted, err := s.core.AdmitName(ctx, c.Path)
-	if err != nil {
-		return err
-	}
-	defer admitted()
 	touched := []string{c.Path}
 	if !s.core.Applied(c.OpID) {
 		r, err := s.lookUpName(ctx, c.Path, metasync.CachedOnly, false)

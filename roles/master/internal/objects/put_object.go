@@ -95,11 +95,6 @@ func (s *Service) completedBy(ctx context.Context, c metastore.PutObject) (*meta
 }
 
 func (s *Service) put(ctx context.Context, req *clusterpb.PutObjectRequest, c metastore.PutObject) (*metastore.Inode, error) {
-	admitted, err := s.core.AdmitName(ctx, c.Path)
-	if err != nil {
-		return nil, err
-	}
-	defer admitted()
 	touched := []string{c.Path}
 	if !s.core.Applied(c.OpID) {
 		if replacesAny(req, c) {

@@ -89,19 +89,6 @@ func (t *Table) BeginPatch(ctx context.Context, client, path string, d *clusterp
 	}
 }
 
-// DemandNewFiles has the mounts that may have made files at or below some directories announce them.
-func (t *Table) DemandNewFiles(ctx context.Context, dirs []string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	asked := maps.Clone(t.undeclared)
-	for _, dir := range dirs {
-		for _, alias := range t.aliases(dir) {
-			t.subscriptions.Inside(alias, asked)
-		}
-	}
-	t.demandLocked(ctx, asked, &clusterpb.Demand{})
-}
-
 // demandLocked returns when the writable ones of the sessions have met a demand, or their leases have ended. A demand has an answer of its
 // own, apart from acknowledgements: it leads to changes that other mounts have to acknowledge.
 func (t *Table) demandLocked(ctx context.Context, asked map[*session]bool, d *clusterpb.Demand) (declined bool) {

@@ -44,7 +44,7 @@ func TestHowLongADemandWaits(t *testing.T) {
 					}
 				}
 			}()
-			if table.DemandNewFiles(t.Context(), nil); time.Since(began) != c.want {
+			if table.BeginPatch(t.Context(), "other", "/f", &clusterpb.Demand{File: 1}); time.Since(began) != c.want {
 				t.Errorf("%s is waited for %v", what, time.Since(began))
 			}
 			synctest.Wait()

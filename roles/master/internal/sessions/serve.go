@@ -69,7 +69,7 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, first *clu
 	defer t.mu.Unlock()
 	s := t.sessions[id]
 	if s == nil {
-		s = &session{}
+		s = &session{id: id}
 		t.sessions[id] = s
 	}
 	t.unlinkLocked(s)

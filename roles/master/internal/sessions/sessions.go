@@ -6,12 +6,13 @@
 //	push.go       invalidations, and the wait for their acknowledgements
 //	demand.go     what other writers of a file must publish before a patch
 //	delete.go     who has a file open that is about to be removed; keep.go keeps its bytes
+//	recall.go     the trees that mounts hold
 //	dropped.go    the writes that mounts could not publish
 //	delays.go     mounts that make others wait
 //
 // # Decisions
 //
-//   - What if a mount holds back a new file or a truncation? Before a change that it would collide with, the leader demands that the mount
+//   - What if a mount holds back a truncation? Before a change that it would collide with, the leader demands that the mount
 //     publish it. Mounts register before they write to a file, and only those are asked. If the mount is too late, its own change fails
 //     (demand.go, roles/master/patch_order.go, draft/yield.go, draft/overtaken.go).
 //
@@ -96,6 +97,7 @@ type Table struct {
 
 // session is one mount. Table.mu guards it.
 type session struct {
+	id     uint64
 	client string
 	about  about
 	stream *stream   // nil: it is not connected
@@ -144,7 +146,7 @@ func New(leader Leader, inherited []uint64, log *slog.Logger) *Table {
 		deletes:  deletes{deleting: map[int64]int{}, blocked: map[*stream]bool{}},
 	}
 	for _, id := range inherited {
-		s := &session{leased: time.Now().Add(coherence.Lease), ends: time.Now().Add(returnWithin), demands: map[uint64]*demand{}}
+		s := &session{id: id, leased: time.Now().Add(coherence.Lease), ends: time.Now().Add(returnWithin), demands: map[uint64]*demand{}}
 		t.sessions[id], t.absent[s], t.undeclared[s] = s, true, true
 	}
 	return t

@@ -204,8 +204,15 @@ func (l *Log) AwaitPlace(ctx context.Context, path string) error {
 // admitLimit is how long a writer waits at the bound of a backlog that does not move.
 const admitLimit = 30 * time.Second
 
-// admit returns when the backlog of a mount has room for a change, which adds bytes or not.
-func (l *Log) admit(ctx context.Context, m metastore.Mount, adds bool) error {
+// TakesMore reports whether changes of a mount are accepted without a wait or a check.
+func (l *Log) TakesMore(m metastore.Mount) bool {
+	open, _ := l.Store.LogState()
+	changes, bytes := l.Store.Backlog(m.ID)
+	return open && changes < l.MostChanges && bytes < l.MostBytes && l.Store.Parked(m.ID, metastore.Refused) == 0
+}
+
+// Admit returns when the backlog of a mount has room for a change, which adds bytes or not.
+func (l *Log) Admit(ctx context.Context, m metastore.Mount, adds bool) error {
 	full := func() bool {
 		changes, bytes := l.Store.Backlog(m.ID)
 		return changes >= l.MostChanges || adds && bytes >= l.MostBytes

@@ -40,7 +40,7 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 	}
 	h := c.Header
 	if h.Client = c.Client; stores {
-		if err := l.admit(ctx, m, c.Adds); err != nil {
+		if err := l.Admit(ctx, m, c.Adds); err != nil {
 			return nil, err
 		}
 		if c.Adds && !c.Wait { // a caller that waits gets the store's own answer
@@ -48,7 +48,7 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 				return nil, err
 			}
 		}
-		h.Wait, h.Store = c.Wait, l.abilities(ctx, m)
+		h.Wait, h.Store = c.Wait, l.Abilities(ctx, m)
 	}
 	before := l.Store.LastRecord()
 	command := c.Command(h)

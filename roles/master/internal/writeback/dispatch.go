@@ -82,6 +82,7 @@ func (l *Log) startLocked(m metastore.Mount, q *queue, n lane, records []*metast
 		if e.try = t; e.began.IsZero() {
 			e.began = time.Now()
 		}
+		t.awaited = t.awaited || e.urgent || r.Held != "" || r.Seq <= q.hurried
 		e.growth = l.growthOf(r)
 		e.growth.awaited = e.awaited
 		t.tasks = append(t.tasks, &task{Record: r, first: !r.Tried && !r.Older, repeated: r.Claimed() && r.Tried, unsure: e.unsure, yielded: e.yielded, late: e.late, failures: e.failures, restarts: e.restarts, err: e.withdraw})

@@ -5,7 +5,7 @@
 //
 //	schedule.go   where each record waits; start.go decides until when, and delay.go has the waits that writers ask for
 //	dispatch.go   starts and stops tries, within the limits of their lanes (lanes.go)
-//	try.go        one try: claim, perform, and say what came of it
+//	try.go        one try: claim, perform, and say what came of it; steps.go brings that into the journal
 //	look.go       readings of a store; looks.go keeps them from undoing a record that ends meanwhile
 //	confirm.go    whether this master still leads, right before a request
 //	put.go, move.go, remove.go, perform.go   the requests to the store
@@ -118,6 +118,7 @@ type Log struct {
 	running sync.WaitGroup
 	waking  chan struct{}
 	steps   chan *steps
+	awaited chan struct{} // a token: a caller waits for steps that are yet to be proposed
 	looks   *looks
 	senders senders
 	early   earlyUploads
@@ -152,7 +153,7 @@ const whole = 1 << 30
 // New makes the Log of a leadership, which ends with ctx.
 func New(ctx context.Context, o Options) *Log {
 	l := &Log{
-		Options: o, ctx: ctx, waking: make(chan struct{}, 1), steps: make(chan *steps), looks: newLooks(),
+		Options: o, ctx: ctx, waking: make(chan struct{}, 1), steps: make(chan *steps), awaited: make(chan struct{}, 1), looks: newLooks(),
 		olderPuts: semaphore.NewWeighted(whole), gate: semaphore.NewWeighted(whole),
 	}
 	l.senders.mu.orders = map[uint64]*order{}
@@ -224,8 +225,8 @@ type store struct {
 	plain ufs.UFS
 }
 
-// abilities says what the store of a mount can do; nothing if it cannot be opened.
-func (l *Log) abilities(ctx context.Context, m metastore.Mount) (a metastore.Abilities) {
+// Abilities says what the store of a mount can do; nothing if it cannot be opened.
+func (l *Log) Abilities(ctx context.Context, m metastore.Mount) (a metastore.Abilities) {
 	_ = l.use(m, func(s store) error { // the record will fail, and say why
 		if s.Copies() {
 			a |= metastore.CopiesToMove

@@ -58,6 +58,7 @@ type entry struct {
 	caching bool // it waits for workers to cache an open file
 	yielded bool // an upload has been stopped for a newer version
 	late    lateness
+	folders *time.Time // that of its queue, if it makes a directory and has not been tried
 
 	failures int
 	restarts int // see [task]
@@ -83,6 +84,7 @@ type queue struct {
 	bucket   bool      // the store has a link that paces writes
 	removed  time.Time // when a removal came
 	removing bool      // that was less than quietWait ago
+	folders  time.Time // when a directory was last made, moved or removed before the store had it
 	hurried  uint64    // records up to this one do not wait for more to come
 	fails    int       // in a row
 	outage   outage
@@ -133,6 +135,24 @@ func (s *schedule) now() uint64 {
 	return s.clock
 }
 
+// noteChange takes note of a record that a program has added, merged or canceled. r is nil if it is gone.
+func (s *schedule) noteChange(seq uint64, r *metastore.Record, now time.Time) {
+	if e := s.entries[seq]; r == nil && e != nil && e.folders != nil && e.began.IsZero() {
+		*e.folders = now
+	}
+	if r == nil || r.Held != "" || !r.IsChange() || r.Tried || r.Park != metastore.NotParked {
+		return
+	}
+	e, q := s.entry(r), s.queue(r.Mount)
+	e.changed = now
+	switch r.Kind {
+	case metastore.Remove:
+		q.removed, q.removing = now, true
+	case metastore.Mkdir:
+		q.folders, e.folders = now, &q.folders
+	}
+}
+
 // turn looks at the records that have changed or are due, and starts what can run. It returns how long nothing is due.
 func (l *Log) turn(changed []uint64) time.Duration {
 	crowded, workers := l.Store.ContentBytes() > l.SmallBytes, len(l.Workers.Uploaders())
@@ -140,12 +160,8 @@ func (l *Log) turn(changed []uint64) time.Duration {
 	defer l.mu.Unlock()
 	s, now := &l.mu.schedule, time.Now()
 	for _, seq := range changed {
-		if r, _ := l.Store.Record(seq); r != nil && r.Held == "" && r.IsChange() && !r.Tried && r.Park == metastore.NotParked {
-			s.entry(r).changed = now
-			if q := s.queue(r.Mount); r.Kind == metastore.Remove {
-				q.removed, q.removing = now, true
-			}
-		}
+		r, _ := l.Store.Record(seq)
+		s.noteChange(seq, r, now)
 	}
 	s.again = append(s.again, changed...)
 	next := now.Add(l.Every)

@@ -45,6 +45,8 @@ func start(r *metastore.Record, e *entry, q *queue, w wait, last growth, crowded
 		return earlier(e.seen.Add(openWait), e.changed.Add(largeWait))
 	case r.Kind == metastore.Remove && q.removing:
 		return e.seen.Add(busyWait) // or when the removals end: see turn
+	case r.Kind == metastore.Mkdir && !e.awaited && q.folders.After(e.changed): // an empty directory may be renamed or removed in its turn
+		return earlier(e.seen.Add(busyWait), q.folders.Add(quietWait))
 	}
 	return earlier(e.seen.Add(busyWait), e.changed.Add(quietWait))
 }

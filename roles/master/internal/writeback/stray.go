@@ -26,7 +26,7 @@ func (l *Log) logStray(mount int64, name, upload string) uint64 {
 
 // logCutShort is called before the upload of a put is aborted. Parts of it may still be on their way.
 func (t *try) logCutShort(k *task) {
-	if k.upload != "" && k.Receipt == "" && !k.filled && t.older == nil && t.abilities(t.Log.ctx, t.mount)&metastore.CopiesToMove != 0 {
+	if k.upload != "" && k.Receipt == "" && !k.filled && t.older == nil && t.Abilities(t.Log.ctx, t.mount)&metastore.CopiesToMove != 0 {
 		t.logStray(t.mount.ID, k.Name, k.upload)
 	}
 }

@@ -66,7 +66,7 @@ func (l *Log) CheckVacant(ctx context.Context, r metastore.Resolution) error {
 
 // AwaitName returns when the directory of a path has its name in a store that keeps unfinished files beside their targets.
 func (l *Log) AwaitName(ctx context.Context, m metastore.Mount, path string) error {
-	if l.abilities(ctx, m)&metastore.CopiesToMove != 0 {
+	if l.Abilities(ctx, m)&metastore.CopiesToMove != 0 {
 		return nil
 	}
 	return l.AwaitPath(ctx, m, path)

@@ -3,7 +3,6 @@ package writeback
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -20,6 +19,8 @@ type try struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	over   chan struct{}
+
+	awaited bool // by a caller
 
 	confirmed atomic.Pointer[time.Time] // when a quorum was last asked, and has said that this master leads
 
@@ -48,12 +49,6 @@ type task struct {
 	err     error
 	verdict verdict
 	outage  bool // err says that the store is out of reach
-}
-
-// steps are those of one try on their way to the log.
-type steps struct {
-	list []metastore.Step
-	done chan error
 }
 
 func (t *try) run() {
@@ -203,111 +198,5 @@ func (t *try) advance(list ...metastore.Step) error {
 	if len(list) == 0 || t.older != nil {
 		return nil
 	}
-	return t.Log.advance(list...)
-}
-
-func (l *Log) advance(list ...metastore.Step) error {
-	s := &steps{list: list, done: make(chan error, 1)}
-	select {
-	case l.steps <- s:
-		return <-s.done
-	case <-l.ctx.Done():
-		return ErrNotLeading
-	}
-}
-
-// mostSteps is how many steps wait for one command before no more are taken.
-const mostSteps = 1000
-
-// proposeSteps makes one command of all steps that wait.
-func (l *Log) proposeSteps() {
-	for {
-		var batch []*steps
-		select {
-		case s := <-l.steps:
-			batch = append(batch, s)
-		case <-l.ctx.Done():
-			return
-		}
-		list := slices.Clone(batch[0].list)
-		for more := true; more && len(list) < mostSteps; {
-			select {
-			case s := <-l.steps:
-				batch, list = append(batch, s), append(list, s.list...)
-			default:
-				more = false
-			}
-		}
-		err := l.propose(list)
-		for _, s := range batch {
-			s.done <- err
-		}
-	}
-}
-
-// propose logs steps. Looks at the store hear of those that end a record before the namespace does.
-func (l *Log) propose(list []metastore.Step) error {
-	recent, err := l.takeRecentKeys()
-	if err != nil {
-		return err
-	}
-	ended, sent := l.outcomesOf(list)
-	c := metastore.Advance{Header: l.Leader.Header(), Steps: list, Recent: recent}
-	if len(ended) == 0 {
-		_, err := l.Leader.ProposeReserved(l.ctx, c)
-		return err
-	}
-	if err := l.proposeEnds(c, ended); err != nil {
-		return err
-	}
-	sent = slices.DeleteFunc(sent, l.Store.Cached)
-	if len(sent) > 0 {
-		l.Workers.MarkPersistedOnHolders(sent)
-	}
-	return nil
-}
-
-// outcomesOf returns what steps may mean to looks, and the files that the store has got from workers.
-func (l *Log) outcomesOf(list []metastore.Step) (ended []outcome, sent []int64) {
-	for _, s := range list {
-		r, _ := l.Store.Record(s.Seq)
-		if r == nil || s.Kind == metastore.Claim || s.Kind == metastore.Overtake || s.Kind == metastore.Note || s.Kind == metastore.Abandon {
-			continue
-		}
-		ended = append(ended, outcome{
-			seq: s.Seq, paths: l.Store.PathsOf(r), moves: r.Dir && r.Kind != metastore.Attributes && s.Kind != metastore.Stall,
-			rereads: s.Stale || s.Kind != metastore.Settle || r.Kind == metastore.Move && r.Unchecked,
-		})
-		if s.Kind == metastore.Settle && r.Bytes() > 0 && l.Store.Content(r.File) == nil {
-			sent = append(sent, r.File)
-		}
-	}
-	return ended, sent
-}
-
-// proposeEnds proposes a command that ends records.
-func (l *Log) proposeEnds(c metastore.Advance, ended []outcome) error {
-	if err := l.gate.Acquire(l.ctx, 1); err != nil {
-		return ErrNotLeading
-	}
-	defer l.gate.Release(1)
-	f, err := l.looks.announce(l.ctx, ended)
-	if err != nil {
-		return ErrNotLeading
-	}
-	result, err := l.Leader.ProposeReserved(l.ctx, c)
-	if err == nil {
-		ended = narrowed(ended, result.Touched)
-	}
-	l.looks.finish(f, ended)
-	return err
-}
-
-// narrowed returns outcomes that reread only if their command has touched one of their paths: a record that only stalled has changed nothing.
-func narrowed(announced []outcome, touched []string) []outcome {
-	actual := slices.Clone(announced)
-	for i, o := range actual {
-		actual[i].rereads = o.rereads && slices.ContainsFunc(o.paths, func(p string) bool { return slices.Contains(touched, p) })
-	}
-	return actual
+	return t.Log.propose(&steps{list: list, awaited: t.awaited})
 }

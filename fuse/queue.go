@@ -1,0 +1,245 @@
+package fuse
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"syscall"
+	"time"
+
+	"goosefs/client"
+	"goosefs/internal/dropped"
+	"goosefs/internal/exclusive"
+	"goosefs/internal/history"
+	"goosefs/internal/names"
+	"goosefs/internal/queue"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// Each change is first offered to package exclusive, which keeps the table of names up to date for those that it takes. This file has what
+// the requests share for that, and keeps the nodes in step.
+
+// newQueue orders the view's client behind a new queue.
+func (m *view) newQueue(fs *client.FS) (*queue.Queue, *exclusive.Holder) {
+	o := queue.Options{
+		Dir: cmp.Or(m.opts.QueueDir, m.opts.DraftDir, os.TempDir()), Writes: m.opts.WriteType, Log: m.log, AnnounceAfter: m.opts.AnnounceAfter,
+		Subscribe: func(ctx context.Context, dir string) error { return m.session.SubscribeTree(ctx, dir) },
+		CatchUp:   func(ctx context.Context) { m.session.Sync(ctx) },
+		History: func(ctx context.Context) (history.Name, error) {
+			err := m.learnHistory(ctx)
+			return m.binding.Name(), err
+		},
+		Undo: m.undo, Parked: m.reportParked,
+	}
+	if m.opts.LazySync {
+		o.Policy = queue.Lazy
+	} else if m.opts.QueueDir != "" {
+		o.Policy = queue.Synced
+	}
+	q := queue.New(fs, o)
+	return q, exclusive.New(exclusive.Options{Table: m.names, Queue: q, Reserve: fs.Reserve, Tick: m.trust.tick, Believes: m.believesComplete})
+}
+
+// undo makes the mount and the kernel forget changes that have not happened.
+func (m *view) undo(paths []string) {
+	var withParents []string
+	for _, p := range paths {
+		withParents = append(withParents, p, path.Dir(p))
+	}
+	m.invalidator.forget(withParents, nil, false)
+}
+
+// mostParkedReports bounds the directories that are reported of one queue.
+const mostParkedReports = 100
+
+// reportParked has fs flush and status name the directories that lack changes. The view itself may have ended with its history.
+func (m *view) reportParked(p queue.Parked) {
+	current := cmp.Or(m.views.current.Load(), m)
+	dirs := slices.Sorted(maps.Keys(p.Bytes))
+	for _, dir := range dirs[:min(len(dirs), mostParkedReports)] {
+		const noDraft = -1
+		current.session.Dropped().Drop(noDraft, dropped.Write{Path: dir, Bytes: p.Bytes[dir], Reason: p.String()})
+	}
+	current.session.Dropped().Deliver()
+}
+
+// closeQueue gives the masters all changes and trees, if they answer soon.
+func (m *view) closeQueue() {
+	if m.changes == nil || m.changes.queue == nil {
+		return
+	}
+	ctx, stop := context.WithTimeout(context.Background(), publishWait)
+	defer stop()
+	if err := m.changes.queue.Close(ctx); err != nil {
+		m.log.Error("the masters lack queued changes: the next writable mount with the same folder sends them", "at", m.at.point,
+			"folder", cmp.Or(m.opts.QueueDir, m.opts.DraftDir, os.TempDir()), "err", err)
+	}
+}
+
+// These methods are for any mount. c may be nil, or lack a queue.
+
+func (c *changes) queues() bool { return c != nil && c.queue != nil }
+
+func (c *changes) holds(dir string) (holds, filling bool) {
+	if !c.queues() {
+		return false, false
+	}
+	return c.queue.Holds(dir)
+}
+
+// fills reports whether a directory is in a tree that the mount is filling with files.
+func (c *changes) fills(dir string) bool {
+	_, filling := c.holds(dir)
+	return filling
+}
+
+func (c *changes) madeDirectory(at string) {
+	if c.queues() {
+		c.holder.MadeDirectory(at)
+	}
+}
+
+func (c *changes) recallAll() {
+	if c.queues() {
+		c.queue.RecallAll()
+	}
+}
+
+// flush returns when the masters have all changes, or cannot be reached.
+func (c *changes) flush(ctx context.Context) {
+	if c.queues() {
+		_, _ = c.queue.Await(ctx, "") // the journal keeps the rest
+	}
+}
+
+// sync is [queue.Queue.Sync]. No signal ends it.
+func (c *changes) sync(number int64) error {
+	if !c.queues() {
+		return nil
+	}
+	return c.queue.Sync(context.Background(), number)
+}
+
+// queueable returns a name in directory n for the holder, and reports whether that may take a request to change it. header may be nil.
+func (n node) queueable(header *gofuse.InHeader, name string) (exclusive.Name, bool) {
+	if !n.m.changes.queues() || header != nil && repeated(header) { // the masters know whether it has been carried out
+		return exclusive.Name{}, false
+	}
+	at, last := exclusive.Name{In: n.asDir(), Name: name}, n.lastEntry()
+	if _, exclusive := n.m.names.Exclusive(at.In); !exclusive || last == nil {
+		return at, false
+	}
+	if at.Dir = last.Info; last.Asked < n.forgotten() {
+		at.Dir.Owner = ""
+	}
+	if n.m.names.Find(at.In, name).State == names.Unknown {
+		n.restore(at)
+	}
+	return at, true
+}
+
+// restore gives the table an entry that only its node has, as after a change by a call. Under a grant no other host's change can cross that.
+func (n node) restore(at exclusive.Name) {
+	if held, _ := n.m.changes.holds(at.In.Path); !held {
+		return
+	}
+	question := n.m.names.Ask(at.Path())
+	defer question.End()
+	if _, last, left := n.knownChild(at.Name); left > 0 && n.m.trust.confirmed(last.Asked) {
+		e := *last
+		e.Info.Path = at.Path()
+		question.Found(at.In.Number, e)
+	}
+}
+
+// closedChild returns the number of what has a name in directory n, or 0, and reports whether no program here has that open.
+func (n node) closedChild(name string) (number int64, closed bool) {
+	known, ok := n.m.nodes.child(n.id, name)
+	if !ok {
+		return 0, true
+	}
+	child := node{n.m, known.node}
+	return child.number(), !child.isOpen()
+}
+
+// withDraft returns an entry of the table with what this mount has written to the file.
+func (n node) withDraft(info client.Info) client.Info {
+	f := n.draft()
+	if f == nil {
+		return info
+	}
+	if published := f.Published(); published.ID == info.ID { // so that it has the new path
+		published.Path = info.Path
+		f.Observe(published)
+	}
+	return f.Stat(info)
+}
+
+// queueNew has make add a name to directory n through the queue, and reports whether that has taken the change.
+func (n node) queueNew(header *gofuse.InHeader, op, name string, mode uint32, out *gofuse.EntryOut,
+	make func(exclusive.Name, exclusive.NewEntry) (names.Entry, error),
+) (errno syscall.Errno, queued bool) {
+	at, ok := n.queueable(header, name)
+	if !ok {
+		return 0, false
+	}
+	as := exclusive.NewEntry{Mode: mode}
+	as.Owner, as.Group = n.ownerFor(header.Caller)
+	e, err := make(at, as)
+	if err != nil {
+		return n.refuseQueued(op, header.Pid, err, at)
+	}
+	n.retime(n.lastEntry(), e.Info.Created)
+	return n.tellAsOf(e, name, e.Asked, out), true
+}
+
+// removedInTable is [node.removed] for a change that the table has.
+func (n node) removedInTable(when time.Time) {
+	n.retime(n.lastEntry(), when)
+	n.m.pushes.noteNames(n.id, n.m.trust.tick())
+}
+
+// refuseQueued answers a change of names in directory n that the holder has not made, and reports whether it had taken it. Then it may
+// still happen.
+func (n node) refuseQueued(op string, thread uint32, err error, changed ...exclusive.Name) (errno syscall.Errno, queued bool) {
+	if err == queue.ErrNotQueued {
+		return 0, false
+	}
+	for _, at := range changed {
+		n.m.undo([]string{at.Path()})
+	}
+	return n.refuseChange(op, thread, changed[0].Path(), err), true
+}
+
+// queuedFiles is the queue as drafts use it.
+type queuedFiles struct {
+	*queue.Queue
+	m *view
+}
+
+// Publish implements [draft.Queue].
+func (q queuedFiles) Publish(ctx context.Context, p client.Publication) (client.Info, bool, error) {
+	dir, name, known := q.m.find(p.Path)
+	if dir == 0 {
+		return client.Info{}, false, nil
+	}
+	at, ok := node{q.m, dir}.queueable(nil, name)
+	if !ok || at.Path() != p.Path || p.Over == client.OverNothing && p.Directory != at.Dir.ID {
+		return client.Info{}, false, nil
+	}
+	info, err := q.m.changes.holder.Publish(ctx, at, p)
+	if err == queue.ErrNotQueued {
+		return info, false, nil
+	}
+	file := node{q.m, known.node}
+	if last := file.lastEntry(); err == nil && len(p.Content) > 0 && last != nil {
+		now := last.Info
+		now.Length, now.Modified, now.Accessed, now.Percent = info.Length, info.Modified, info.Accessed, info.Percent
+		file.learn(now, last.Asked, last.Learned)
+	}
+	return info, true, err
+}

@@ -1,0 +1,58 @@
+package master
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/grants"
+	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
+)
+
+// recalling has each call recall the trees that it concerns, before its permissions are checked on them.
+func recalling(co *core.Core) []grpc.ServerOption {
+	return []grpc.ServerOption{
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+			if err := co.RecallFor(ctx, grants.ScopeOf(req)); err != nil {
+				return nil, err
+			}
+			return handler(ctx, req)
+		}),
+		grpc.ChainStreamInterceptor(func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+			if info.FullMethod == pb.FileSystemMasterClientService_ListStatus_FullMethodName {
+				stream = recallingStream{stream, co}
+			}
+			return handler(srv, stream)
+		}),
+	}
+}
+
+type recallingStream struct {
+	grpc.ServerStream
+	core *core.Core
+}
+
+// RecvMsg implements [grpc.ServerStream].
+func (s recallingStream) RecvMsg(m any) error {
+	if err := s.ServerStream.RecvMsg(m); err != nil {
+		return err
+	}
+	return s.core.RecallFor(s.Context(), grants.ScopeOf(m))
+}
+
+// Claim refuses. A mount of an earlier release then asks for each new name.
+func (s *writesService) Claim(context.Context, *clusterpb.ClaimRequest) (*clusterpb.ClaimState, error) {
+	return &clusterpb.ClaimState{}, nil
+}
+
+// HoldClaim says that the claim has ended.
+func (s *writesService) HoldClaim(context.Context, *clusterpb.ClaimID) (*clusterpb.ClaimState, error) {
+	return &clusterpb.ClaimState{}, nil
+}
+
+// ReleaseClaim does nothing.
+func (s *writesService) ReleaseClaim(context.Context, *clusterpb.ClaimID) (*clusterpb.ClaimState, error) {
+	return &clusterpb.ClaimState{}, nil
+}

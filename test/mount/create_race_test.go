@@ -12,7 +12,7 @@ import (
 
 const anew = os.O_RDWR | os.O_CREATE | os.O_TRUNC
 
-// fillDirectory makes a directory with so many files that its mount gets a lease of the names.
+// fillDirectory makes a directory with so many files that its mount holds it, and queues new files there.
 func fillDirectory(t *testing.T, dir string) {
 	t.Helper()
 	check(t, os.Mkdir(dir, 0o755))

@@ -28,5 +28,9 @@ func (s *fileSystem) Fsync(_ <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status 
 
 // FsyncDir returns when all changes of names so far are durable.
 func (s *fileSystem) FsyncDir(_ <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
-	return status(node{s.m, in.NodeId}.outcome("fsync", s.m.changes.sync(0)))
+	n, number := node{s.m, in.NodeId}, int64(0)
+	if last := n.last(); last != nil { // the root's node has another number
+		number = last.Info.ID
+	}
+	return status(n.outcome("fsync", s.m.changes.sync(number)))
 }

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -258,12 +259,13 @@ func (m *Mounted) aborted() error {
 
 // Wait returns when the mount has ended: it was unmounted, by whomever, and the last file open on it was closed, or
 // Unmount gave up waiting for that. ENOTCONN says that the kernel's connection was cut and the mount point is dead.
+// It also fails if the masters lack changes that have returned under [Options.LazySync].
 func (m *Mounted) Wait() error {
 	select {
 	case <-m.ended:
-		return m.endErr
+		return cmp.Or(m.endErr, m.views.current.Load().unsentError())
 	case <-m.hidden:
-		return nil
+		return m.views.current.Load().unsentError()
 	}
 }
 

@@ -3,6 +3,7 @@ package fuse
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"path"
@@ -26,7 +27,7 @@ import (
 // newQueue orders the view's client behind a new queue.
 func (m *view) newQueue(fs *client.FS) (*queue.Queue, *exclusive.Holder) {
 	o := queue.Options{
-		Dir: cmp.Or(m.opts.QueueDir, m.opts.DraftDir, os.TempDir()), Writes: m.opts.WriteType, Log: m.log, AnnounceAfter: m.opts.AnnounceAfter,
+		Dir: m.queueDir(), Writes: m.opts.WriteType, Log: m.log, AnnounceAfter: m.opts.AnnounceAfter,
 		Subscribe: func(ctx context.Context, dir string) error { return m.session.SubscribeTree(ctx, dir) },
 		CatchUp:   func(ctx context.Context) { m.session.Sync(ctx) },
 		History: func(ctx context.Context) (history.Name, error) {
@@ -75,9 +76,22 @@ func (m *view) closeQueue() {
 	ctx, stop := context.WithTimeout(context.Background(), publishWait)
 	defer stop()
 	if err := m.changes.queue.Close(ctx); err != nil {
-		m.log.Error("the masters lack queued changes: the next writable mount with the same folder sends them", "at", m.at.point,
-			"folder", cmp.Or(m.opts.QueueDir, m.opts.DraftDir, os.TempDir()), "err", err)
+		m.log.Error("the masters lack queued changes", "at", m.at.point, "folder", m.queueDir(), "err", err)
 	}
+}
+
+func (m *view) queueDir() string { return cmp.Or(m.opts.QueueDir, m.opts.DraftDir, os.TempDir()) }
+
+// unsentError is for a mount that has ended. Whoever has given it a QueueDir replays that.
+func (m *view) unsentError() error {
+	if !m.changes.queues() || m.abandoned.Load() || m.opts.QueueDir != "" {
+		return nil
+	}
+	if n := m.changes.queue.Unsent(); n > 0 {
+		return fmt.Errorf("the masters lack %d change(s) of the mount at %s. They are in %s, and the next writable mount with that folder sends them",
+			n, m.at.point, m.queueDir())
+	}
+	return nil
 }
 
 // These methods are for any mount. c may be nil, or lack a queue.

@@ -2,6 +2,7 @@ package roles
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -38,16 +39,17 @@ func droppedError(files dropped.Files, root, point string) error {
 	return fmt.Errorf("%s\nRemove the cause, and write the files again", files)
 }
 
-// recordDroppedInCluster is for the mount of a cluster that has ended. It fails if that mount has dropped writes, and tells umount so.
-func (s *sourceMount) recordDroppedInCluster(cfg *conf.Conf) error {
+// recordDroppedInCluster is for the mount of a cluster that has ended with an error, or nil. It also fails if that mount has dropped writes,
+// and tells umount of both.
+func (s *sourceMount) recordDroppedInCluster(cfg *conf.Conf, ended error) error {
 	if !s.Writable || s.folder.Record.Dev == "" {
-		return nil
+		return ended
 	}
 	files, err := askDropped(cfg, s.root, s.Point)
 	if err != nil {
 		s.say("warning: cannot tell whether writes were dropped: %v", err)
 	}
-	err = droppedError(files, s.root, s.Point)
+	err = errors.Join(ended, droppedError(files, s.root, s.Point))
 	if err != nil {
 		s.folder.Record.Failure = err.Error()
 		s.save()

@@ -75,8 +75,7 @@ func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer,
 	if e, err = s.planInCluster(ctx, e, cfg); err != nil {
 		return err
 	}
-	held := s.hold(ctx, e, nil, func() {})
-	return errors.Join(held, s.recordDroppedInCluster(cfg))
+	return s.recordDroppedInCluster(cfg, s.hold(ctx, e, nil, func() {}))
 }
 
 // probe reads the configuration, and checks that the source can be mounted. It returns the Env for all further steps.

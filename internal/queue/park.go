@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -55,13 +54,13 @@ func (q *Queue) refusedLocked(why error) {
 func (q *Queue) giveUpLocked(why error) {
 	q.recallAllLocked()
 	all, j := slices.Clone(q.pending), q.journal
-	if slices.ContainsFunc(all, func(e *entry) bool { return e.acknowledged }) {
+	if j != nil && slices.ContainsFunc(all, func(e *entry) bool { return e.acknowledged }) {
 		q.journal = nil
 		q.mu.Unlock()
 		parked := q.park(j, all, why)
 		why = fmt.Errorf("%s: %w", parked, syscall.EIO)
 		q.options.Log.Error("the masters cannot take queued changes: they are parked", "changes", len(all), "folder", parked.Folder, "err", parked.Cause)
-		q.losses.noteParked(why)
+		q.losses.noteParked(all, why)
 		if q.options.Parked != nil {
 			q.options.Parked(parked)
 		}
@@ -170,60 +169,4 @@ func describe(c *Change) string {
 		line += ", modified " + time.UnixMilli(c.GetModifiedMs()).UTC().Format(time.RFC3339)
 	}
 	return line
-}
-
-// losses are the failures that programs have yet to hear of.
-type losses struct {
-	mu         sync.Mutex
-	files      map[int64]error // by number
-	versions   map[int64]error // by id: no worker will ever have them
-	unreported error
-}
-
-// mostLosses is how many files are remembered: those of several full queues.
-const mostLosses = 8 * mostPending
-
-func (l *losses) note(number int64, why error) { l.add(&l.files, number, why) }
-
-func (l *losses) noteVersion(id int64, why error) { l.add(&l.versions, id, why) }
-
-func (l *losses) add(to *map[int64]error, key int64, why error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if *to == nil || len(*to) >= mostLosses {
-		*to = map[int64]error{}
-	}
-	(*to)[key] = cmp.Or((*to)[key], why)
-}
-
-func (l *losses) ofVersion(id int64) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.versions[id]
-}
-
-func (l *losses) of(number int64) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.files[number]
-}
-
-func (l *losses) forget(number int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.files, number)
-}
-
-func (l *losses) noteParked(why error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.unreported = why
-}
-
-func (l *losses) takeUnreported() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	err := l.unreported
-	l.unreported = nil
-	return err
 }

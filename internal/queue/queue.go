@@ -253,9 +253,10 @@ func (q *Queue) syncLocked(sequence uint64) bool {
 	return err == nil
 }
 
-// Sync returns when all changes so far are durable. It fails if those of a file were refused. number may be 0: then it fails once after any
-// changes have been parked.
+// Sync returns when all changes so far are durable. It fails if those of a file were refused, and once after a change of that file, or in that
+// directory, has been parked. It also fails if changes are parked while it waits.
 func (q *Queue) Sync(ctx context.Context, number int64) error {
+	before := q.losses.lastParked()
 	if err := q.awaitEarlier(ctx); err != nil {
 		return err
 	}
@@ -266,10 +267,23 @@ func (q *Queue) Sync(ctx context.Context, number int64) error {
 			return err
 		}
 	}
-	if number == 0 {
-		return q.losses.takeUnreported()
+	err := cmp.Or(q.losses.takeUnreported(number), q.losses.of(number))
+	if last := q.losses.lastParked(); last != before {
+		return last
 	}
-	return q.losses.of(number)
+	return err
+}
+
+// Unsent returns how many changes have returned to their programs, and are not at the masters.
+func (q *Queue) Unsent() (n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, e := range q.pending {
+		if e.acknowledged {
+			n++
+		}
+	}
+	return n
 }
 
 // Failure returns why a change that has made or written a file was not applied, if that is so.

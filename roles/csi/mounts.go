@@ -310,3 +310,15 @@ func (t *mounts) released() {
 		}
 	}
 }
+
+// servesDevice reports whether the mount with a device number has a server that answers.
+func (t *mounts) servesDevice(dev string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range t.all {
+		if at, there, err := mountinfo.At(m.point); m.serves && err == nil && there && at.Dev == dev {
+			return true
+		}
+	}
+	return false
+}

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -137,6 +138,31 @@ func TestDriver(t *testing.T) {
 	}
 }
 
+// With lazy_sync a pod's last changes may be in the mount's queue alone, so its end waits for the masters.
+func TestDriverWaitsForTheQueue(t *testing.T) {
+	needDriver(t)
+	root := publicDir(t)
+	n := newDriverNode(t, root, publicDir(t))
+	n.drive()
+	n.serve("lazy_sync")
+	must(t, n.publish("all", nil))
+	out := n.target("all") + "/out"
+	for i := range 20 {
+		must(t, os.MkdirAll(fmt.Sprint(out, "/", i), 0o755))
+	}
+	var resumed atomic.Bool
+	n.cluster.Signal(syscall.SIGSTOP)
+	time.AfterFunc(time.Second, func() {
+		resumed.Store(true)
+		n.cluster.Signal(syscall.SIGCONT)
+	})
+	must(t, os.Mkdir(out+"/last", 0o755))
+	if n.unpublish("all"); !resumed.Load() {
+		t.Error("the pod has ended while the masters lacked its last change")
+	}
+	wait.Until(t, "the store has the last change", func() bool { _, err := os.Stat(root + "/out/last"); return err == nil })
+}
+
 func needDriver(t *testing.T) {
 	t.Helper()
 	if os.Getenv("GOOSEFS_TEST_DRIVER") == "" {
@@ -156,6 +182,7 @@ type driverNode struct {
 	masters         string
 	home            string
 	client          spec.NodeClient
+	cluster         *program.Process
 }
 
 func newDriverNode(t *testing.T, root, home string) *driverNode {
@@ -168,8 +195,9 @@ func newDriverNode(t *testing.T, root, home string) *driverNode {
 	})
 	cluster := exec.Command(executable(t), append(append([]string{"local", "--dir", filepath.Join(home, "cluster")}, properties...), root)...)
 	cluster.Env = environment("GOOSEFS_CONF_DIR=" + home)
-	program.Start(t, "local", cluster).Await(t, "goosefs serves")
 	n := &driverNode{t: t, kubelet: filepath.Join(home, "kubelet"), mounts: filepath.Join(home, "mounts"), home: home, masters: fmt.Sprintf("%s:%d", host, port)}
+	n.cluster = program.Start(t, "local", cluster)
+	n.cluster.Await(t, "goosefs serves")
 	must(t, os.MkdirAll(filepath.Join(n.kubelet, "plugins_registry"), 0o755))
 	must(t, os.MkdirAll(filepath.Join(n.kubelet, "pods"), 0o755))
 	conn, err := grpc.NewClient("unix://"+filepath.Join(n.kubelet, "plugins_registry", csi.Name+".sock"), grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -202,10 +230,10 @@ func (n *driverNode) drive(flags ...string) *program.Process {
 }
 
 // serve starts a server for the mount, without any capability.
-func (n *driverNode) serve() *program.Process {
+func (n *driverNode) serve(options ...string) *program.Process {
 	n.t.Helper()
 	cmd := exec.Command("setpriv", "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all", executable(n.t), "fuse",
-		"-Dgoosefs.master.rpc.addresses="+n.masters, "-Dgoosefs.work.dir="+n.home, "--driver", n.mounts, "-o", "rw", "default/data")
+		"-Dgoosefs.master.rpc.addresses="+n.masters, "-Dgoosefs.work.dir="+n.home, "--driver", n.mounts, "-o", strings.Join(append(options, "rw"), ","), "default/data")
 	cmd.Env = environment("GOOSEFS_CONF_DIR=" + n.home)
 	p := program.Start(n.t, "server", cmd)
 	p.Await(n.t, "mount is up")

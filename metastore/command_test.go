@@ -12,7 +12,7 @@ import (
 
 // everyCommand is one of each, with no field left zero.
 func everyCommand() []command {
-	h := Header{OpID: OpID{1, 15: 2}, Time: -5, User: "alice", Group: "staff", Client: "c", Wait: true, Store: CopiesToMove | KeepsLinks, PassedLink: "/l"}
+	h := Header{OpID: OpID{1, 15: 2}, Time: -5, User: "alice", Group: "staff", Client: "c", Wait: true, Store: CopiesToMove | KeepsLinks, PassedLink: "/l", Queue: 3}
 	return []command{
 		CreateFile{h, "/f\xff", 0o600, 5, true, true, 8, true},
 		CompleteFile{h, "/f", 9, 7, Persisted, "v\xff", true},

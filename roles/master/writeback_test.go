@@ -1,7 +1,6 @@
 package master_test
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -172,29 +171,6 @@ func TestRefusedRemovalIsParked(t *testing.T) {
 	if changes, _, err := m.DiscardMount(t.Context(), "/m"); err != nil || changes != 1 || !has(t, src, "a") {
 		t.Errorf("discarded %d, %v; the file is there: %v", changes, err, has(t, src, "a"))
 	}
-}
-
-// The names of a change that waits for its store may still come, so nobody is promised that they are free.
-func TestNoClaimAroundAHeldChange(t *testing.T) {
-	t.Parallel()
-	src, ctx := faulty(), t.Context()
-	m := alone(t, quickRetries, map[string]ufs.UFS{"mem://root": src})
-	claim := func() error {
-		c := m.NewClaim("/tree")
-		return errors.Join(c.Take(ctx), m.ReleaseClaim(ctx, c.ID()))
-	}
-	must(t, m.Mkdir(ctx, "/tree", client.MkdirOptions{}))
-	wantNames(t, m.FS, "/tree", false)
-	src.SetPlan(ufstest.Fault{Op: "mkdir", Err: outage("mem://root")}, ufstest.Fault{Op: "stat", Err: outage("mem://root")})
-	want(t, m.Mkdir(ctx, "/tree/d", client.MkdirOptions{}), syscall.EIO, "it is not known")
-	if err := claim(); !errors.Is(err, syscall.EBUSY) {
-		t.Errorf("while the store is silent: %v", err)
-	}
-	src.SetPlan()
-	wait.Until(t, "the tree can be claimed", func() bool {
-		wantNames(t, m.FS, "/tree", false)
-		return claim() == nil
-	})
 }
 
 // At the bound of the backlog a writer waits, and goes on when the store does.

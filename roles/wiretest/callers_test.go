@@ -115,6 +115,7 @@ func admitted() map[string]string {
 		{"Health", workers, "ReportProxy"},
 		{"Process", users, "Describe HotFiles CheckPorts"},
 		{"Process", superusers, "SetLogLevel"},
+		{"Queues", users, "Submit"}, // each of its changes is checked
 		{"Raft", masters, "Messages Snapshot Meet"},
 		{"SnapshotChecks", owners, "FindOmitted"},
 		{"Snapshots", creators, "CreateSnapshot"},

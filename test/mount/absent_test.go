@@ -145,6 +145,7 @@ func TestCompleteDirectoryFollowsOtherHosts(t *testing.T) {
 		check(t, os.Remove(there+name+"2"))
 		exists(name+"2", false)
 	}
+	statAbsent(t, here, 100, 110) // the other host may have earned a grant, which costs this one its listing
 	if n := asks(h.mounts[0], func() { statAbsent(t, here, 0, 100) }); n != 0 {
 		t.Errorf("afterwards absent names take %d calls", n)
 	}

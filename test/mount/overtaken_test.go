@@ -2,7 +2,6 @@ package mount
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"syscall"
 	"testing"
@@ -87,21 +86,13 @@ func TestUnpublishableTruncationIsOvertaken(t *testing.T) {
 	stored(t, h, "/f", []byte("older"))
 }
 
-// A new file that a silent host has not announced does not replace the one that another host has made meanwhile.
+// A new file that is still in the queue of a silent host does not replace the one that another host has made meanwhile.
 func TestLateCreationKeepsAcknowledgedFile(t *testing.T) {
-	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1, NameLease: time.Second})
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	far, silence := h.farHost(t)
-	var f *os.File
-	var name string
-	tries := 0
-	wait.Until(t, "a new file is made under a lease of names", func() bool {
-		tries++
-		fillDirectory(t, fmt.Sprint(far, "/", tries))
-		name = fmt.Sprint("/", tries, "/f")
-		f = writeAnew(t, far+name, []byte("late"))
-		_, err := h.admin.Stat(t.Context(), name, client.StatOptions{})
-		return errors.Is(err, syscall.ENOENT)
-	})
+	const name = "/d/f"
+	fillDirectory(t, far+"/d")
+	f := writeAnew(t, far+name, []byte("late"))
 	silence()
 	check(t, addPart(h.dirs[0]+name, os.O_CREATE|os.O_EXCL, []byte("kept"), 0))
 	h.Join("far")

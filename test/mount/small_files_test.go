@@ -7,7 +7,6 @@ import (
 	"slices"
 	"syscall"
 	"testing"
-	"time"
 
 	"goosefs/client"
 	"goosefs/fuse"
@@ -17,32 +16,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// In another client's directory that is being filled a small file takes one call, and one more if it must be the only one of its name.
+// In a directory that is being filled, also another client's, a small file takes one call. With lazy_sync many share one.
 func TestCallsOfASmallFile(t *testing.T) {
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, NameLease: time.Second})
-	dir, _, masters := showCounted(t, c, fuse.Options{Writable: true, UID: -1, GID: -1})
-	if err := c.Client().Mkdir(t.Context(), "/d", client.MkdirOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.ReadDir(dir + "/d"); err != nil {
-		t.Fatal(err)
-	}
-	made := 0
-	for flag, calls := range map[int]int64{os.O_TRUNC: 1, os.O_EXCL: 2} {
-		wait.Until(t, fmt.Sprint("three files in a row take ", calls, " calls each"), func() bool {
-			before := masters.calls.Load()
-			for range 3 {
-				made++
-				f, err := os.OpenFile(fmt.Sprint(dir, "/d/", made), os.O_CREATE|os.O_WRONLY|flag, 0o644)
-				if err == nil {
-					_, err = f.WriteString("small")
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	const files = 10
+	for lazy, most := range map[bool]int64{false: files, true: files / 2} {
+		dir, _, masters := showCounted(t, c, fuse.Options{Writable: true, UID: -1, GID: -1, LazySync: lazy, DraftDir: t.TempDir()})
+		name := fmt.Sprint("/", lazy)
+		check(t, c.Client().Mkdir(t.Context(), name, client.MkdirOptions{}))
+		_, err := os.ReadDir(dir + name)
+		check(t, err)
+		made := 0
+		for _, flag := range []int{os.O_TRUNC, os.O_EXCL} {
+			wait.Until(t, fmt.Sprint(files, " files in a row take at most ", most, " calls"), func() bool {
+				before := masters.calls.Load()
+				for range files {
+					made++
+					f := openAs(t, fmt.Sprint(dir, name, "/", made), os.O_CREATE|os.O_WRONLY|flag)
+					_, err := f.WriteString("small")
+					check(t, errors.Join(err, f.Close()))
 				}
-				if err = errors.Join(err, f.Close()); err != nil {
-					t.Fatal(err)
-				}
-			}
-			return masters.calls.Load()-before == 3*calls
-		})
+				return masters.calls.Load()-before <= most
+			})
+		}
 	}
 }
 

@@ -296,3 +296,25 @@ func TestUpgradeWhileTheMastersAreAway(t *testing.T) {
 	succeeds(t, o.takeOver().Publish(t.Context(), o.path))
 	same(t, o.fs, o.path, []byte("0123456789abcd"))
 }
+
+// Release 0.6 kept a new file from the masters for a moment. The next process makes it, unless another host has taken its name.
+func TestFileThatAnOlderProcessHasNotAnnounced(t *testing.T) {
+	t.Parallel()
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	for path, taken := range map[string]bool{"/free": false, "/taken": true} {
+		o := &olderProcess{t: t, fs: c.Client(), dir: t.TempDir(), data: []byte("ours")}
+		o.number = o.reserve()
+		fmt.Fprintf(&o.journal, `{"File":%d,"New":{"Published":{"Path":%q,"ID":%[1]d,"BlockSize":1048576,"Mode":416,"Completed":true},"Whole":true,`+
+			`"Patches":true,"Unannounced":{"Directory":%[3]d,"Mode":416}}}`+"\n"+`{"File":%[1]d,"Opens":1}`+"\n", o.number, path, stat(t, o.fs, "/").ID)
+		o.write("ours", 0)
+		want, wantErr := []byte("ours"), error(nil)
+		if taken {
+			succeeds(t, o.fs.Touch(t.Context(), path))
+			want, wantErr = nil, syscall.EEXIST
+		}
+		if err := o.upgrade().Publish(t.Context(), path); !errors.Is(err, wantErr) {
+			t.Errorf("close of %s: %v, want %v", path, err, wantErr)
+		}
+		same(t, o.fs, path, want)
+	}
+}

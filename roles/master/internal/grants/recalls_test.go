@@ -1,0 +1,88 @@
+package grants
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"goosefs/internal/coherence"
+	"goosefs/metastore"
+)
+
+// holder is a mount with one tree.
+type holder struct {
+	*Recalls
+	held        []metastore.Grant
+	obeys       bool
+	leasedUntil func() time.Time
+}
+
+func newHolder(t *testing.T) *holder {
+	h := &holder{leasedUntil: func() time.Time { return time.Now().Add(coherence.Lease) }}
+	h.Recalls = New(t.Context(), Options{
+		Grants: func() []metastore.Grant { return h.held }, Go: func(do func()) { go do() },
+		LeasedUntil: func(uint64) time.Time { return h.leasedUntil() },
+		Revoke:      func(metastore.Grant) error { h.held = nil; return nil },
+		Notify: func(uint64, string) {
+			if h.obeys {
+				h.held = nil
+			}
+		},
+	})
+	return h
+}
+
+// recall returns how long another client waits for the tree, in simulated time.
+func (h *holder) recall(t *testing.T, cause Cause) time.Duration {
+	t.Helper()
+	began := time.Now()
+	h.held = []metastore.Grant{{Tree: "/a/b", Queue: 1, Session: 1}}
+	if err := h.Await(t.Context(), h.held, cause); err != nil || len(h.held) > 0 {
+		t.Fatalf("%v are held; %v", h.held, err)
+	}
+	return time.Since(began)
+}
+
+func TestHowLongARecallWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHolder(t)
+		if waited := h.recall(t, Incidental); waited != coherence.DemandWait {
+			t.Errorf("%v for a holder that renews its lease and keeps the tree", waited)
+		}
+		end := time.Now().Add(time.Second)
+		h.leasedUntil = func() time.Time { return end }
+		if waited := h.recall(t, Incidental); waited != time.Second {
+			t.Errorf("%v for a silent holder with a second of its lease", waited)
+		}
+		h.options.Began = time.Now()
+		if waited := h.recall(t, Incidental); waited != coherence.Lease {
+			t.Errorf("%v under a new leader", waited)
+		}
+		h.obeys = true
+		h.recall(t, Incidental)
+		if recalled, revoked := h.Counts(); recalled != 4 || revoked != 3 {
+			t.Errorf("%d recalls, %d revocations", recalled, revoked)
+		}
+	})
+}
+
+func TestContendedTreeIsNotGranted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHolder(t)
+		h.obeys = true
+		for _, cause := range []Cause{Incidental, Incidental, Contending} {
+			if h.recall(t, cause); h.Contended("/a/b") {
+				t.Fatal("contended before its second recall by another client")
+			}
+		}
+		h.recall(t, Contending)
+		for tree, want := range map[string]bool{"/a": true, "/a/b": true, "/a/b/c": false, "/a/c": false} {
+			if h.Contended(tree) != want {
+				t.Errorf("%s: want %v", tree, want)
+			}
+		}
+		if time.Sleep(contendedFor); h.Contended("/a/b") {
+			t.Error("still contended")
+		}
+	})
+}

@@ -7,7 +7,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/grants"
 	"goosefs/roles/master/internal/snapshots"
@@ -26,7 +25,7 @@ func (s *submission) applyChecked(ctx context.Context, c *clusterpb.QueuedChange
 	}
 	granted := !s.ungranted(c)
 	if granted {
-		ctx = core.UnderGrant(ctx)
+		ctx = s.underGrant(ctx)
 	} else if err := s.makeWay(ctx, c); err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func (s *Service) Submit(ctx context.Context, list *clusterpb.ChangeList) (*clus
 		return nil, err
 	}
 	before := sub.queue.Trees
-	switch err := sub.apply(wire.WithQuiet(ctx, list.GetQuiet())); {
+	switch err := sub.apply(ctx); {
 	case err == errOutOfTurn: // the mount may have missed an answer, and so what had to happen before it uses a new tree
 		return sub.state(sub.queue.Trees), s.core.Confirm(ctx)
 	case err != nil:
@@ -95,7 +95,7 @@ func (s *submission) apply(ctx context.Context) error {
 	case len(rest) == 0 && sameTrees(trees, s.queue.Trees):
 		return s.core.Confirm(ctx)
 	case !slices.ContainsFunc(rest, s.needsChecks):
-		return s.propose(core.UnderGrant(ctx), rest, trees)
+		return s.propose(s.underGrant(ctx), rest, trees)
 	}
 	for i := 0; i < len(rest) && s.refusal == nil; i++ {
 		held := s.queue.Trees
@@ -107,6 +107,12 @@ func (s *submission) apply(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// underGrant returns the context of changes in trees that the queue holds. Only those are kept from its own mount. A late rename may take
+// along what others have changed meanwhile, of which the mount has heard by the old paths.
+func (s *submission) underGrant(ctx context.Context) context.Context {
+	return core.UnderGrant(wire.WithQuiet(ctx, s.list.GetQuiet()))
 }
 
 // propose applies some changes in one entry, and has the queue hold some trees afterwards.

@@ -10,7 +10,7 @@
 //     change that has returned, unless the grant was revoked and the policy is not Committed. No change fails or is parked.
 //   - Silence: a holder is cut off beyond its lease, and another mount changes what it has queued changes for. The masters have a prefix of
 //     those. The rest is applied later, once and in order, up to the first conflict. From there on it is parked, with its bytes, and
-//     reported. With the policy Committed nothing is parked.
+//     reported. With the policy Committed nothing is parked. The same holds if the mount is killed, and its next process has the journal.
 //   - Race: all clients create one name, make one directory, or rename from or to one name, in a tree that one of them holds. Exactly one
 //     wins.
 //   - Source: an object is put or deleted behind the masters' back in a tree that is held. A sync shows it beside the queued changes, and

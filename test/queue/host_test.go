@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -24,13 +25,14 @@ type host struct {
 	name    string
 	id      uint64 // of its session
 	policy  queue.Policy
+	folder  string // of its queue
 	fs      *client.FS
 	session *client.Session
 	files   *draft.Files
 	table   *names.Table
 	queue   *queue.Queue
 	holder  *exclusive.Holder
-	stop    func()
+	kill    func()
 
 	clock atomic.Uint64 // the present moment
 	since atomic.Uint64 // that from which on the stream lives; 0: it is down
@@ -41,17 +43,19 @@ type host struct {
 	parked []queue.Parked // that no scene has accounted for
 }
 
-func (w *world) startHost(name string, policy queue.Policy) *host {
+func (w *world) startHost(policy queue.Policy, folder string) *host {
+	name := policyName(policy)
 	fs, err := client.New(client.Config{Masters: w.cluster.Addresses(), Network: w.cluster.Net.Host(name), Host: name, RetryFor: 2 * time.Minute})
 	w.must(err)
 	fs.Introduce("/mnt", "test")
+	w.sessions++
 	h := &host{
-		world: w, name: name, id: w.seed<<8 | uint64(len(w.hosts)+1), policy: policy, fs: fs, table: names.New(1 << 20),
+		world: w, name: name, id: w.seed<<8 | w.sessions, policy: policy, folder: folder, fs: fs, table: names.New(1 << 20),
 		roots: map[string]client.Info{}, dirs: map[change]int64{},
 	}
 	h.session = fs.NewSession(h.id, h)
 	h.queue = queue.New(fs, queue.Options{
-		Policy: policy, Dir: w.t.TempDir(), Subscribe: h.session.SubscribeTree, CatchUp: h.session.Sync, Undo: h.forget, Parked: h.noteParked,
+		Policy: policy, Dir: folder, Subscribe: h.session.SubscribeTree, CatchUp: h.session.Sync, Undo: h.forget, Parked: h.noteParked,
 	})
 	h.holder = exclusive.New(exclusive.Options{Table: h.table, Queue: h.queue, Reserve: fs.Reserve, Tick: h.tick, Believes: h.believes})
 	h.files = draft.New(fs, draft.Options{Dir: w.t.TempDir(), Queue: queuedFiles{h.queue, h}})
@@ -63,15 +67,28 @@ func (w *world) startHost(name string, policy queue.Policy) *host {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = h.session.Run(ctx) })
-	h.stop = func() {
-		if err := h.queue.Close(w.ctx); err != nil {
-			w.fail("%s cannot close its queue: %v", name, err)
-		}
+	h.kill = func() {
+		h.queue.Abandon()
 		cancel()
 		running.Wait()
 		fs.Close()
 	}
+	h.queue.Recover()
 	h.session.Sync(ctx)
+	return h
+}
+
+func (h *host) stop() {
+	if err := h.queue.Close(h.world.ctx); err != nil {
+		h.world.fail("%s cannot close its queue: %v", h.name, err)
+	}
+	h.kill()
+}
+
+// restart starts the next process of a mount that has been killed.
+func (w *world) restart(dead *host) *host {
+	h := w.startHost(dead.policy, dead.folder)
+	h.dirs, w.hosts[slices.Index(w.hosts, dead)] = dead.dirs, h
 	return h
 }
 

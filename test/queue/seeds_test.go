@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"runtime/debug"
 	"slices"
@@ -40,6 +39,7 @@ const (
 	revoked              = "revocations"
 	elections            = "elections under a grant"
 	appliedLate          = "changes applied late"
+	recovered            = "changes that a killed mount has left"
 	parkedChanges        = "changes parked"
 	sourceChanges        = "changes of the source under a grant"
 	queuedFilesWithBytes = "files queued with their bytes"
@@ -120,7 +120,7 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-func playSeeds(t *testing.T, from, end uint64, played *counts) {
+func startStage(t *testing.T, played *counts) stage {
 	s := stage{
 		t: t, ctx: client.WithDefaultWriteType(t.Context(), client.AsyncThrough), bucket: mem.New(), counts: played,
 		revocations: &revocations{counts: played, bySession: map[uint64]int{}},
@@ -130,9 +130,13 @@ func playSeeds(t *testing.T, from, end uint64, played *counts) {
 		OpenUFS: func(string, map[string]string) (ufs.UFS, string, error) { return mem.Bucket{UFS: s.bucket}, "mem", nil },
 	})
 	s.observer = s.cluster.ClientOn(0, func(c *client.Config) { c.RetryFor = 2 * time.Minute })
+	return s
+}
+
+func playSeeds(t *testing.T, from, end uint64, played *counts) {
+	s := startStage(t, played)
 	for seed := from; seed < end && !t.Failed(); seed++ {
-		w := &world{stage: s, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), top: fmt.Sprint("/seed-", seed)}
-		w.play()
+		s.newWorld(seed).play()
 		played.count("seeds")
 	}
 }

@@ -16,7 +16,8 @@ import (
 	"goosefs/internal/queue"
 )
 
-// silence cuts a holder off while its program goes on, until the observer has read its area and another mount has changed that.
+// silence cuts a holder off while its program goes on, until the observer has read its area and another mount has changed that. The
+// holder may be killed then, and its next process sends what is in the journal.
 func (w *world) silence() (faulty bool) {
 	hosts, a := w.shuffledHosts(), w.pickAreas(1)[0]
 	w.note("scene: silence")
@@ -62,6 +63,13 @@ func (w *world) silence() (faulty bool) {
 	if elects { // or it may lose a grant, too
 		w.must(intruder.host.drain(w.ctx))
 	}
+	if dies := w.random.IntN(3) == 0; dies && returned == len(changes) {
+		w.note("%s is killed", p.host.name)
+		p.host.kill()
+		end()
+		p.host = w.restart(p.host)
+		w.add(recovered, returned-moments[len(moments)-1].applied)
+	}
 	end()
 	w.must(p.host.drain(w.ctx))
 
@@ -76,6 +84,8 @@ func (w *world) silence() (faulty bool) {
 			if len(o.parked) > 0 {
 				w.checkReport(p.host, o.parked[0])
 			}
+			w.settle()
+			w.checkMount(p.host, a)
 			return true
 		}
 	}

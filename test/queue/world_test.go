@@ -35,11 +35,12 @@ type stage struct {
 // world is one seed: a directory of a cluster, and its mounts.
 type world struct {
 	stage
-	seed   uint64
-	random *rand.Rand // for the plan; each goroutine has its own
-	top    string
-	hosts  []*host
-	areas  []*area
+	seed     uint64
+	random   *rand.Rand // for the plan; each goroutine has its own
+	top      string
+	hosts    []*host
+	areas    []*area
+	sessions uint64 // that have begun
 
 	mu     sync.Mutex
 	story  []string
@@ -50,6 +51,12 @@ type world struct {
 type area struct {
 	root  string
 	model tree
+}
+
+func (s stage) newWorld(seed uint64) *world {
+	w := &world{stage: s, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), top: fmt.Sprint("/seed-", seed)}
+	w.must(w.observer.Mkdir(w.ctx, w.top, client.MkdirOptions{}))
+	return w
 }
 
 func (w *world) note(format string, args ...any) {
@@ -124,11 +131,9 @@ func (w *world) shuffledHosts() []*host {
 }
 
 func (w *world) play() {
-	w.must(w.observer.Mkdir(w.ctx, w.top, client.MkdirOptions{}))
-	for _, policy := range policies() {
-		h := w.startHost(policyName(policy), policy)
-		defer h.stop()
-		w.hosts = append(w.hosts, h)
+	for i, policy := range policies() {
+		w.hosts = append(w.hosts, w.startHost(policy, w.t.TempDir()))
+		defer func() { w.hosts[i].stop() }()
 	}
 	for range scenes {
 		revoked := w.revocations.of(w.hosts...)
@@ -184,20 +189,27 @@ func (w *world) check(a *area) {
 	}
 }
 
+// checkMount compares what a mount shows of an area with its model.
+func (w *world) checkMount(h *host, a *area) {
+	for _, at := range slices.Sorted(maps.Keys(a.model)) {
+		if got, want := w.lookup(h, at), a.model.describe(at); got != want {
+			w.fail("%s shows %s as %q, want %q", h.name, at, got, want)
+		}
+	}
+}
+
 // checkEnd compares the model with what the mounts show, with the bytes of all files, and with the bucket.
 func (w *world) checkEnd() {
 	all := tree{}
 	for _, a := range w.areas {
 		w.check(a)
+		for _, h := range w.hosts {
+			w.checkMount(h, a)
+		}
 		maps.Copy(all, a.model)
 	}
 	want := view{}
 	for _, at := range slices.Sorted(maps.Keys(all)) {
-		for _, h := range w.hosts {
-			if got := w.lookup(h, at); got != all.describe(at) {
-				w.fail("%s shows %s as %q, want %q", h.name, at, got, all.describe(at))
-			}
-		}
 		if want[at] = "directory"; !all[at].dir {
 			want[at] = "file " + all[at].content
 			if got := w.contentOf(at); got != all[at].content {

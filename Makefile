@@ -23,7 +23,7 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image release test test-all test-rest announce suite program short short-mounts short-rest stress short-modules pages long long-mounts long-modules quick clients compile format check unit race race-mounts sim mutants writeback writeback-profiles chaos half-dead plug write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes kubernetes-upgrade upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image release test test-all test-rest announce suite program short short-mounts short-rest stress short-modules pages long long-mounts long-modules quick clients compile format check unit race race-mounts sim mutants writeback writeback-profiles chaos half-dead plug write-chaos shared-mounts coherence queue mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes kubernetes-upgrade upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.7.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -207,7 +207,7 @@ race-mounts:
 	$(RACE_SHORT) $(call mounts_of,$(RACE_PACKAGES)) || failed=1; \
 	$(RACE_TEST) -run $(call pattern,$(RACE_MOUNT)) ./test/mount -seeds 4 && exit $${failed:-0}
 
-# sim simulates three masters: a share, or SEEDS=10000 seeds. mutants shows that it, and writeback, would notice mistakes.
+# sim simulates three masters: a share, or SEEDS=10000 seeds. mutants shows that it, writeback and queue would notice mistakes.
 sim:
 	$(TEST) -timeout 0 -run 'Test(Seeds$(if $(SEEDS),,|Mutants))$$' ./test/sim $(if $(SEEDS),-v -seeds $(SEEDS))
 	$(TEST) ./test/sim/calls
@@ -215,6 +215,7 @@ sim:
 mutants:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestMutants$$' ./test/sim -mutants
 	$(GO) test -count=1 -timeout 0 -v -run 'TestMutants$$' ./test/writeback -mutants
+	$(GO) test -count=1 -timeout 0 -v -run 'TestMutants$$' ./test/queue -mutants
 
 # writeback checks the promises about writes against a model, for 5,000 seeds, or SEEDS=500, from FIRST=1 on, and for a fifth as many with
 # early uploads and interrupted workers, and a tenth as many with files that fit nowhere, which needs root. unit runs a share.
@@ -305,6 +306,10 @@ shared-mounts:
 # coherence simulates mounts that share files, for 2,000 seeds, or SEEDS=100, from FIRST=1 on. make test runs a share.
 coherence:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestSeeds$$' ./test/coherence -seeds $(or $(SEEDS),2000) -first $(or $(FIRST),1)
+
+# queue simulates mounts that hold grants and queue their changes, for 1,000 seeds, or SEEDS=100, from FIRST=1 on. make test runs a share.
+queue:
+	$(GO) test -count=1 -timeout 0 -v -run 'TestSeeds$$' ./test/queue -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),1)
 
 # mount-chaos has the processes of a mount killed, hung, starved of memory and upgraded every second, for 10 minutes, or DURATION=1m, while programs use
 # the mount; needs root and Linux 6.9.

@@ -20,7 +20,7 @@
 //
 // The order of goroutines at one instant does not follow from the seed, so a seed that fails may need a few runs:
 //
-//	make queue SEEDS=2000
+//	make queue SEEDS=1000
 //	go test ./test/queue -run Seeds -first 17 -seeds 1 -count 10
 //
 // The patches in testdata/mutants are mistakes that the simulation has to notice: make mutants.

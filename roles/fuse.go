@@ -32,6 +32,8 @@ func (e Env) fuseCommand() *cli.Command {
 			"for root; no_allow_other keeps a mount to root), acl (obey access control lists),\n" +
 			"uid=, gid=,\n" +
 			"umask=, attr_timeout=, entry_timeout=, negative_timeout=, direct_io, no_open, max_readahead=, nonempty, xattr.\n\n" +
+			"With -o rw,lazy_sync a change returns before a disk has it, as on a local file system. fsync, locks and unmounting wait for\n" +
+			"all earlier changes. If the host is lost, so are the newest changes.\n\n" +
 			"On SIGTERM it releases the mount point at once. Open files stay readable until they are closed, for up to\n" +
 			"goosefs.fuse.umount.timeout; a second signal ends it at once.\n\n" +
 			"On SIGUSR1 it logs statistics, such as the number of opened files and how many of them are read directly from a worker's disk\n" +

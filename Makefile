@@ -326,10 +326,10 @@ eviction:
 
 # bench measures goosefs beside JuiceFS, rclone and the local disk: about an hour on a quiet machine. Each part writes its table
 # to docs/internals/performance.md when it ends, and with it the headline, the chart and the README's figures. A part that fails or is skipped keeps
-# its old table, and is named at the end. PARTS="Training Writes" chooses parts, and ROUNDS=1 the rounds of Training and Stored. QUICK=1 runs a small
+# its old table, and is named at the end. PARTS="Training Writes" chooses parts, and ROUNDS=1 the rounds of Training, Chores and Stored. QUICK=1 runs a small
 # share of each, and MOUNT=rclone one mount: both only print. It needs root, nginx and curl, and installs JuiceFS below bin. It uses rclone, s5cmd and
 # redis-server if they are installed.
-PARTS ?= Training Slower Workday Stored Listing Walkers HugeFolder Secured Cached First Writes Proxy Spark
+PARTS ?= Training Slower Chores Workday Stored Listing Walkers HugeFolder Secured Cached First Writes Proxy Spark
 PART_LIMIT ?= 30m
 bench: build
 	-tools/prepare

@@ -1,6 +1,7 @@
 package speed
 
 import (
+	"cmp"
 	"encoding/xml"
 	"errors"
 	"flag"
@@ -26,14 +27,14 @@ const (
 const ownColour, peerColour = "#0969da", "#bc4c00"
 
 // headlines are the rows of the page's tables that the headline repeats, each with the column of one peer. They are chosen here, and not
-// by how a run turns out. The README has room for eight.
+// by how a run turns out. The README has room for eight. One without a title has the label of its row.
 var headlines = []struct{ title, section, row, peer string }{
 	{"read 30,000 files of 100 KiB from the cache's disk", "training", "30,000 files of 100 KiB, from the cache's disk", "JuiceFS"},
 	{"read them again, warm", "training", "30,000 files of 100 KiB, warm", "JuiceFS"},
 	{"read a file of 2 GiB from the bucket", "training", "a file of 2 GiB, first read", "JuiceFS"},
 	{"read a file of 2 GiB from the cache's disk", "training", "a file of 2 GiB, from the cache's disk", "JuiceFS"},
 	{"list a folder of 100,000 files for the first time", "listing", "a folder of 100,000 files", "s5cmd"},
-	{"untar 200 files", "workday", "untar", juicefsWriteBack},
+	{"", "chores", "untar", juicefsWriteBack},
 	{"write a checkpoint of 2 GiB, until it is stored", "stored", "checkpoint", "s5cmd"},
 	{"write 300 files of 3 MiB, until they are stored", "stored", "photos", "s5cmd"},
 }
@@ -59,7 +60,7 @@ func headline(page string) (table, error) {
 			first, _, _ := strings.Cut(from[i][j], " ")
 			return first
 		}
-		all = append(all, []string{h.title, figure("goosefs"), figure(h.peer), h.peer})
+		all = append(all, []string{cmp.Or(h.title, from[i][0]), figure("goosefs"), figure(h.peer), h.peer})
 	}
 	return all, nil
 }

@@ -107,7 +107,7 @@ func TestPublishRow(t *testing.T) {
 // A full run must not find out at its end that it has no place for a table.
 func TestPageHasPlaceForEachPart(t *testing.T) {
 	page := readText(t, "../../docs/internals/performance.md")
-	for _, name := range []string{"headline", "training", "slower", "cached", "first", "workday", "stored", "listing", "walkers", "huge folder", "writes", "secured", "proxy", "spark", "failover"} {
+	for _, name := range []string{"headline", "training", "slower", "cached", "first", "chores", "workday", "stored", "listing", "walkers", "huge folder", "writes", "secured", "proxy", "spark", "failover"} {
 		if _, _, _, err := section(page, name); err != nil {
 			t.Errorf("docs/internals/performance.md: %v", err)
 		}

@@ -66,14 +66,15 @@ func (q *Queue) send() {
 // nextListLocked returns the list that is due, or else how long none is.
 func (q *Queue) nextListLocked(now time.Time) (*clusterpb.ChangeList, time.Duration) {
 	d := demand{wanted: q.wanted, all: q.closing, now: now, announceAfter: q.options.AnnounceAfter}
-	due := now.Add(idleFor)
+	due, late := now.Add(idleFor), false
 	for dir, t := range q.trees {
 		idle := t.used.Add(idleFor)
 		if t.state == held && !idle.After(now) && !changesIn(q.pending, dir) {
 			t.state = recalled
 		}
 		if d.all = d.all || t.state == recalled; t.state == asked {
-			due = now
+			due, late = now, slices.ContainsFunc(q.pending, q.isLateLocked)
+			d.all = d.all || late
 		} else if idle.After(now) && idle.Before(due) {
 			due = idle
 		}
@@ -90,12 +91,25 @@ func (q *Queue) nextListLocked(now time.Time) (*clusterpb.ChangeList, time.Durat
 		list.Changes, q.sent = append(list.Changes, e.Change), max(q.sent, e.GetSequence())
 	}
 	for dir, t := range q.trees {
+		if t.state == asked && late && n < len(q.pending) { // under the new grant the masters would not check the rest
+			continue
+		}
 		if t.state != recalled || t.confirmed && changesIn(q.pending[n:], dir) {
 			list.Trees = append(list.Trees, dir)
 		}
 	}
 	slices.Sort(list.Trees)
 	return list, 0
+}
+
+// isLateLocked reports whether the tree of a change has been revoked.
+func (q *Queue) isLateLocked(e *entry) bool {
+	for dir, t := range q.trees {
+		if t.confirmed && !slices.ContainsFunc(pathsOf(e.Change), func(p string) bool { return !within(p, dir) }) {
+			return false
+		}
+	}
+	return true
 }
 
 func changesIn(pending []*entry, dir string) bool {

@@ -29,6 +29,9 @@ func Keeps(name string) bool {
 func (q *Queue) Recover() {
 	left, _ := os.ReadDir(q.options.Dir) // there may be none yet
 	for _, e := range left {
+		if !Keeps(e.Name()) { // it may be the mount point, which does not answer yet
+			continue
+		}
 		at := filepath.Join(q.options.Dir, e.Name())
 		if info, err := e.Info(); err != nil || int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() {
 			continue

@@ -130,6 +130,11 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	if !mapped { // msync publishes those
 		n.noteChange(in.Fh, in.Pid, in.LockOwner)
 	}
+	if in.WriteFlags&gofuse.WRITE_KILL_SUIDGID != 0 {
+		if err := n.dropPrivileges(&in.InHeader); err != nil {
+			return 0, status(s.m.failed("write", n.path(), err))
+		}
+	}
 	var err error
 	if appends {
 		err = n.append(f, data, off, in.Unique&^resentBit, direct)

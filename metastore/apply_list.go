@@ -43,6 +43,9 @@ type Expectation struct {
 	File      int64  // number; 0: nothing
 	// Version is the id of that file; 0: any. It counts only if the queue has lost the tree. Otherwise a later version is the mount's own.
 	Version int64
+	// Mode, if not nil, is that of the entry, and then Owner and Group are, too. They count when Version does.
+	Mode         *uint32
+	Owner, Group string
 }
 
 // Encode is the command as the log holds it.
@@ -55,7 +58,9 @@ func (c ApplyList) fill(m *metapb.Command) {
 	for _, change := range c.Changes {
 		listed := &metapb.ListedChange{Sequence: change.Sequence, Command: messageOf(change.Command.(command)), Id: change.ID, TimeMs: change.Time}
 		for _, e := range change.Expected {
-			listed.Expected = append(listed.Expected, &metapb.Expectation{Path: e.Path, Directory: e.Directory, File: e.File, Version: e.Version})
+			listed.Expected = append(listed.Expected, &metapb.Expectation{
+				Path: e.Path, Directory: e.Directory, File: e.File, Version: e.Version, Mode: e.Mode, Owner: e.Owner, Group: e.Group,
+			})
 		}
 		body.Changes = append(body.Changes, listed)
 	}
@@ -74,7 +79,7 @@ func applyListOf(h Header, m *metapb.ApplyList) (command, error) {
 		}
 		change := ListedChange{Sequence: listed.Sequence, Command: inner.(interface{ Encode() []byte }), ID: listed.Id, Time: listed.TimeMs}
 		for _, e := range listed.Expected {
-			change.Expected = append(change.Expected, Expectation{e.Path, e.Directory, e.File, e.Version})
+			change.Expected = append(change.Expected, Expectation{e.Path, e.Directory, e.File, e.Version, e.Mode, e.Owner, e.Group})
 		}
 		c.Changes = append(c.Changes, change)
 	}
@@ -201,6 +206,8 @@ func (t *tree) expect(op string, e Expectation, exact bool) error {
 		return errExists(op, e.Path)
 	case n.FileNumber() != e.File, exact && e.Version != 0 && n.ID != e.Version:
 		return errorf(op, e.Path, syscall.ESTALE, "%s has been changed or replaced", e.Path)
+	case exact && e.Mode != nil && (n.Mode != *e.Mode || n.Owner != e.Owner || n.Group != e.Group):
+		return errorf(op, e.Path, syscall.ESTALE, "%s has got another mode or owner", e.Path)
 	}
 	return nil
 }

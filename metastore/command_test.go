@@ -59,7 +59,7 @@ func everyCommand() []command {
 		AbortMultipart{h, "/b/f", 9, 8},
 		AddAccessKey{h, AccessKey{"id", "u", "s", 4}},
 		RemoveAccessKey{h, "id"},
-		ApplyList{h, 9, []ListedChange{{8, Delete{Path: "/d/f"}, 7, 6, []Expectation{{"/d/f", 5, 4, 3}}}}, []string{"/d"}, 2},
+		ApplyList{h, 9, []ListedChange{{8, Delete{Path: "/d/f"}, 7, 6, []Expectation{{"/d/f", 5, 4, 3, new(uint32(0)), "o", "g"}}}}, []string{"/d"}, 2},
 		RevokeGrants{h, 9, "/d"},
 	}
 }

@@ -60,7 +60,8 @@ func withAttributes(info client.Info, a client.Attributes) client.Info {
 }
 
 func attributesChange(s slot, a client.Attributes, now time.Time) *queue.Change {
-	c := &queue.Change{Kind: clusterpb.QueuedChange_ATTRIBUTES, TimeMs: now.UnixMilli(), At: s.place(false)}
+	c := &queue.Change{Kind: clusterpb.QueuedChange_ATTRIBUTES, TimeMs: now.UnixMilli(), At: s.place(true)}
+	c.At.Mode, c.At.Owner, c.At.Group = new(s.Info.Mode), s.Info.Owner, s.Info.Group
 	if a.Mode != nil {
 		c.Mode = new(*a.Mode)
 	}

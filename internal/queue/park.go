@@ -137,9 +137,10 @@ func export(folder string, changes []*entry, cause error) error {
 	return errors.Join(unix.Syncfs(int(dir.Fd())), dir.Close())
 }
 
-// exportContent writes a file under its own path or, if another one has that, under its sequence. It returns the name within the folder.
+// exportContent writes a file under its own path or, if another one has that, with its sequence appended. It returns the name within the folder.
 func exportContent(folder string, c *Change) (name string, err error) {
-	for _, name = range []string{filepath.Join("files", path.Clean("/"+c.GetAt().GetPath())), fmt.Sprint("change-", c.GetSequence())} {
+	own := filepath.Join("files", path.Clean("/"+c.GetAt().GetPath()))
+	for _, name = range []string{own, fmt.Sprint(own, ".change-", c.GetSequence()), fmt.Sprint("files/change-", c.GetSequence())} {
 		at := filepath.Join(folder, name)
 		if _, taken := os.Lstat(at); taken == nil {
 			continue

@@ -7682,6 +7682,9 @@ type Expectation struct {
 	Directory     int64                  `protobuf:"varint,2,opt,name=directory" json:"directory,omitempty"`
 	File          int64                  `protobuf:"varint,3,opt,name=file" json:"file,omitempty"`
 	Version       int64                  `protobuf:"varint,4,opt,name=version" json:"version,omitempty"`
+	Mode          *uint32                `protobuf:"varint,5,opt,name=mode" json:"mode,omitempty"`
+	Owner         string                 `protobuf:"bytes,6,opt,name=owner" json:"owner,omitempty"`
+	Group         string                 `protobuf:"bytes,7,opt,name=group" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7742,6 +7745,27 @@ func (x *Expectation) GetVersion() int64 {
 		return x.Version
 	}
 	return 0
+}
+
+func (x *Expectation) GetMode() uint32 {
+	if x != nil && x.Mode != nil {
+		return *x.Mode
+	}
+	return 0
+}
+
+func (x *Expectation) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Expectation) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 type RevokeGrants struct {
@@ -8604,12 +8628,15 @@ const file_metastore_proto_rawDesc = "" +
 	"\acommand\x18\x02 \x01(\v2\x1a.goosefs.metastore.CommandR\acommand\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\x03R\x02id\x12\x17\n" +
 	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\x12:\n" +
-	"\bexpected\x18\x05 \x03(\v2\x1e.goosefs.metastore.ExpectationR\bexpected\"m\n" +
+	"\bexpected\x18\x05 \x03(\v2\x1e.goosefs.metastore.ExpectationR\bexpected\"\xb4\x01\n" +
 	"\vExpectation\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\tdirectory\x18\x02 \x01(\x03R\tdirectory\x12\x12\n" +
 	"\x04file\x18\x03 \x01(\x03R\x04file\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\x03R\aversion\":\n" +
+	"\aversion\x18\x04 \x01(\x03R\aversion\x12\x19\n" +
+	"\x04mode\x18\x05 \x01(\rB\x05\xaa\x01\x02\b\x01R\x04mode\x12\x14\n" +
+	"\x05owner\x18\x06 \x01(\tR\x05owner\x12\x14\n" +
+	"\x05group\x18\a \x01(\tR\x05group\":\n" +
 	"\fRevokeGrants\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\x06R\x06holder\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\"K\n" +

@@ -30,14 +30,14 @@ import (
 type lazyHost struct {
 	hosts
 	dir, drafts string
+	mount       *fuse.Mounted
 }
 
 func newLazyHost(t *testing.T) lazyHost {
 	h := lazyHost{hosts: twoHosts(t, rolestest.Options{Masters: 1, Workers: 1}), drafts: t.TempDir()}
-	var m *fuse.Mounted
-	h.dir, m = showAs(t, h.ClientOn(0, func(c *client.Config) { c.Network = h.Net.Host("far") }),
+	h.dir, h.mount = showAs(t, h.ClientOn(0, func(c *client.Config) { c.Network = h.Net.Host("far") }),
 		fuse.Options{Writable: true, UID: -1, GID: -1, LazySync: true, DraftDir: h.drafts})
-	wait.Until(t, "the mount has a session", func() bool { return m.Stats().Watched })
+	wait.Until(t, "the mount has a session", func() bool { return h.mount.Stats().Watched })
 	return h
 }
 
@@ -137,11 +137,29 @@ func TestQueueIsParkedAtAConflict(t *testing.T) {
 	}
 }
 
+// A late change of attributes does not undo what another host has done since.
+func TestLateAttributesAreParked(t *testing.T) {
+	h := newLazyHost(t)
+	for what, change := range map[string]func(at string) error{
+		"mode":  func(at string) error { return os.Chmod(at, 0o600) },
+		"bytes": func(at string) error { return os.WriteFile(at, []byte("secret"), 0) },
+	} {
+		h.holdAlone(t, "/"+what)
+		check(t, os.Chmod(h.dir+"/"+what+"/0", 0o666), change(h.dirs[0]+"/"+what+"/0"))
+		h.Join("far")
+		failsWith(t, syscall.EIO, syncPath(h.dir+"/"+what))
+		if info, err := h.admin.Stat(t.Context(), "/"+what+"/0", client.StatOptions{}); err != nil || info.Mode == 0o666 {
+			t.Errorf("%s: the mode is %o; %v", what, info.Mode, err)
+		}
+		wait.Until(t, "the mount has a session again", func() bool { return h.mount.Stats().Watched })
+	}
+}
+
 // The journal of a process that has died is sent by the next one, and once.
 func TestQueueIsReplayed(t *testing.T) {
 	h := newLazyHost(t)
 	h.holdAlone(t, "/d")
-	check(t, os.WriteFile(h.dir+"/d/f", []byte("queued"), 0o644))
+	check(t, os.WriteFile(h.dir+"/d/f", []byte("queued"), 0o644), os.Chmod(h.dir+"/d/f", 0o600), os.Chown(h.dir+"/d/0", 1, 1), os.Chmod(h.dir+"/d/0", 0o600))
 	check(t, os.Rename(h.dir+"/d/f", h.dir+"/d/g"))
 	replay := func() {
 		left := t.TempDir()
@@ -152,11 +170,13 @@ func TestQueueIsReplayed(t *testing.T) {
 			t.Errorf("left: %s", rest)
 		}
 	}
+	_, err := h.admin.Stat(t.Context(), "/d/g", client.StatOptions{}) // the grant is revoked, so all changes are late
+	failsWith(t, syscall.ENOENT, err)
 	replay()
 	stored(t, h.hosts, "/d/g", []byte("queued"))
 	check(t, h.admin.Remove(t.Context(), "/d/g", client.RemoveOptions{}))
 	replay()
-	_, err := h.admin.Stat(t.Context(), "/d/g", client.StatOptions{})
+	_, err = h.admin.Stat(t.Context(), "/d/g", client.StatOptions{})
 	failsWith(t, syscall.ENOENT, err)
 }
 

@@ -500,11 +500,15 @@ func (x *QueuedChange) GetWithholding() uint32 {
 
 // Place is a path, and what a change expects there.
 type Place struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	Directory     int64                  `protobuf:"varint,2,opt,name=directory,proto3" json:"directory,omitempty"` // id of its parent
-	File          int64                  `protobuf:"varint,3,opt,name=file,proto3" json:"file,omitempty"`           // number; 0: nothing
-	Version       int64                  `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`     // id of a file whose bytes the change takes away; otherwise 0
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Path      string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Directory int64                  `protobuf:"varint,2,opt,name=directory,proto3" json:"directory,omitempty"` // id of its parent
+	File      int64                  `protobuf:"varint,3,opt,name=file,proto3" json:"file,omitempty"`           // number; 0: nothing
+	Version   int64                  `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`     // id of a file whose bytes the change takes away, or whose attributes it sets; otherwise 0
+	// Before a change of attributes; otherwise empty.
+	Mode          *uint32 `protobuf:"varint,5,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
+	Owner         string  `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`
+	Group         string  `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -565,6 +569,27 @@ func (x *Place) GetVersion() int64 {
 		return x.Version
 	}
 	return 0
+}
+
+func (x *Place) GetMode() uint32 {
+	if x != nil && x.Mode != nil {
+		return *x.Mode
+	}
+	return 0
+}
+
+func (x *Place) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Place) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 var File_cluster_queues_proto protoreflect.FileDescriptor
@@ -632,12 +657,16 @@ const file_cluster_queues_proto_rawDesc = "" +
 	"\x06_ownerB\b\n" +
 	"\x06_groupB\x0e\n" +
 	"\f_modified_msB\x0e\n" +
-	"\f_accessed_ms\"g\n" +
+	"\f_accessed_ms\"\xb5\x01\n" +
 	"\x05Place\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\tdirectory\x18\x02 \x01(\x03R\tdirectory\x12\x12\n" +
 	"\x04file\x18\x03 \x01(\x03R\x04file\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\x03R\aversion2R\n" +
+	"\aversion\x18\x04 \x01(\x03R\aversion\x12\x17\n" +
+	"\x04mode\x18\x05 \x01(\rH\x00R\x04mode\x88\x01\x01\x12\x14\n" +
+	"\x05owner\x18\x06 \x01(\tR\x05owner\x12\x14\n" +
+	"\x05group\x18\a \x01(\tR\x05groupB\a\n" +
+	"\x05_mode2R\n" +
 	"\x06Queues\x12H\n" +
 	"\x06Submit\x12\x1e.goosefs.cluster.v1.ChangeList\x1a\x1e.goosefs.cluster.v1.QueueStateB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
 
@@ -684,6 +713,7 @@ func file_cluster_queues_proto_init() {
 		return
 	}
 	file_cluster_queues_proto_msgTypes[3].OneofWrappers = []any{}
+	file_cluster_queues_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

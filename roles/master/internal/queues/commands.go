@@ -90,7 +90,9 @@ func newCommands(s *submission) *commands {
 func (m *commands) listed(ctx context.Context, c *clusterpb.QueuedChange) metastore.ListedChange {
 	listed := metastore.ListedChange{Sequence: c.GetSequence(), Command: m.command(ctx, c), ID: c.GetId(), Time: c.GetTimeMs()}
 	for _, p := range placesOf(c) {
-		listed.Expected = append(listed.Expected, metastore.Expectation{Path: p.GetPath(), Directory: p.GetDirectory(), File: p.GetFile(), Version: p.GetVersion()})
+		listed.Expected = append(listed.Expected, metastore.Expectation{
+			Path: p.GetPath(), Directory: p.GetDirectory(), File: p.GetFile(), Version: p.GetVersion(), Mode: p.Mode, Owner: p.GetOwner(), Group: p.GetGroup(),
+		})
 	}
 	return listed
 }

@@ -88,8 +88,7 @@ func (m *view) unsentError() error {
 		return nil
 	}
 	if n := m.changes.queue.Unsent(); n > 0 {
-		return fmt.Errorf("the masters lack %d change(s) of the mount at %s. They are in %s, and the next writable mount with that folder sends them",
-			n, m.at.point, m.queueDir())
+		return fmt.Errorf("%w: %d in %s", queue.ErrUnsent, n, m.queueDir())
 	}
 	return nil
 }

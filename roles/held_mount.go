@@ -17,6 +17,7 @@ import (
 	"goosefs/fuse"
 	"goosefs/fuse/servers"
 	"goosefs/internal/pki"
+	"goosefs/internal/queue"
 	"goosefs/roles/certs"
 	"goosefs/roles/csi"
 	"goosefs/roles/notify"
@@ -33,6 +34,7 @@ const (
 	holdCommand = "serve-mount"
 	heldPoint   = "GOOSEFS_HELD_MOUNT" // the mount point, for the child; its descriptors 3 to 5 are the connection, and a pipe with a byte in it when it is to stop
 	handedOver  = 75                   // exit code of a child that was told to end, but not by the holder
+	leftUnsent  = 74                   // exit code of a child whose mount has ended with [queue.ErrUnsent]
 	serverTries = 5                    // children in a row that do not serve for serverLives: something that they all meet ends them
 	serverLives = 100 * time.Millisecond
 	lookEvery   = 100 * time.Millisecond // how the child is
@@ -54,6 +56,8 @@ type heldMount struct {
 	stays bool     // when this process is told to stop: others have the connection
 	leave func()
 	ready func() // called once, when the first child serves; may be nil
+	// unmounted is called once, if the kernel has let go of the mount and its child still works; may be nil.
+	unmounted func()
 }
 
 // holdMount takes a mount, and has children serve it until the process is told to stop, or somebody unmounts.
@@ -108,6 +112,8 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 			return nil
 		case errors.Is(err, errSecondSignal):
 			return err
+		case exitedWith(err, leftUnsent):
+			return queue.ErrUnsent
 		case !h.Resumable() && (h.stays || ctx.Err() != nil || !h.Alive()): // the driver mounts anew, or nobody wants the mount
 			h.Abort()
 			return err
@@ -168,9 +174,11 @@ func ownMount(mountpoint, root string, raw []string) func(context.Context, *conf
 }
 
 // handed says whether a child was told to end, as for an upgrade.
-func handed(err error) bool {
+func handed(err error) bool { return exitedWith(err, handedOver) }
+
+func exitedWith(err error, code int) bool {
 	exit, ok := errors.AsType[*exec.ExitError](err)
-	return ok && exit.ExitCode() == handedOver
+	return ok && exit.ExitCode() == code
 }
 
 // killed says whether somebody killed a process, or the kernel did, for its memory.
@@ -262,6 +270,10 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 			<-ended
 			return errSecondSignal
 		case <-tick.C:
+			if h.unmounted != nil && !h.Connected() {
+				h.unmounted()
+				h.unmounted = nil
+			}
 			silent, gap := h.relay.Silent(), time.Since(looked) // in this order, so that a pause that ends in between is in the gap
 			if looked = looked.Add(gap); gap > pausedAfter || servers.Paused(procID) {
 				h.relay.Excuse(gap)
@@ -299,6 +311,9 @@ func (e Env) serveHeldCommand() *cli.Command {
 			err := e.serveHeld(c.Context, point, c.Args().Get(1), c.StringSlice("o"))
 			if errors.Is(err, errHandedOver) {
 				return cli.Exit("", handedOver)
+			}
+			if errors.Is(err, queue.ErrUnsent) {
+				return cli.Exit(err, leftUnsent)
 			}
 			return exit(err)
 		},

@@ -444,14 +444,14 @@ func (s *sourceMount) hold(ctx context.Context, e Env, defaults []string, ready 
 			return held, err
 		}
 		connection, leave := held.Connection, held.leave
+		held.unmounted = s.noteStopping // so that umount waits for the queue
 		held.ready, held.leave = announce, func() {
 			s.leftOpen = s.leftOpen || connection.Connected()
 			leave()
 		}
 		return held, nil
 	})
-	s.folder.Record.Stopping = true
-	s.save()
+	s.noteStopping()
 	if err != nil && s.starter != nil && s.folder.Record.Dev != "" {
 		err = fmt.Errorf("%w; see %s", err, s.folder.Log())
 	}
@@ -466,6 +466,11 @@ func (s *sourceMount) whereabouts(cluster bool) string {
 }
 
 // save writes the record. Nothing but messages depend on it by then.
+func (s *sourceMount) noteStopping() {
+	s.folder.Record.Stopping = true
+	s.save()
+}
+
 func (s *sourceMount) save() {
 	if err := s.folder.Save(); err != nil {
 		s.say("warning: %v", err)

@@ -29,6 +29,9 @@ const (
 // ErrNotQueued says that nothing has happened, and that the caller has to ask the masters.
 var ErrNotQueued = errors.New("the change is not queued")
 
+// ErrUnsent says that a mount has ended with changes in its queue that it has acknowledged.
+var ErrUnsent = errors.New("the masters lack changes of the mount; the next writable mount with the same drafts folder sends them")
+
 // Change is one of the queue's changes.
 type Change = clusterpb.QueuedChange
 

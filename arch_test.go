@@ -17,7 +17,7 @@ import (
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
 	".":                               {"conf", "roles", "shell", "ufs/s3", "ufs/scheme"},
-	"roles":                           {"internal/hidden", "internal/dropped", "internal/memory", "roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/activity", "hostcheck", "internal/ports", "internal/instant", "shell", "draft", "internal/kernel", "internal/queue"},
+	"roles":                           {"internal/hidden", "internal/dropped", "internal/memory", "roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "ufs/s3", "internal/pki", "internal/hostmode", "internal/activity", "hostcheck", "internal/ports", "internal/instant", "shell", "draft", "internal/kernel", "internal/queue"},
 	"roles/master":                    {"internal/hidden", "roles/internal/ownstate", "roles/internal/enroll", "roles/internal/backup", "roles/internal/offline", "internal/hits", "roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence", "internal/namesonly", "internal/grant", "internal/linkscope", "internal/portcheck"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki", "ufs/frozen"},
 	"roles/master/internal/writeback": {"internal/piggyback", "internal/uploads", "internal/extent", "metastore", "ufs", "wire", "secrets"},
@@ -44,7 +44,11 @@ var mayImport = map[string][]string{
 	"roles/apply":                     {"client", "conf", "manifest"},
 	"roles/csi":                       {"fuse", "wire", "ufs/frozen", "internal/bucketvolume"},
 	"roles/standalone":                {"conf", "secrets", "ufs", "fuse", "wire", "diskspace", "roles/internal/background", "internal/instant", "internal/shorthand"},
-	"roles/internal/job":              {"wire"},
+	"roles/internal/job":              {"wire", "roles/internal/launcher", "roles/internal/processes"},
+	"roles/internal/launcher":         {},
+	"roles/internal/processes":        {},
+	"roles/internal/covered":          {},
+	"roles/internal/s3env":            {},
 	"roles/internal/background":       {},
 	"roles/internal/guard":            {"fuse/mountinfo"},
 	"roles/systemd":                   {"roles/internal/guard", "roles/internal/units", "conf", "manifest", "internal/pki", "secrets"},

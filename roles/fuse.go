@@ -104,7 +104,7 @@ func (e Env) runFuse(ctx context.Context, mountpoint, root string, special mount
 		return err
 	}
 	if special == nil {
-		return e.holdMount(ctx, ownMount(mountpoint, root, raw))
+		return e.holdMount(ctx, ownMount(mountpoint, root, raw, nil))
 	}
 	return e.run(ctx, conf.RoleFuse, os.Stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		return withClient(ctx, cfg, log, func(fs *client.FS) (service, error) {

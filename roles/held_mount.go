@@ -143,11 +143,13 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 	}
 }
 
-// ownMount takes the mount that a process of the same service left, or mounts.
-func ownMount(mountpoint, root string, raw []string) func(context.Context, *conf.Conf, *slog.Logger) (heldMount, error) {
-	first := true // the descriptors of the service manager can be taken only once
+// ownMount takes the mount that a process which died has left in store, or mounts. A nil store is the service manager.
+func ownMount(mountpoint, root string, raw []string, store connectionStore) func(context.Context, *conf.Conf, *slog.Logger) (heldMount, error) {
+	if store == nil {
+		store = mountStore{notify.FromEnv(os.Getenv, os.Getpid()), strings.Join(append([]string{mountpoint, root}, raw...), "\x00")}
+	}
+	first := true // the descriptors can be taken only once
 	return func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (held heldMount, err error) {
-		store := mountStore{notify.FromEnv(os.Getenv, os.Getpid()), strings.Join(append([]string{mountpoint, root}, raw...), "\x00")}
 		var connection *fuse.Connection
 		if first {
 			connection, first = store.take(mountpoint), false

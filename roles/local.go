@@ -75,7 +75,6 @@ type local struct {
 	master    []string // -Dkey=value
 	workers   [][]string
 	proxy     bool                  // it has the master's properties
-	scope     string                // see [proxy.Options]
 	noMaster  bool                  // another host of the job has the master
 	mounts    int                   // child processes that share its memory
 	adjust    func(*master.Options) // sets what properties cannot say; may be nil
@@ -205,7 +204,7 @@ func (e Env) startLocal(ctx context.Context, l local, cfg *conf.Conf, log *slog.
 		}
 	}
 	if c.workers, err = e.localWorkers(ctx, l.workers, c.memory.Worker, log); err == nil && l.proxy {
-		c.proxy, _, c.proxyAt, err = startProxy(ctx, cfg, l.scope, c.memory.Proxy, log)
+		c.proxy, _, c.proxyAt, err = startProxy(ctx, cfg, c.memory.Proxy, log)
 	}
 	if err != nil {
 		return c, errors.Join(err, c.stop())

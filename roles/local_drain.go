@@ -14,7 +14,10 @@ import (
 // localFailingFor is how long changes may fail before the stop of `goosefs local` no longer waits for them.
 const localFailingFor = 10 * time.Second
 
-func localClient(cfg *conf.Conf) (*client.FS, error) {
+func localClient(cfg *conf.Conf) (*client.FS, error) { return localClientWithin(cfg, 0) }
+
+// localClientWithin is [localClient] for one that gives up on the masters after a time; 0 is the default.
+func localClientWithin(cfg *conf.Conf, retryFor time.Duration) (*client.FS, error) {
 	login, err := auth.LoginOf(cfg)
 	if err != nil {
 		return nil, err
@@ -23,7 +26,7 @@ func localClient(cfg *conf.Conf) (*client.FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.New(client.Config{Masters: cfg.MasterAddresses(), Network: n, Login: login})
+	return client.New(client.Config{Masters: cfg.MasterAddresses(), Network: n, Login: login, RetryFor: retryFor})
 }
 
 // drainLocal waits until the under file systems have all pending changes, or says what stays. A second signal ends the process.

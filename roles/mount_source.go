@@ -9,23 +9,17 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/draft"
-	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
 	"goosefs/internal/dropped"
 	"goosefs/internal/kernel"
-	"goosefs/internal/queue"
-	"goosefs/raftlog"
 	"goosefs/roles/master"
 	"goosefs/roles/standalone"
-	"goosefs/ufs/scheme"
 )
 
 // `goosefs mount` is the cluster of `goosefs local` and the holder of `goosefs fuse` in one process; a child serves the mount. They talk
@@ -49,13 +43,15 @@ type sourceMount struct {
 	alone    bool                             // its own cluster has no other host
 	quiet    bool                             // it does not announce the mount
 	starter  *standalone.Starter              // nil in the foreground
+	store    connectionStore                  // nil: the service manager
+	resumed  bool                             // the mount of a process that died is still there, with its open files and locks
 	parked   error                            // see [sourceMount.replayQueue]
 	leftOpen bool                             // files were still open when the mount ended
 }
 
 // runMount serves a request until it is unmounted, or the process is told to stop. Warnings and progress go to user.
 func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer, starter *standalone.Starter) error {
-	s := &sourceMount{Request: r, attached: "/", root: "/", alone: true, say: sayTo(user), starter: starter}
+	s := &sourceMount{Request: r, attached: "/", root: "/", alone: true, say: sayTo(user), starter: starter, resumed: os.Getenv("LISTEN_FDS") != ""}
 	e, cfg, err := s.probe(ctx, e, user)
 	if err != nil {
 		return err
@@ -119,7 +115,7 @@ func (s *sourceMount) planInCluster(ctx context.Context, e Env, cfg *conf.Conf) 
 		}
 	}
 	if cfg.String(draftsProperty) == "" && !strings.Contains(s.folder.Dir, "${") { // a property cannot have that
-		e.Properties = append(e.Properties, "-D"+draftsProperty+"="+clearDrafts(s.folder.Dir))
+		e.Properties = append(e.Properties, "-D"+draftsProperty+"="+clearDrafts(s.folder.Dir, s.resumed))
 	}
 	return e, nil
 }
@@ -155,75 +151,6 @@ func checkNesting(r standalone.Request) error {
 		return fmt.Errorf("the cache %s is inside of the source %s; name another folder by --cache", r.Cache, source)
 	}
 	return nil
-}
-
-// socketProperties connect the processes of a folder by Unix sockets.
-func socketProperties(dir string) []string {
-	return []string{socketsProperty + "=" + filepath.Join(dir, "sockets"), "goosefs.master.rpc.addresses=127.0.0.1:9200"}
-}
-
-// sourceProperties are those that the cluster and the mount in a folder have in common, and then those of the cluster alone. network says
-// how they reach each other.
-func sourceProperties(r standalone.Request, dir string, size int64, network []string) (common, cluster []string) {
-	common = append(slices.Clone(network), draftsProperty+"="+filepath.Join(dir, "drafts"), "goosefs.user.file.replication.durable=1")
-	interval := "-1"
-	switch {
-	case r.Refresh == standalone.AtOnce: // each lookup brings fresh attributes, so only fstat lags
-		interval = "1ms"
-		common = append(common, "goosefs.fuse.attribute.timeout=1s", "goosefs.fuse.entry.timeout=0ms")
-	case master.RefreshesInBackground(r.Refresh): // and notifies the mount of what has changed
-		interval = fmt.Sprintf("%dms", r.Refresh.Milliseconds())
-	case r.Refresh != standalone.Never: // the kernel believes the mount for one half, and the master its own knowledge for the other
-		interval = fmt.Sprintf("%dms", r.Refresh.Milliseconds()/2)
-		common = append(common, "goosefs.fuse.attribute.timeout="+interval, "goosefs.fuse.entry.timeout="+interval)
-	}
-	return common, []string{
-		"goosefs.user.file.metadata.sync.interval=" + interval,
-		"goosefs.worker.tieredstore.level0.dirs.quota=" + conf.FormatSize(size),
-	}
-}
-
-// plan prepares the folder, and returns the plan of its cluster, and the Env of the mount's holder.
-func (s *sourceMount) plan(e Env, network []string) (l local, holder Env, err error) {
-	dir, err := plainPath("--cache", s.folder.Dir)
-	if err != nil {
-		return l, e, err
-	}
-	common, own := sourceProperties(s.Request, dir, cmp.Or(s.Size, s.folder.Size()), network)
-	if s.alone {
-		common = append(common, queueProperty+"="+s.queueDir())
-	}
-	if segment, small := s.folder.JournalSegment(); small {
-		raftlog.SetSegmentBytes(segment)
-		own = append(own, "goosefs.master.journal.space.reserved="+conf.FormatSize(2*segment))
-	}
-	if l, err = newLocal(dir, nil, 1, slices.Concat(common, own, s.Properties)); err != nil {
-		return l, e, err
-	}
-	// The options are not those of the mount in the namespace: its journal would keep the secrets, and use them after they have changed.
-	l.adjust = func(o *master.Options) {
-		o.RootUFS, o.RootReadOnly, o.UFSOptions = s.Source, !s.Writable, s.options
-		o.NewMountsOnly, o.SyncAtStart = !mountIsKept(), true
-		if s.attached != "/" {
-			o.RootUFS, o.RootReadOnly = "", false
-		}
-	}
-	if err := prepareFolder(dir, common); err != nil {
-		return l, e, err
-	}
-	if draft.CheckDir("") != nil { // the worker buffers parts of uploads in TMPDIR
-		os.Setenv("TMPDIR", filepath.Join(dir, "drafts"))
-	}
-	holder = e
-	holder.Properties = []string{"-D" + spaceProperty + "=" + spaceOf(s.Source)}
-	for _, p := range slices.Concat(common, s.Properties) { // every user can read the child's arguments
-		p = strings.TrimPrefix(p, "-D")
-		if name, _, _ := strings.Cut(p, "="); strings.HasPrefix(name, "goosefs.") && !strings.HasPrefix(name, "goosefs.underfs.") && !conf.IsSecret(name) {
-			holder.Properties = append(holder.Properties, "-D"+p)
-		}
-	}
-	l.mounts = 1
-	return l, holder, nil
 }
 
 // serve runs the cluster and the mount.
@@ -267,37 +194,6 @@ func (s *sourceMount) serve(ctx context.Context, e Env) error {
 		}
 		return service{ready: func() {}, ended: ended, err: wait, stop: wait, does: duty{alive: c.master.Alive}, pages: c.pages(), master: c.master}, nil
 	})
-}
-
-// spaceOf returns what df shows for a source. The size of the cache is no limit, because stored data is evicted.
-func spaceOf(source string) string {
-	folder := scheme.Folder(source)
-	if folder == "" || strings.Contains(folder, "${") { // a property cannot have that
-		return fuse.UnlimitedSpace
-	}
-	return folder
-}
-
-// mountIsKept says whether systemd has kept the mount of a process that died, with its open files and locks.
-func mountIsKept() bool { return os.Getenv("LISTEN_FDS") != "" }
-
-// clearDrafts returns the drafts folder of a mount's folder, without the files that a killed mount had open: their writers were never
-// told that they are stored.
-func clearDrafts(dir string) string {
-	drafts := filepath.Join(dir, "drafts")
-	left, _ := os.ReadDir(drafts)
-	for _, e := range left {
-		if !mountIsKept() && !queue.Keeps(e.Name()) {
-			os.RemoveAll(filepath.Join(drafts, e.Name())) // what stays costs only space
-		}
-	}
-	return drafts
-}
-
-// prepareFolder makes the drafts folder, and writes the properties by which commands reach the cluster.
-func prepareFolder(dir string, properties []string) error {
-	text := strings.ReplaceAll(strings.Join(properties, "\n"), `\`, `\\`) + "\n"
-	return errors.Join(os.MkdirAll(clearDrafts(dir), 0o700), os.WriteFile(filepath.Join(dir, conf.SiteFile), []byte(text), 0o600))
 }
 
 // setAccess lets the cluster change the source only if the mount is writable, or an earlier one has left changes.
@@ -427,7 +323,7 @@ func (s *sourceMount) hold(ctx context.Context, e Env, defaults []string, ready 
 		}
 		s.say("mounting through FUSE, because the snapshot's image cannot be mounted: %v", err)
 	}
-	mount := ownMount(s.Point, s.root, slices.Concat(defaults, []string{standalone.Escape("fsname=" + s.Shown())}, s.Fuse))
+	mount := ownMount(s.Point, s.root, slices.Concat(defaults, []string{standalone.Escape("fsname=" + s.Shown())}, s.Fuse), s.store)
 	err := e.holdMount(ctx, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (heldMount, error) {
 		waits := time.AfterFunc(masterSilent, func() {
 			if cluster && s.starter != nil { // the log says it in the foreground
@@ -465,54 +361,14 @@ func (s *sourceMount) whereabouts(cluster bool) string {
 	return fmt.Sprintf("up to %s are cached in %s", conf.FormatSize(cmp.Or(s.Size, s.folder.Size())), s.folder.Dir)
 }
 
-// save writes the record. Nothing but messages depend on it by then.
 func (s *sourceMount) noteStopping() {
 	s.folder.Record.Stopping = true
 	s.save()
 }
 
+// save writes the record. Nothing but messages depend on it by then.
 func (s *sourceMount) save() {
 	if err := s.folder.Save(); err != nil {
 		s.say("warning: %v", err)
 	}
-}
-
-// flushSource waits for the pending changes of the mount that runs in a folder.
-func flushSource(ctx context.Context, dir string, say func(format string, args ...any)) error {
-	masters, err := Env{}.OpenFolder(dir)
-	if err != nil {
-		return err
-	}
-	defer masters.Close()
-	if err := masters.Drain(ctx, "/", localFailingFor, client.ProgressLines(say)); err != nil {
-		return err
-	}
-	warning, err := unstoredWarning(ctx, masters)
-	if warning != "" {
-		say("%s", warning)
-	}
-	if err != nil {
-		return err
-	}
-	files, err := masters.Dropped(ctx, dropped.Query{Path: "/"})
-	return cmp.Or(err, droppedError(files, "/", ""))
-}
-
-// unstoredWarning says what the source of a mount cannot hold; it is empty if the source has all.
-func unstoredWarning(ctx context.Context, masters *client.FS) (string, error) {
-	lacking, err := masters.Unstored(ctx, "/")
-	return describeUnstored(lacking), err
-}
-
-// describeUnstored returns a warning for each kind of entry that a source lacks, one on a line.
-func describeUnstored(lacking client.Unstored) string {
-	var lines []string
-	if only := lacking.CacheOnly; only.Files > 0 {
-		lines = append(lines, fmt.Sprintf("warning: the source lacks %s with the write type MUST_CACHE, such as %q; the mount's folder has the only copy",
-			counted(int(only.Files), "file"), only.Example))
-	}
-	if lacking.String() != "" {
-		lines = append(lines, fmt.Sprintf("warning: the source lacks %s; other hosts will not see them", lacking))
-	}
-	return strings.Join(lines, "\n")
 }

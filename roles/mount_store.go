@@ -10,7 +10,14 @@ import (
 	"goosefs/roles/notify"
 )
 
-// mountStore keeps the connection of a mount with the service manager, so that it outlives the process that holds it.
+// connectionStore keeps the connection of a mount, so that it outlives the process that holds it.
+type connectionStore interface {
+	take(mountpoint string) *fuse.Connection // nil: there is none that can be served
+	put(*fuse.Connection) error
+	drop()
+}
+
+// mountStore keeps a connection with the service manager.
 type mountStore struct {
 	manager notify.Manager
 	mount   string // says what is mounted where, and how

@@ -43,7 +43,7 @@ func (e Env) proxyCommand() *cli.Command {
 func (e Env) runProxy(ctx context.Context) error {
 	return e.run(ctx, conf.RoleProxy, os.Stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		paceGC(ctx, gcPercent)
-		p, own, address, err := startProxy(ctx, cfg, "", wholeMemory(cfg), log)
+		p, own, address, err := startProxy(ctx, cfg, wholeMemory(cfg), log)
 		if err != nil {
 			return service{}, err
 		}
@@ -64,7 +64,7 @@ func (e Env) runProxy(ctx context.Context) error {
 }
 
 // startProxy starts a proxy, and says how it calls the cluster and where it listens.
-func startProxy(ctx context.Context, cfg *conf.Conf, scope string, share memory.Share, log *slog.Logger) (*proxy.Proxy, client.Config, net.Addr, error) {
+func startProxy(ctx context.Context, cfg *conf.Conf, share memory.Share, log *slog.Logger) (*proxy.Proxy, client.Config, net.Addr, error) {
 	tcp := wire.TCP{Hosts: cfg.HostTable()}
 	secured, err := serverNetwork(ctx, cfg, tcp, pki.Worker, log)
 	if err != nil {
@@ -79,7 +79,7 @@ func startProxy(ctx context.Context, cfg *conf.Conf, scope string, share memory.
 	if err != nil {
 		return nil, own, nil, err
 	}
-	o.Scope, o.Writes, o.Client.ReadAheadTotal = scope, configuredWrites(cfg), share.ProxyReadAhead()
+	o.Writes, o.Client.ReadAheadTotal = configuredWrites(cfg), share.ProxyReadAhead()
 	l, err := tcp.Listen(proxy.Address(cfg))
 	if errors.Is(err, syscall.EADDRINUSE) {
 		err = fmt.Errorf("%s is in use: is another goosefs proxy running here? Stop it or choose another goosefs.proxy.web.port: %w", proxy.Address(cfg), syscall.EADDRINUSE)

@@ -10,26 +10,50 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"time"
 
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/internal/ports"
 	"goosefs/roles/standalone"
 	"goosefs/wire"
-	"goosefs/wire/auth"
 )
+
+// masterGoneAfter is how long a host tries to reach the job's master. No other takes its place, and a launcher may be waiting to restart the job.
+const masterGoneAfter = 10 * time.Second
 
 // masterInfo is what the master's host gives the others.
 type masterInfo struct {
 	Address     string
 	Master      standalone.Master
 	Root, Image string // see sourceMount
-	Key         client.AccessKey
+}
+
+// journal is what a host has for the role of master.
+type journal struct {
+	Pending bool      // changes of an earlier run
+	Written time.Time // zero: it has none that caches belong to
+}
+
+// chooseMaster returns the host whose journal has pending changes, or else the newest one. A worker that joins another journal than its last
+// loses its cache.
+func chooseMaster(journals []journal) (host int) {
+	for i, j := range journals {
+		if best := journals[host]; j.Pending && !best.Pending || j.Pending == best.Pending && j.Written.After(best.Written) {
+			host = i
+		}
+	}
+	return host
 }
 
 func (h *jobHost) takeFolder(ctx context.Context) (err error) {
-	if h.folder, err = standalone.Take(ctx, h.Request, h.identity, h.say); err != nil {
-		return err
+	if h.succession.resumes() {
+		h.folder, err = standalone.TakeAgain(ctx, h.succession.Folder, h.Request)
+	} else {
+		h.folder, err = standalone.Take(ctx, h.Request, h.identity, h.say)
+	}
+	if err != nil {
+		return h.explainOccupied(err)
 	}
 	h.atEnd(h.folder.Close)
 	return h.folder.TakeOutput()
@@ -72,13 +96,13 @@ func (h *jobHost) startMaster(ctx context.Context, e Env) (info masterInfo, err 
 	}
 	cluster, err := h.masters.Cluster(ctx)
 	host, _ := os.Hostname()
-	info.Master, info.Root, info.Image, info.Key = standalone.Master{Cluster: cluster.ID, Host: host}, h.root, h.image, h.key
+	info.Master, info.Root, info.Image = standalone.Master{Cluster: cluster.ID, Host: host}, h.root, h.image
 	return info, err
 }
 
 // startWorker starts the worker of a host without the master.
 func (h *jobHost) startWorker(ctx context.Context, e Env, info masterInfo) error {
-	h.Master, h.root, h.image, h.key = info.Master, info.Root, info.Image, info.Key
+	h.Master, h.root, h.image = info.Master, info.Root, info.Image
 	_, err := h.startCluster(ctx, e, info.Address)
 	return err
 }
@@ -97,7 +121,7 @@ func (h *jobHost) startCluster(ctx context.Context, e Env, masterAddress string)
 		return "", err
 	}
 	if l.noMaster = masterAddress != ""; h.request.S3Path != "" {
-		l.proxy, l.scope, l.mounts = true, h.request.S3Path, 0
+		l.mounts = 0
 	}
 	e.Properties = l.master
 	cfg, err := e.load(conf.RoleMaster, io.Discard)
@@ -117,7 +141,11 @@ func (h *jobHost) startCluster(ctx context.Context, e Env, masterAddress string)
 	})
 	h.holder = holder
 	h.holder.Properties = append(holder.Properties, fmt.Sprintf("-D%s=%d", memoryProperty, h.cluster.memory.Mount))
-	if h.masters, err = localClient(cfg); err != nil {
+	var retryFor time.Duration
+	if l.noMaster {
+		retryFor = masterGoneAfter
+	}
+	if h.masters, err = localClientWithin(cfg, retryFor); err != nil {
 		return "", err
 	}
 	h.atEnd(func() { h.masters.Close() })
@@ -134,13 +162,10 @@ func (h *jobHost) networkProperties(masterAddress string) ([]string, error) {
 		}
 		return port
 	}
-	var properties []string
-	if h.request.S3Path != "" {
-		properties = append(properties, "goosefs.proxy.web.port="+strconv.Itoa(port()))
-	}
 	if h.group.Address == "" {
-		return append(properties, socketProperties(h.folder.Dir)...), failed
+		return socketProperties(h.folder.Dir), nil
 	}
+	var properties []string
 	secrets, own := filepath.Join(h.folder.Dir, "job"), h.group.Address
 	token := filepath.Join(secrets, "token")
 	h.atEnd(func() { os.RemoveAll(secrets) })
@@ -157,7 +182,7 @@ func (h *jobHost) networkProperties(masterAddress string) ([]string, error) {
 	properties = append(properties,
 		"goosefs.master.rpc.addresses="+masterAddress,
 		"goosefs.worker.hostname="+own, "goosefs.worker.rpc.port="+strconv.Itoa(port()), "goosefs.user.hostname="+own,
-		"goosefs.locality.node=job-host-"+strconv.Itoa(h.request.Placement.Host), // hosts may be containers of one machine
+		"goosefs.locality.node=job-host-"+strconv.Itoa(h.group.Host), // hosts may be containers of one machine
 		tokenFileProperty+"="+token, tlsFolderProperty+"="+filepath.Join(secrets, "tls"),
 		"goosefs.security.authentication.kernel.enabled=false", // which would admit the other users of this host
 		"goosefs.master.web.port=0", "goosefs.worker.web.port=0",
@@ -165,23 +190,13 @@ func (h *jobHost) networkProperties(masterAddress string) ([]string, error) {
 	return properties, failed
 }
 
-// prepareBucket attaches the source where S3 clients look for it, and replaces the access keys of earlier runs.
+// prepareBucket attaches the source where S3 clients look for it.
 func (h *jobHost) prepareBucket(ctx context.Context) error {
 	mounts, err := h.masters.Mounts(ctx)
 	if err == nil && !slices.ContainsFunc(mounts, func(m client.MountPoint) bool { return m.Path == h.attached }) {
 		if err = h.masters.Mkdir(ctx, path.Dir(h.attached), client.MkdirOptions{Recursive: true, AllowExists: true}); err == nil {
 			err = h.masters.Mount(ctx, h.attached, h.Source, client.MountOptions{ReadOnly: !h.Writable})
 		}
-	}
-	if err != nil {
-		return err
-	}
-	old, err := h.masters.AccessKeys(ctx)
-	for _, key := range old {
-		err = errors.Join(err, h.masters.RevokeAccessKey(ctx, key.ID))
-	}
-	if err == nil {
-		h.key, err = h.masters.IssueAccessKey(ctx, auth.ProcessUser())
 	}
 	return err
 }

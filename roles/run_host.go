@@ -13,7 +13,6 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/dropped"
 	"goosefs/internal/pki"
 	"goosefs/roles/internal/job"
 )
@@ -23,59 +22,64 @@ const (
 	abandonWithin = 3 * time.Second
 	// reportWithin is how long a host that cannot start waits for the others, to give them the reason.
 	reportWithin = 10 * time.Second
-	// runFailingFor is how long changes may fail at the end of a job. Its disks may be wiped afterwards, so it waits longer than a mount.
-	runFailingFor = 30 * time.Second
-	// hurryEvery is the time between two flushes after a signal to stop.
-	hurryEvery = 200 * time.Millisecond
-	// quietFor is how long a host waits for the programs of others before it says so.
-	quietFor = 10 * time.Second
+	// startWithin is how long all hosts may take to start once they have met. Each step has a shorter limit, but a host may hang.
+	startWithin = 10 * time.Minute
 )
 
-// jobHost is one host's part of the cache of goosefs run: a worker, a mount or a proxy, and on one of the hosts the master. It is the
-// cluster of goosefs mount, which a job of several hosts connects by TLS instead of Unix sockets.
+// jobHost is one host's part of the cache of goosefs run: a worker, a mount unless it is for --s3, and on one of the hosts the master. It is
+// the cluster of goosefs mount, which a job of several hosts connects by TLS instead of Unix sockets.
 //
 // All hosts take the same steps, each of which ends with a [job.Exchange]:
 //
-//  1. They choose the master's host: one whose journal has pending changes of an earlier run, or else the first.
+//  1. They choose the master's host.
 //  2. That host starts the master.
 //  3. The others start their workers.
-//  4. Each mounts, or has its proxy ready. Only then do programs start, so every reader sees all workers.
-//  5. Each waits for its programs, and unmounts.
-//  6. The master's host waits until the source has all changes. Then all stop.
+//  4. Each mounts. Only then do programs start, so every reader sees all workers.
+//  5. They wait for all programs, and until the source has what those have written ([job.Host.Run]). Then each unmounts.
+//  6. The master's host waits for the changes that came with that. Then all stop.
 type jobHost struct {
 	*sourceMount
-	request runRequest
-	tasks   *job.Host
-	group   *job.Group
+	request    runRequest
+	tasks      *job.Host
+	group      *job.Group
+	succession *succession
 
-	masterHost int
-	cluster    localCluster
-	masters    *client.FS
-	holder     Env
-	key        client.AccessKey // of S3 clients
-	cleanups   []func()
+	masterHost    int
+	cluster       localCluster
+	masters       *client.FS
+	holder        Env
+	patience      time.Duration // see [job.Offer]
+	parkedAtStart error         // [sourceMount.parked] when the programs may start
+	stuck         bool          // the latest flush of step 5 has failed
+	cleanups      []func()
 }
 
 // serveTasks is the life of a host's server.
-func (e Env) serveTasks(listener net.Listener, r runRequest) error {
-	ctx, tasks := job.Serve(listener, r.Placement.Tasks, r.JoinTimeout)
+func (e Env) serveTasks(listener net.Listener, r runRequest, s *succession) error {
+	ctx, tasks := job.Serve(listener, r.Task, cmp.Or(r.Mount.Point, r.Mount.Shown()))
 	context.AfterFunc(ctx, func() { time.AfterFunc(abandonWithin, func() { os.Exit(1) }) })
-	h := &jobHost{request: r, tasks: tasks}
-	h.sourceMount = &sourceMount{Request: r.Mount, attached: "/", root: "/", say: tasks.Say, quiet: r.Placement.Host > 0}
-	err := h.start(ctx, e)
-	if err == nil {
-		err = h.serve(ctx)
+	tasks.AwaitStarter()
+	h := &jobHost{request: r, tasks: tasks, succession: s}
+	h.sourceMount = &sourceMount{Request: r.Mount, attached: "/", root: "/", say: tasks.Say, store: s, resumed: s.resumes()}
+	limit := r.Task.Timeout + startWithin
+	late := time.AfterFunc(limit, func() {
+		tasks.Finish(fmt.Errorf("the cache has not started within %s; see mount.log below %s on each host", limit, r.Mount.Cache))
+		os.Exit(1)
+	})
+	offered, err := h.start(ctx, e)
+	if late.Stop(); err == nil {
+		err = h.serve(ctx, offered)
 	}
 	for _, cleanup := range slices.Backward(h.cleanups) {
 		cleanup()
 	}
-	tasks.Finish(ctx, err)
+	tasks.Finish(err)
 	return err
 }
 
 func (h *jobHost) atEnd(cleanup func()) { h.cleanups = append(h.cleanups, cleanup) }
 
-func (h *jobHost) hasMaster() bool { return h.masterHost == h.request.Placement.Host }
+func (h *jobHost) hasMaster() bool { return h.masterHost == h.group.Host }
 
 // Write passes warnings about the configuration to the user.
 func (h *jobHost) Write(line []byte) (int, error) {
@@ -83,31 +87,51 @@ func (h *jobHost) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// start takes the steps up to the start of all workers.
-func (h *jobHost) start(ctx context.Context, e Env) error {
+// start takes the steps up to the start of the programs.
+func (h *jobHost) start(ctx context.Context, e Env) (offered, error) {
+	stop := job.Announce(h.say, "waiting for %s to answer", h.Shown())
 	e, cfg, failure := h.probeSource(ctx, e)
-	o := job.Options{Placement: h.request.Placement, Name: fmt.Sprint(h.Source, h.Writable, h.request.S3Path), Dir: h.request.JobDir,
-		Token: pki.NewClusterToken(), Timeout: h.request.JoinTimeout}
-	_, _, inCluster := h.Cluster()
-	if inCluster { // which is the one cache already
-		o.Placement, h.masterHost = job.Alone(), h.request.Placement.Host
-	}
+	stop()
+	o := job.Options{Placement: h.request.Task.Placement, Meeting: h.request.Task.Meeting, Token: pki.NewClusterToken(), Slots: h.tasks.Slots(), Say: h.say}
 	if failure != nil {
 		o.Timeout = min(o.Timeout, reportWithin)
 	}
 	var err error
 	if h.group, err = job.Join(ctx, o); err != nil {
-		return cmp.Or(failure, err)
+		return nil, cmp.Or(failure, err)
 	}
 	h.atEnd(h.group.Close)
-	pending, err := job.Exchange(ctx, h.group, failure == nil && h.HasPending(h.identity), failure)
-	switch {
-	case err != nil:
-		return err
-	case inCluster:
-		return h.openCluster(ctx, e, cfg)
+	var own journal
+	if failure == nil {
+		own = journal{h.HasPending(h.identity), h.JournalTime(h.identity)}
 	}
-	h.masterHost, h.alone = max(slices.Index(pending, true), 0), len(pending) == 1
+	journals, err := job.Exchange(ctx, h.group, own, failure)
+	if err != nil {
+		return nil, err
+	}
+	defer job.Announce(h.say, "waiting for the cache of %s to start", h.Shown())()
+	h.patience, h.quiet = cfg.Duration(unmountProperty), h.group.Host > 0 || h.resumed
+	if _, _, inCluster := h.Cluster(); inCluster {
+		err = h.openCluster(ctx, e, cfg)
+	} else {
+		h.masterHost, h.alone = chooseMaster(journals), len(journals) == 1
+		err = h.startRoles(ctx, e)
+	}
+	if err != nil {
+		return nil, err
+	}
+	pendingBefore := h.folder.Record.Pending
+	offered, err := h.offer(ctx)
+	if err = h.barrier(ctx, err); err != nil {
+		offered.withdraw()
+		h.folder.Record.Pending = pendingBefore || h.resumed // no program has run
+		h.save()
+	}
+	return offered, err
+}
+
+// startRoles starts the master, and then the workers of the other hosts.
+func (h *jobHost) startRoles(ctx context.Context, e Env) (err error) {
 	var own masterInfo
 	if h.hasMaster() {
 		own, err = h.startMaster(ctx, e)
@@ -127,7 +151,7 @@ func (h *jobHost) start(ctx context.Context, e Env) error {
 
 // probeSource is [sourceMount.probe]. All hosts would give the same warnings, and make the same trial write, so only the first does.
 func (h *jobHost) probeSource(ctx context.Context, e Env) (Env, *conf.Conf, error) {
-	if h.quiet {
+	if p := h.request.Task.Placement; p.Slot > 0 && !p.ByRank || h.resumed {
 		defer func(say func(string, ...any), writable bool) { h.say, h.Writable = say, writable }(h.say, h.Writable)
 		h.say, h.Writable = func(string, ...any) {}, false
 	}
@@ -144,124 +168,48 @@ func (h *jobHost) barrier(ctx context.Context, err error) error {
 }
 
 // serve takes the remaining steps.
-func (h *jobHost) serve(ctx context.Context) error {
-	pendingBefore := h.folder.Record.Pending
-	endpoint, withdraw, err := h.offer(ctx)
-	if err = h.barrier(ctx, err); err != nil {
-		withdraw()
-		h.folder.Record.Pending = pendingBefore // no program has run
-		h.save()
-		return err
+func (h *jobHost) serve(ctx context.Context, offered offered) error {
+	if n := len(h.group.Hosts); n > 1 && h.hasMaster() {
+		h.say("%d hosts share one cache; its master is on %s", n, h.group.Hosts[h.masterHost])
 	}
-	if n := len(h.request.Placement.Hosts); n > 1 && h.cluster.master != nil {
-		h.say("%d hosts share one cache; its master is on %s", n, h.request.Placement.Hosts[h.masterHost])
+	h.parkedAtStart = h.parked
+	mayBePending := h.Writable || h.folder.Record.Pending
+	flush := func(say func(string, ...any)) error {
+		if !mayBePending {
+			return nil
+		}
+		return h.flush(ctx, runFailingFor, progressAfterASecond(say))
 	}
-	hurrying, stop := context.WithCancel(ctx)
+	service := job.Service{
+		Offer: job.Offer{Folder: h.folder.Dir, Patience: h.patience},
+		Flush: func(say func(string, ...any)) error {
+			err := flush(say)
+			if err == nil {
+				err = h.checkLoss(ctx)
+			}
+			return errors.Join(err, offered.check())
+		},
+		Settle: func() {
+			offered.awaitWriters(ctx)
+			h.stuck = flush(h.say) != nil
+		},
+	}
+	running, stop := context.WithCancel(ctx)
 	defer stop()
-	go h.hurry(hurrying)
-	h.tasks.Run(ctx, endpoint, h.programVariables(), func() error { return errors.Join(h.flush(ctx, nil), h.checkWrites(ctx)) })
-	failure := withdraw()
-	waits := time.AfterFunc(quietFor, func() { h.say("this host's programs have ended; it stays for the other hosts") })
-	if err := h.barrier(ctx, nil); err != nil {
-		h.say("warning: %v", err)
+	if h.replaceable() {
+		service.Handover, service.Files = h.succession.handover(h.folder.Dir)
+		go h.reportLosses(running)
 	}
-	waits.Stop()
+	go h.hurry(running)
+	h.tasks.Run(h.group, service)
+	defer job.Announce(h.say, "waiting until the cache has ended")()
+	failure := offered.withdraw()
+	h.barrier(ctx, nil) // Run has warned of hosts that have left, and the next step fails without the master's
 	return errors.Join(failure, h.store(ctx))
 }
 
-// hurry has the source take all changes without their usual delay, from the first signal to stop until ctx ends.
-func (h *jobHost) hurry(ctx context.Context) {
-	for next := h.tasks.Stopping(); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-next:
-		}
-		// A flush waits only for the changes before it, so later ones need the next. The last step reports failures.
-		flushing, cancel := context.WithTimeout(ctx, hurryEvery)
-		h.flush(flushing, nil)
-		<-flushing.Done()
-		cancel()
-	}
-}
-
-// flush waits until the source has what was written so far. progress may be nil.
-func (h *jobHost) flush(ctx context.Context, progress func(client.Backlog)) error {
-	_, path, inCluster := h.Cluster()
-	switch {
-	case !inCluster:
-		return withJobRemedy(h.masters.Drain(ctx, "/", runFailingFor, progress))
-	case h.Writable:
-		return h.masters.Drain(ctx, path, runFailingFor, progress)
-	}
-	return nil
-}
-
-// checkWrites fails if a mount has dropped writes in the job's directory.
-func (h *jobHost) checkWrites(ctx context.Context) error {
-	if !h.Writable {
-		return nil
-	}
-	return h.checkDropped(ctx, h.masters, dropped.Query{Path: h.root})
-}
-
-// store is the last step. It clears the folder's record only if the master's host has said that nothing is pending.
-func (h *jobHost) store(ctx context.Context) error {
-	type outcome struct {
-		Stored  bool
-		Failure string
-		Dropped string // which does not keep the folder's changes pending
-	}
-	var own outcome
-	if h.hasMaster() {
-		err := h.drain(ctx)
-		if own.Stored = err == nil; err != nil {
-			own.Failure = err.Error()
-		}
-		if err := errors.Join(h.checkWrites(ctx), h.parked); err != nil {
-			own.Dropped = err.Error()
-		}
-	}
-	all, err := job.Exchange(ctx, h.group, own, nil)
-	if !h.hasMaster() {
-		own = all[h.masterHost]
-	}
-	if own.Failure != "" {
-		err = errors.New(own.Failure)
-	}
-	record := &h.folder.Record
-	record.Pending, record.Stopping = record.Pending && !own.Stored, true
-	h.save()
-	switch _, _, inCluster := h.Cluster(); {
-	case inCluster:
-	case record.Pending:
-		err = fmt.Errorf("changes may not have reached %s: %w\nKeep %s: the next run on these hosts goes on with them", h.Shown(), err, h.folder.Dir)
-	default:
-		err = nil
-	}
-	if own.Dropped != "" {
-		err = errors.Join(err, errors.New(own.Dropped))
-	}
-	return err
-}
-
-// drain waits for all pending changes, and warns of what the source cannot hold.
-func (h *jobHost) drain(ctx context.Context) error {
-	if err := h.replayQueue(ctx, h.masters); err != nil {
-		return err
-	}
-	began, lines := time.Now(), client.ProgressLines(h.say)
-	err := h.flush(ctx, func(left client.Backlog) {
-		if time.Since(began) > time.Second {
-			lines(left)
-		}
-	})
-	if err != nil || !h.folder.Record.Pending {
-		return err
-	}
-	warning, err := unstoredWarning(ctx, h.masters)
-	if warning != "" {
-		h.say("%s", warning)
-	}
-	return err
+// replaceable reports whether a successor could go on where this server is killed. It would have no other hosts, and show the source as it
+// is by then.
+func (h *jobHost) replaceable() bool {
+	return len(h.group.Hosts) == 1 && !h.Frozen() && len(h.identity.Pins) == 0 && (h.Point == "" || h.succession.hasConnection())
 }

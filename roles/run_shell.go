@@ -8,6 +8,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/roles/standalone"
 )
 
 // The variables by which goosefs fs, as the program of goosefs run, finds the job's cluster. GOOSEFS_CONF_DIR would also reconfigure the
@@ -17,12 +18,12 @@ const (
 	runConfVariable   = "GOOSEFS_RUN_CONF"   // [clusterVariables] when the program started
 )
 
-// programVariables returns the variables that only the host's server knows. The mount of another cluster hides the folder of an outer run.
-func (h *jobHost) programVariables() []string {
-	if _, _, inCluster := h.Cluster(); inCluster {
-		return []string{runFolderVariable + "="}
+// folderVariable names the folder of a run's cache for its program. The mount of another cluster hides the folder of an outer run.
+func folderVariable(r standalone.Request, folder string) string {
+	if _, _, inCluster := r.Cluster(); inCluster {
+		folder = ""
 	}
-	return []string{runFolderVariable + "=" + h.folder.Dir}
+	return runFolderVariable + "=" + folder
 }
 
 // clusterVariables returns the values of the variables that choose a cluster.
@@ -58,7 +59,7 @@ func withJobRemedy(err error) error {
 	left := stuck.Left.Total()
 	reason, _, _ := strings.Cut(left.Reason, ": to choose one, run ")
 	return fmt.Errorf(`%d of %d pending changes are parked: %s
-To decide them, repeat this goosefs run with one of these programs after --:
+To decide them, repeat this goosefs run, for this source alone, with one of these programs after --:
     goosefs fs resolve                    # lists them
     goosefs fs resolve --keep goosefs /   # carries them out; the source's versions are lost
     goosefs fs resolve --keep store /     # drops them; the job's versions are lost`, left.Parked, left.Changes, reason)

@@ -31,7 +31,7 @@ func (e Env) startSource(ctx context.Context, r standalone.Request) (c localClus
 	common, own := sourceProperties(r, r.Cache, cacheSize, socketProperties(r.Cache))
 	l, err := newLocal(r.Cache, nil, 1, slices.Concat(common, own, e.Properties))
 	if err == nil {
-		err = prepareFolder(r.Cache, common)
+		err = prepareFolder(r.Cache, common, false)
 	}
 	if err != nil {
 		return c, err

@@ -4,6 +4,7 @@ import (
 	"encoding/xml"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -32,11 +33,12 @@ func (q *request) listBuckets() error {
 	}
 	answer := listBucketsResult{Owner: ownerOf(q.user), Prefix: q.query.Get("prefix")}
 	listed := &answer.Buckets.Bucket
-	for info, err := range q.fs.List(q.ctx, "/", client.StatOptions{}) {
-		if err != nil {
-			return err
-		}
-		if !info.Dir || info.Name[0] == '.' || !strings.HasPrefix(info.Name, answer.Prefix) || info.Name <= q.query.Get("continuation-token") {
+	top, err := q.topDirectories()
+	if err != nil {
+		return err
+	}
+	for _, info := range top {
+		if info.Name[0] == '.' || !strings.HasPrefix(info.Name, answer.Prefix) || info.Name <= q.query.Get("continuation-token") {
 			continue
 		}
 		if len(*listed) == int(most) {
@@ -47,6 +49,22 @@ func (q *request) listBuckets() error {
 	}
 	q.send(http.StatusOK, answer)
 	return nil
+}
+
+// topDirectories returns those of / in all sources, sorted by name.
+func (q *request) topDirectories() (top []client.Info, err error) {
+	for _, s := range q.sources {
+		for info, err := range s.fs.List(q.ctx, "/", client.StatOptions{}) {
+			if err != nil {
+				return nil, err
+			}
+			if info.Dir {
+				top = append(top, info)
+			}
+		}
+	}
+	slices.SortStableFunc(top, func(a, b client.Info) int { return strings.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(top, func(a, b client.Info) bool { return a.Name == b.Name }), nil
 }
 
 func (q *request) headBucket() error {

@@ -84,9 +84,9 @@ func descriptionOfCopy(h http.Header, source *clusterpb.ObjectDescription, itsel
 	return d, nil
 }
 
-// copyBytes answers with the result of use, which gets a span of a file as a body.
-func (q *request) copyBytes(info client.Info, s span, use func(*body) (copyResult, error)) error {
-	file := q.fs.OpenChecked(info)
+// copyBytes answers with the result of use, which gets a span of an object as a body.
+func (q *request) copyBytes(from object, info client.Info, s span, use func(*body) (copyResult, error)) error {
+	file := q.about(from).fs.OpenChecked(info)
 	defer file.Close()
 	b, err := newBody(io.NewSectionReader(fileAt{q.ctx, file}, s.offset, s.length), s.length)
 	if err != nil {
@@ -107,7 +107,7 @@ func (q *request) copyObject() error {
 	if err != nil {
 		return err
 	}
-	info, old, err := q.present(from)
+	info, old, err := q.about(from).present(from)
 	if err == nil {
 		err = q.checkSource(info)
 	}
@@ -125,7 +125,7 @@ func (q *request) copyObject() error {
 	if inherited, known := checksum.Parse(old.GetChecksumAlgorithm()); known && algorithm == "" {
 		algorithm = inherited
 	}
-	return q.copyBytes(info, span{length: info.Length}, func(b *body) (copyResult, error) {
+	return q.copyBytes(from, info, span{length: info.Length}, func(b *body) (copyResult, error) {
 		b.keep(algorithm)
 		modified, err := q.put(b, d)
 		return copied("CopyObjectResult", d, modified), err
@@ -137,7 +137,7 @@ func (q *request) uploadPartCopy() error {
 	if err != nil {
 		return err
 	}
-	info, err := q.stat(from, true)
+	info, err := q.about(from).stat(from, true)
 	if err == nil {
 		err = q.checkSource(info)
 	}
@@ -148,7 +148,7 @@ func (q *request) uploadPartCopy() error {
 	if err != nil {
 		return err
 	}
-	return q.copyBytes(info, s, func(b *body) (copyResult, error) {
+	return q.copyBytes(from, info, s, func(b *body) (copyResult, error) {
 		d, err := q.addPart(b)
 		return copied("CopyPartResult", d, time.Now()), err
 	})

@@ -33,10 +33,11 @@ func (q *request) deleteObject() error {
 }
 
 func (q *request) delete(o object, match string) error {
-	if s := scope(q.proxy.options.Scope); !s.contains(o) {
-		return s.refusal()
+	fs := q.sources.containing(o)
+	if fs == nil {
+		return q.sources.refusal()
 	}
-	return q.fs.DeleteObject(q.ctx, &clusterpb.DeleteObjectRequest{Path: o.path(), Directory: o.directory(), IfMatch: match})
+	return fs.DeleteObject(q.ctx, &clusterpb.DeleteObjectRequest{Path: o.path(), Directory: o.directory(), IfMatch: match})
 }
 
 type deleteRequest struct {

@@ -95,7 +95,7 @@ func (q *request) list(l listing, after string, continued bool) (page, error) {
 	var err error
 	if req != nil {
 		req.Continued = continued
-		found, err = q.fs.ListObjects(q.ctx, req)
+		found, err = q.listSources(req, l.prefix)
 	}
 	if req == nil || isAbsent(err) || errnoOf(err) == syscall.ENAMETOOLONG {
 		_, err = q.statBucket(q.bucket)
@@ -118,6 +118,26 @@ func (q *request) list(l listing, after string, continued bool) (page, error) {
 		})
 	}
 	return p, err
+}
+
+// listSources asks all sources that may have keys with a prefix. The directory is absent only if none has it.
+func (q *request) listSources(req *clusterpb.ListObjectsRequest, prefix string) (*clusterpb.ObjectPage, error) {
+	var pages []*clusterpb.ObjectPage
+	var absent error
+	for _, fs := range q.sources.listing(object{q.bucket, prefix}) {
+		switch p, err := fs.ListObjects(q.ctx, req); {
+		case isAbsent(err):
+			absent = err
+		case err != nil:
+			return nil, err
+		default:
+			pages = append(pages, p)
+		}
+	}
+	if len(pages) == 0 {
+		return nil, absent
+	}
+	return mergePages(pages, int(req.GetLimit())), nil
 }
 
 // listBehind lists the page behind the key in a parameter.

@@ -53,6 +53,10 @@ type Options struct {
 
 	// Scope, such as /bucket/prefix, is the only directory that is served; empty: all are.
 	Scope string
+	// Key, if it has an ID, replaces the keys of the masters. Requests then have the rights of Client.
+	Key client.AccessKey
+	// Others are further directories, of other clusters. They need a Scope and a Key.
+	Others []Source
 
 	// Certificate is shown to clients that speak TLS; nil: there is no TLS.
 	Certificate func() *tls.Certificate
@@ -79,11 +83,27 @@ func (o Options) withDefaults() Options {
 	if o.Client.ReadAheadTotal <= 0 {
 		o.Client.ReadAheadTotal = memory.Default().ProxyReadAhead()
 	}
-	o.Client.ResendBytes = bufferSize // S3 clients send again what fails
 	if o.Client.Log == nil {
 		o.Client.Log = slog.New(slog.DiscardHandler)
 	}
 	return o
+}
+
+// connect makes a client for each source, that of [Options.Client] first.
+func (o Options) connect() (all sources, err error) {
+	if len(o.Others) > 0 && (o.Scope == "" || o.Key.ID == "") {
+		return nil, errors.New("a proxy with other sources needs a scope and a key")
+	}
+	for _, s := range append([]Source{{o.Scope, o.Client}}, o.Others...) {
+		s.Client.ReadAheadTotal = o.Client.ReadAheadTotal / int64(1+len(o.Others))
+		s.Client.ResendBytes = bufferSize // S3 clients send again what fails
+		fs, err := client.New(s.Client)
+		if err != nil {
+			return nil, errors.Join(err, all.close())
+		}
+		all = append(all, source{scope(s.Scope), fs})
+	}
+	return all, nil
 }
 
 // Proxy serves S3.
@@ -91,6 +111,7 @@ type Proxy struct {
 	options Options
 	log     *slog.Logger
 	own     *client.FS
+	sources sources // with own
 	users   *users
 	http    *http.Server
 	buffers sync.Pool // of *[bufferSize]byte
@@ -111,11 +132,12 @@ type Proxy struct {
 // Serve answers on l until Close.
 func Serve(l net.Listener, o Options) (*Proxy, error) {
 	o = o.withDefaults()
-	own, err := client.New(o.Client)
+	all, err := o.connect()
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	p := &Proxy{options: o, log: o.Client.Log, own: own, users: newUsers(own)}
+	own := all[0].fs
+	p := &Proxy{options: o, log: o.Client.Log, own: own, sources: sortSources(all), users: newUsers(own, o.Key)}
 	p.buffers.New = func() any { return new([bufferSize]byte) }
 	p.http = &http.Server{
 		Handler: http.HandlerFunc(p.serve), ReadHeaderTimeout: o.Timeout, IdleTimeout: idleFor, MaxHeaderBytes: maxHeaders,
@@ -124,7 +146,9 @@ func Serve(l net.Listener, o Options) (*Proxy, error) {
 	}
 	var ctx context.Context
 	ctx, p.cancel = context.WithCancel(context.Background())
-	p.wg.Go(func() { own.ReportLocalReads(ctx) })
+	for _, s := range all {
+		p.wg.Go(func() { s.fs.ReportLocalReads(ctx) })
+	}
 	p.wg.Go(func() { p.users.closeIdle(ctx) })
 	p.wg.Go(func() {
 		if err := p.http.Serve(newListener(l, o)); !errors.Is(err, http.ErrServerClosed) {
@@ -144,7 +168,7 @@ func (p *Proxy) Close() error {
 	p.cancel()
 	p.wg.Wait()
 	p.users.close()
-	return p.own.Close()
+	return p.sources.close()
 }
 
 // Ready says why the proxy cannot verify requests: it reaches no leader, or lacks the rights.

@@ -31,7 +31,8 @@ type request struct {
 	ctx       context.Context
 	signature sigv4.Signature
 	user      string
-	fs        *client.FS
+	sources   sources    // with the clients that act for user
+	fs        *client.FS // the one that has the object
 
 	answering bool // the status is sent
 }
@@ -54,9 +55,15 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		q.fail(err)
 		return
 	}
-	var done func()
-	q.fs, done = p.users.client(q.user)
-	defer done()
+	if q.sources = p.sources; p.options.Key.ID == "" {
+		fs, done := p.users.client(q.user)
+		defer done()
+		q.sources = sources{{scope(p.options.Scope), fs}}
+	}
+	if err := q.chooseSource(op); err != nil {
+		q.fail(err)
+		return
+	}
 	defer func() { p.counts.took.Of(op.name).Observe(time.Since(began)) }()
 	if err := op.run(q); err != nil {
 		q.fail(q.explain(err))
@@ -84,10 +91,7 @@ func (q *request) admit() (op operation, err error) {
 	if q.object, err = parseObject(target); err != nil {
 		return op, err
 	}
-	if op, err = route(q.r.Method, q.object, q.query, q.r.Header); err != nil {
-		return op, err
-	}
-	return op, q.checkScope(op)
+	return route(q.r.Method, q.object, q.query, q.r.Header)
 }
 
 func (q *request) verify() error {

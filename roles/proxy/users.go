@@ -23,6 +23,8 @@ const (
 // users knows the keys that were used lately, and has a client for each of their users.
 type users struct {
 	own       *client.FS
+	only      client.AccessKey // see [Options.Key]
+	onlyKnown knownKey
 	keyID     *regexp.Regexp
 	lookups   singleflight.Group
 	strangers *semaphore.Weighted
@@ -47,14 +49,21 @@ type userClient struct {
 	used     time.Time
 }
 
-func newUsers(own *client.FS) *users {
-	u := &users{own: own, keyID: regexp.MustCompile(`^[\w.-]{1,128}$`), strangers: semaphore.NewWeighted(strangersMax)}
+func newUsers(own *client.FS, only client.AccessKey) *users {
+	u := &users{own: own, only: only, onlyKnown: knownKey{user: only.User, secret: sigv4.NewSecret(only.Secret)},
+		keyID: regexp.MustCompile(`^[\w.-]{1,128}$`), strangers: semaphore.NewWeighted(strangersMax)}
 	u.mu.keys, u.mu.clients = map[string]knownKey{}, map[string]*userClient{}
 	return u
 }
 
 // key finds a key by its id.
 func (u *users) key(ctx context.Context, id string) (knownKey, error) {
+	if u.only.ID != "" {
+		if id != u.only.ID {
+			return knownKey{}, s3err.InvalidAccessKeyID.Errorf("This endpoint takes only the key in AWS_ACCESS_KEY_ID, and not %.64q", id)
+		}
+		return u.onlyKnown, nil
+	}
 	u.mu.Lock()
 	k, known := u.mu.keys[id]
 	u.mu.Unlock()

@@ -66,11 +66,11 @@ type Starter struct {
 // Started gives the request to a process that [Start] has started.
 func Started() (Request, *Starter, error) {
 	var r Request
-	talk, ok := background.Started(&r, syscall.S_IFIFO)
+	files, ok := background.Started(&r, syscall.S_IFIFO)
 	if !ok {
 		return r, nil, fmt.Errorf("goosefs mount runs this by itself; to mount, run: goosefs mount SOURCE MOUNTPOINT")
 	}
-	return r, &Starter{talk: talk}, nil
+	return r, &Starter{talk: files[0]}, nil
 }
 
 // Write never fails: the user may be gone.

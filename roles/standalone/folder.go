@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -69,7 +70,7 @@ func Take(ctx context.Context, r Request, identity Identity, say func(format str
 			case time.Now().Before(patience):
 				err = pause(ctx)
 			case mounted && at.Dev == before.Dev:
-				err = fmt.Errorf("%s is already mounted at %s; to replace the mount, first run: goosefs umount %s", r.Shown(), r.Point, r.Point)
+				err = mountedError{r.Shown(), r.Point}
 			default: // it serves files that are still open, or another namespace of mounts
 				i = -1
 			}
@@ -108,10 +109,59 @@ func Take(ctx context.Context, r Request, identity Identity, say func(format str
 	}
 }
 
+// mountedError refuses a second mount of a source at a point.
+type mountedError struct{ source, point string }
+
+func (e mountedError) Error() string {
+	return fmt.Sprintf("%s is already mounted at %s; to replace the mount, first run: goosefs umount %[2]s", e.source, e.point)
+}
+
+func (mountedError) Unwrap() error { return unix.EBUSY }
+
+// TakeAgain takes the very folder that a killed process had.
+func TakeAgain(ctx context.Context, dir string, r Request) (*Folder, error) {
+	if _, err := os.Stat(filepath.Join(dir, recordFile)); err != nil {
+		return nil, fmt.Errorf("the folder of the cache is gone: %w", err)
+	}
+	for patience := time.Now().Add(livesOnAfter); ; {
+		f, err := lock(dir, r)
+		if err != errTaken {
+			return f, err
+		}
+		if time.Now().After(patience) {
+			return nil, fmt.Errorf("process %d has taken %s", readRecord(dir).PID, dir)
+		}
+		if err := pause(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // HasPending reports whether [Take] would take a folder that may have pending changes.
-func (r Request) HasPending(identity Identity) bool {
+func (r Request) HasPending(identity Identity) bool { return readRecord(r.chosen(identity)).Pending }
+
+// JournalTime returns when the journal in the folder that [Take] would take was last written. It is zero if there is none, or if the folder's
+// cache has served another journal since.
+func (r Request) JournalTime(identity Identity) (newest time.Time) {
+	dir := r.chosen(identity)
+	if readRecord(dir).Master != (Master{}) {
+		return newest
+	}
+	filepath.WalkDir(filepath.Join(dir, "journal"), func(_ string, e fs.DirEntry, err error) error {
+		if err != nil {
+			return nil
+		}
+		if info, err := e.Info(); err == nil && info.ModTime().After(newest) {
+			newest = info.ModTime()
+		}
+		return nil
+	})
+	return newest
+}
+
+func (r Request) chosen(identity Identity) string {
 	stem := r.stem(identity)
-	return readRecord(choose(stem, candidates(r.Cache, filepath.Base(stem)+"."), r)).Pending
+	return choose(stem, candidates(r.Cache, filepath.Base(stem)+"."), r)
 }
 
 // stem is what the paths of a source's folders begin with.
@@ -156,8 +206,11 @@ func choose(stem string, all []candidate, r Request) string {
 		if c.Pending {
 			worth++
 		}
-		if c.Pending && c.Master.Cluster != "" { // the job's master waits for this very folder
-			worth += 2
+		if c.Master.Cluster != "" && c.Master.Cluster == r.Master.Cluster { // its cache is of use, and the master may wait for its changes
+			worth += 3
+			if c.Pending {
+				worth += 2
+			}
 		}
 		if !c.busy && (!c.Pending || c.Master.Cluster == r.Master.Cluster) && worth > most {
 			best, most = c.dir, worth

@@ -114,7 +114,7 @@ func TestRunOnOneHost(t *testing.T) {
 	expectExit(t, start("kill -USR1 $$"), 128+int(syscall.SIGUSR1), "an earlier mount has left")
 	bucket.expect(t, "p/out2", []byte("input"))
 
-	const signed = `curl -sS --aws-sigv4 aws:amz:us-east-1:s3 -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY -H x-amz-content-sha256:UNSIGNED-PAYLOAD $AWS_ENDPOINT_URL/bkt/`
+	const signed = `curl -sS --aws-sigv4 aws:amz:us-east-1:s3 -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY -H x-amz-content-sha256:UNSIGNED-PAYLOAD $AWS_ENDPOINT_URL_S3/bkt/`
 	s3 := exec.Command(bin, "run", "--s3", "s3://bkt/p", "--cache", "cache", "--size", "64M", "-o", "rw", "--",
 		"sh", "-ec", signed+"p/in -o copy; "+signed+"p/out4 -T copy; "+signed+"elsewhere -T copy")
 	s3.Dir, s3.Env = home, jobEnvironment(home, server.URL)
@@ -135,7 +135,7 @@ func TestRunOnOneHost(t *testing.T) {
 	expectExit(t, run("mnt", "$G fs resolve --keep store /; $G fs cat $PWD/mnt/out1 >read; cmp read copy"), 0, "Dropped 1")
 	bucket.expect(t, "p/in", []byte("theirs"))
 	const others = `echo goosefs.user.rpc.retry.max.duration=never >other; $G fs --config other ls / && exit 1; GOOSEFS_CONFIG_FILE=other $G fs ls / && exit 1; `
-	const version2 = `curl -sS "$AWS_ENDPOINT_URL/bkt/p/in?AWSAccessKeyId=$AWS_ACCESS_KEY_ID&Signature=x&Expires=1" | grep s3v4; ` // the refusal names the remedy
+	const version2 = `curl -sS "$AWS_ENDPOINT_URL_S3/bkt/p/in?AWSAccessKeyId=$AWS_ACCESS_KEY_ID&Signature=x&Expires=1" | grep s3v4; ` // the refusal names the remedy
 	expectExit(t, run("--s3", others+version2+"$G fs resolve --keep goosefs /; $G fs ls /bkt/p"), 0, "/bkt/p/out4")
 
 	bucket.refuses.Store(http.StatusBadRequest)

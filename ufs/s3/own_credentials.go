@@ -4,7 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
+	"os"
+
+	"goosefs/ufs/internal/keys"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 )
@@ -40,4 +44,14 @@ func WithOwnCredentials(ctx context.Context, given map[string]string) (all map[s
 		}
 	}
 	return all, found.SessionToken != "", nil
+}
+
+// ProcessKeys returns the keys that Amazon's tools would find in this process, also those of a role, and the region of its profile. The keys
+// are empty if there are none.
+func ProcessKeys(ctx context.Context) (found aws.Credentials, region string, err error) {
+	v := Options().Pick(nil)
+	c := &chain{v: v, order: append(usual(), fromNowhere), ec2: keys.CloudOf(os.DirFS("/sys")) == keys.Amazon, log: slog.New(slog.DiscardHandler)}
+	in, _ := load(ctx, v, false) // fetch reports the error
+	value, err := c.fetch(ctx)
+	return aws.Credentials{AccessKeyID: value.AccessKeyID, SecretAccessKey: value.SecretAccessKey, SessionToken: value.SessionToken}, in.aws.Region, err
 }

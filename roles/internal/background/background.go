@@ -1,10 +1,11 @@
 // Package background starts this program again as a process that does not depend on the caller's terminal or descriptors. The process gets a
-// request on its standard input, since every user can read arguments, and one file as its descriptor 3.
+// request on its standard input, since every user can read arguments, and files as its descriptors from 3 on.
 package background
 
 import (
 	"bytes"
 	"encoding/gob"
+	"errors"
 	"os"
 	"os/exec"
 	"strconv"
@@ -13,33 +14,39 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const passed = 3 // the descriptor of the file
+const passed = 3 // the descriptor of the first file
 
-// Start starts goosefs with args in a session of its own. The caller closes file, and waits for the process.
-func Start(args []string, request any, file *os.File) (*exec.Cmd, error) {
+// Start starts goosefs with args in a session of its own. The caller closes the files, and waits for the process.
+func Start(args []string, request any, files ...*os.File) (*exec.Cmd, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
 	var encoded bytes.Buffer
-	if err := gob.NewEncoder(&encoded).Encode(request); err != nil {
+	encoder := gob.NewEncoder(&encoded)
+	if err := errors.Join(encoder.Encode(request), encoder.Encode(len(files))); err != nil {
 		return nil, err
 	}
 	cmd := exec.Command(program)
 	cmd.Args, cmd.Dir, cmd.Stdin = append([]string{"goosefs"}, args...), "/", &encoded
-	cmd.ExtraFiles, cmd.SysProcAttr = []*os.File{file}, &syscall.SysProcAttr{Setsid: true}
+	cmd.ExtraFiles, cmd.SysProcAttr = files, &syscall.SysProcAttr{Setsid: true}
 	return cmd, cmd.Start()
 }
 
-// Started reads the request, and returns the file, whose type is fileType, such as S_IFIFO. ok is false unless [Start] started this process.
-func Started(request any, fileType uint32) (file *os.File, ok bool) {
+// Started reads the request, and returns the files. The first has fileType, such as S_IFIFO. ok is false unless [Start] started this process.
+func Started(request any, fileType uint32) (files []*os.File, ok bool) {
 	var st syscall.Stat_t
-	if syscall.Fstat(passed, &st) != nil || st.Mode&syscall.S_IFMT != fileType || gob.NewDecoder(os.Stdin).Decode(request) != nil {
+	var count int
+	decoder := gob.NewDecoder(os.Stdin)
+	if syscall.Fstat(passed, &st) != nil || st.Mode&syscall.S_IFMT != fileType || decoder.Decode(request) != nil || decoder.Decode(&count) != nil {
 		return nil, false
 	}
-	syscall.CloseOnExec(passed)
+	for fd := passed; fd < passed+count; fd++ {
+		syscall.CloseOnExec(fd)
+		files = append(files, os.NewFile(uintptr(fd), "starter"))
+	}
 	closeInherited()
-	return os.NewFile(passed, "starter"), true
+	return files, count > 0
 }
 
 // closeInherited closes the descriptors that the user's shell or script has passed on. Whoever reads such a pipe, or waits for such a

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 )
 
 // failingListener fails with EMFILE some times before it accepts.
@@ -35,17 +34,19 @@ func listenFailing(t *testing.T, failed func()) net.Listener {
 
 func TestTaskIsAcceptedAfterAnError(t *testing.T) {
 	l := listenFailing(t, func() {})
-	ctx, h := Serve(l, 1, time.Hour)
-	go h.Run(ctx, nil, nil, nil)
+	r := request("A0")
+	_, h := Serve(l, r, "/data")
 	conn, err := net.Dial("unix", l.Addr().String())
 	must(t, err)
 	defer conn.Close()
 	task := newPeer(conn)
-	must(t, task.send(taskMessage{}))
-	var warning, ready hostMessage
+	must(t, task.send(taskMessage{Request: &r}))
+	var greeting, warning, ready hostMessage
+	must(t, task.receive(&greeting))
 	must(t, task.receive(&warning))
+	go h.Run(groupOfOne(""), Service{Settle: func() {}})
 	must(t, task.receive(&ready))
-	if !strings.Contains(warning.Say, syscall.EMFILE.Error()) || !ready.Ready {
+	if !strings.Contains(warning.Say, syscall.EMFILE.Error()) || ready.Ready == nil {
 		t.Errorf("the task got %+v, and then %+v", warning, ready)
 	}
 }
@@ -53,7 +54,7 @@ func TestTaskIsAcceptedAfterAnError(t *testing.T) {
 func TestHubNamesItsAcceptError(t *testing.T) {
 	ctx, giveUp := context.WithCancel(t.Context())
 	o := options(t.TempDir(), 0)
-	h := &hub{Options: o, listener: listenFailing(t, giveUp), members: make([]*peer, len(o.Hosts))}
+	h := &hub{Options: o, listener: listenFailing(t, giveUp)}
 	if failure := h.gather(ctx); !strings.Contains(failure, "a could not accept a connection: "+syscall.EMFILE.Error()) {
 		t.Errorf("the hosts get %q", failure)
 	}

@@ -1,11 +1,14 @@
-// Package job coordinates the processes of goosefs run. It knows nothing of caches or mounts; package roles starts those.
+// Package job coordinates the processes of goosefs run. It knows nothing of caches; package roles starts those.
 //
-// A launcher such as srun or torchrun starts goosefs run once for each task. A [Placement] says where a task is in its job.
+// Each goosefs run is a [Task]. The tasks of a host that ask for the same thing meet at one socket, whichever jobs they belong to. The first
+// starts a server, which sees all of them as a [Host]. The server lives only as long as it has tasks, so nothing remains of a job that was
+// killed.
 //
-// On each host the first [Task] starts a server, which has the host's part of the cache. All tasks of the host connect to it, and it sees
-// them as a [Host]. It lives only as long as a task is connected, so nothing remains of a job that was killed.
+// The job of that first task is the server's founder. If it has several hosts, their servers form a [Group]. The one on the first host runs a
+// hub, and publishes the hub's port and the job's token in a file that only the user can read (ticket.go). All servers then take the same
+// steps, and end each with an [Exchange], which is a barrier that carries a value or an error from every host to all. A server is in one
+// group at most. It answers for other jobs that it is busy, and their hosts then do without a group.
 //
-// The servers form a [Group]. The one on the first host runs a hub, and publishes the hub's port and the job's token in a file that only the
-// user can read (ticket.go). All servers then take the same steps, and end each with an [Exchange], which is a barrier that carries a value
-// or an error from every host to all.
+// Launchers kill what a job leaves behind, and that includes the server that the job has founded. So either the other tasks can start a
+// successor ([Handover]), or a task of the founder stays until the end (policy.go).
 package job

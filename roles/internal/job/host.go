@@ -2,92 +2,63 @@ package job
 
 import (
 	"context"
-	"errors"
+	"crypto/rand"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"slices"
 	"sync"
 	"syscall"
 	"time"
-
-	"goosefs/wire"
 )
 
-// lateTasksWithin is how long a server that could not start waits for the tasks that have not connected yet, to give them the reason.
-const lateTasksWithin = 3 * time.Second
+// starterWithin is how long a server that ends waits for the task that has started it, to give it the result.
+const starterWithin = 3 * time.Second
 
-// taskMessage goes from a task to its server. The first one has only Task.
-type taskMessage struct {
-	Task     int  `json:",omitempty"`
-	Group    int  `json:",omitempty"` // the program has started in this process group
-	Stopping bool `json:",omitempty"` // a signal asks the program to end
-	Done     bool `json:",omitempty"` // the program has ended
-}
+// Flush waits until what has been written so far is stored. say is for its progress.
+type Flush func(say func(format string, args ...any)) error
 
-// hostMessage goes from a server to a task.
-type hostMessage struct {
-	Say     string    `json:",omitempty"` // for the user
-	Ready   bool      `json:",omitempty"` // the program may start
-	S3      *Endpoint `json:",omitempty"` // with Ready
-	Environ []string  `json:",omitempty"` // with Ready: further variables of the program
-	End     bool      `json:",omitempty"` // the task may exit when the connection closes
-	Last    bool      `json:",omitempty"` // with End: the server exits, too
-	Failure string    `json:",omitempty"` // with End
-}
-
-// attached is a task as its server sees it.
-type attached struct {
-	*peer
-	group    int
-	done     bool
-	released bool
-}
-
-// Host is the tasks of one host.
+// Host is the tasks of one server.
 //
-// A task whose program has ended is released as soon as its writes are stored, if another task still runs: its launcher should learn of a
-// failure at once. The last task stays until [Host.Finish], because launchers kill what a host's tasks leave behind. When no task is
-// connected any more, the host is abandoned.
+// Each change of their state happens under one lock, and is followed by what [state] decides. The task that stays last leaves with
+// [Host.Finish]. When no task is left before that, and the last was not let go, the host is abandoned.
 type Host struct {
-	expected int
+	ctx      context.Context
 	abandon  context.CancelFunc
-	complete chan struct{} // closed when all expected tasks have connected, or are not expected any more
-	idle     chan struct{} // closed when, after that, no program runs
-	stopping chan struct{}
+	place    string
+	founding *round
 	releases sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
-		tasks []*attached
-		seen  map[int]bool // by index
-		left  bool         // some task has disconnected
-		ready *hostMessage
-		flush func() error
-
-		unsaid string // a warning that no task could pass on
+		state
+		changed chan struct{} // closed at the next change
+		files   []*os.File    // of the handover
+		flush   Flush
+		loss    string
+		starter bool   // it has connected
+		visited bool   // some task of its own has disconnected
+		unsaid  string // a warning that no task could pass on
 	}
 }
 
-// Serve accepts the tasks of this host. It waits up to timeout for those that have not started. The context ends when the host is abandoned.
-func Serve(l net.Listener, tasks int, timeout time.Duration) (context.Context, *Host) {
-	ctx, abandon := context.WithCancel(context.Background())
-	h := &Host{expected: tasks, abandon: abandon, complete: make(chan struct{}), idle: make(chan struct{}), stopping: make(chan struct{})}
-	h.mu.seen = map[int]bool{}
-	time.AfterFunc(timeout, func() { h.change(func() { closeOnce(h.complete) }) })
+// Serve accepts the tasks of a server that founder has started. place is what refusals call the mount point. The context ends when the host
+// is abandoned.
+func Serve(l net.Listener, founder Request, place string) (context.Context, *Host) {
+	h := &Host{place: place, founding: newRound(founder.Size)}
+	h.ctx, h.abandon = context.WithCancel(context.Background())
+	h.mu.state = state{founder: founder, rounds: map[string]*round{founder.Job: h.founding}}
+	h.mu.changed = make(chan struct{})
 	go accept(l, h.serve, h.cannotAccept)
-	return ctx, h
+	return h.ctx, h
 }
 
-// cannotAccept tells the user why a task has to wait. If no task is connected, the next one says it.
+// Slots is for the founder's [Options].
+func (h *Host) Slots() <-chan int { return h.founding.arrived }
+
+// cannotAccept tells the user why a task has to wait.
 func (h *Host) cannotAccept(err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	warning := fmt.Sprintf("warning: a task waits, because it cannot be accepted: %v", err)
-	if !h.sayLocked(warning) {
-		h.mu.unsaid = warning
-	}
+	h.Say("warning: a task waits, because it cannot be accepted: %v", err)
 }
 
 func (h *Host) serve(p *peer) {
@@ -95,62 +66,32 @@ func (h *Host) serve(p *peer) {
 	if checkOwner(p.Conn) != nil {
 		return
 	}
-	t, admitted := &attached{peer: p}, false
-	var first taskMessage
-	if p.receive(&first) != nil {
-		h.change(func() { h.remove(t) }) // the task that started this server may have been killed already
-		return
-	}
-	h.change(func() { admitted = h.admit(t, first.Task) })
-	if !admitted { // it is for the next server, which it starts when this one has exited
-		io.Copy(io.Discard, p)
-		return
-	}
+	t := &task{peer: p}
+	defer h.change(func() { h.remove(t) }) // also without a message: the task that started this server may have been killed already
 	for {
 		var m taskMessage
 		if p.receive(&m) != nil {
-			h.change(func() { h.remove(t) })
 			return
 		}
 		h.change(func() {
-			t.group, t.done = max(t.group, m.Group), t.done || m.Done
-			if m.Stopping {
-				closeOnce(h.stopping)
+			t.progress, t.starter = m.Progress, t.starter || m.Starter
+			if h.mu.starter = h.mu.starter || t.starter; m.Request != nil {
+				t.Request, h.mu.tasks = *m.Request, append(h.mu.tasks, t)
+				p.send(hostMessage{Server: os.Getpid()})
 			}
 		})
 	}
 }
 
-// checkOwner refuses a Unix connection to a process of another user.
-func checkOwner(conn net.Conn) error {
-	uid, err := wire.Peer(conn.(*net.UnixConn))
-	if err == nil && int(uid) != os.Geteuid() {
-		err = fmt.Errorf("the socket %s belongs to user %d", conn.RemoteAddr(), uid)
+func (h *Host) remove(t *task) {
+	// A task that was never admitted may come and go before the starter's first message.
+	h.mu.visited = h.mu.visited || t.round != nil || t.starter || t.Size == 0
+	h.mu.tasks = slices.DeleteFunc(h.mu.tasks, func(other *task) bool { return other == t })
+	if !t.Done && t.Group > 1 { // the task was killed, and the kernel has killed only the program itself
+		syscall.Kill(-t.Group, syscall.SIGKILL)
 	}
-	return err
-}
-
-// admit admits each task once. A second goosefs run of the same task must not join the first ones of the others.
-func (h *Host) admit(t *attached, index int) bool {
-	if h.mu.seen[index] || isClosed(h.idle) {
-		return false
-	}
-	h.mu.seen[index], h.mu.tasks = true, append(h.mu.tasks, t)
-	if h.mu.unsaid != "" {
-		t.send(hostMessage{Say: h.mu.unsaid})
-		h.mu.unsaid = ""
-	}
-	if h.mu.ready != nil {
-		t.send(h.mu.ready)
-	}
-	return true
-}
-
-func (h *Host) remove(t *attached) {
-	h.mu.left = true
-	h.mu.tasks = slices.DeleteFunc(h.mu.tasks, func(other *attached) bool { return other == t })
-	if !t.done && t.group > 1 { // the task was killed, and the kernel has killed only the program itself
-		syscall.Kill(-t.group, syscall.SIGKILL)
+	if !h.mu.ofFounder(t) && !h.mu.any(func(other *task) bool { return other.Job == t.Job }) {
+		delete(h.mu.rounds, t.Job)
 	}
 }
 
@@ -159,111 +100,175 @@ func (h *Host) change(do func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	do()
-	if len(h.mu.seen) >= h.expected {
-		closeOnce(h.complete)
+	for _, t := range h.mu.tasks {
+		if t.stage == waiting {
+			h.consider(t)
+		}
+		if t.stage == admitted && h.mu.offer != nil && t.round.met {
+			t.stage, t.round.ranks[t.Rank] = serving, true
+			offer := *h.mu.offer
+			offer.Shared = !t.starter && (t.Job == "" || !h.mu.ofFounder(t))
+			t.peer.send(hostMessage{Ready: &offer, Loss: &h.mu.loss}, h.mu.files...)
+		}
 	}
-	switch {
-	case len(h.mu.tasks) == 0:
-		if h.mu.left {
-			h.abandon()
-		}
-	case slices.ContainsFunc(h.mu.tasks, func(t *attached) bool { return !t.done }):
-		for _, t := range h.mu.tasks {
-			if t.done && !t.released {
-				h.release(t)
-			}
-		}
-	case isClosed(h.complete):
-		closeOnce(h.idle)
+	h.releaseEnded()
+	if h.mu.visited && !h.mu.lingers && !h.mu.any(func(t *task) bool { return t.stage != waiting }) {
+		h.mu.closed = true
+		h.abandon()
+	}
+	close(h.mu.changed)
+	h.mu.changed = make(chan struct{})
+}
+
+// consider admits or refuses a task that waits, or says why it has to go on waiting.
+func (h *Host) consider(t *task) {
+	switch wait, refusal := h.mu.admission(t, h.place); {
+	case refusal != "":
+		t.stage = released
+		t.peer.send(hostMessage{End: true, Failure: refusal})
+		t.peer.Close()
+	case wait != "":
+		h.explain(t, wait)
+	default:
+		h.admit(t)
 	}
 }
 
-func (h *Host) release(t *attached) {
-	t.released = true
-	flush := h.mu.flush
-	h.releases.Go(func() {
-		t.send(hostMessage{End: true, Failure: textOf(flush())})
-		t.Close()
+func (h *Host) admit(t *task) {
+	if t.Started { // it comes from this server's predecessor, and has met the other hosts there
+		t.Placement = t.OnOneHost()
+	}
+	if t.round = h.mu.rounds[t.Job]; t.round == nil || h.mu.repeats(t) {
+		t.round = newRound(t.Size)
+		h.mu.rounds[t.Job] = t.round
+		if !t.round.met {
+			go h.answerBusy(t.Request, t.round, t.say)
+		}
+	}
+	if !t.round.slots[t.Slot] && len(t.round.slots) < cap(t.round.arrived) {
+		t.round.slots[t.Slot] = true
+		t.round.arrived <- t.Slot
+	}
+	if t.stage = admitted; h.mu.unsaid != "" {
+		t.say("%s", h.mu.unsaid)
+		h.mu.unsaid = ""
+	}
+}
+
+// answerBusy lets the other hosts of a job know that they need not wait for this one.
+func (h *Host) answerBusy(r Request, of *round, say func(string, ...any)) {
+	if g, err := Join(h.ctx, Options{Placement: r.Placement, Meeting: r.Meeting, Token: rand.Text(), Slots: of.arrived, Busy: true, Say: say}); err == nil {
+		g.Close()
+	}
+	h.change(func() { of.met = true })
+}
+
+func (h *Host) releaseEnded() {
+	keep, reason := h.mu.keeper()
+	if keep != nil && reason != "" {
+		h.explain(keep, reason)
+	}
+	for _, t := range h.mu.tasks {
+		if t.stage != serving || !t.Done || t == keep {
+			continue
+		}
+		t.stage, h.mu.lingers = released, keep == nil && !h.mu.any((*task).runs)
+		flush := h.mu.flush
+		h.releases.Go(func() {
+			t.peer.send(hostMessage{End: true, Failure: textOf(flush(t.say))})
+			t.peer.Close()
+		})
+	}
+}
+
+// explain says why a task waits, if that still holds after a moment.
+func (h *Host) explain(t *task, reason string) {
+	if t.said == reason {
+		return
+	}
+	t.said = reason
+	stage := t.stage
+	time.AfterFunc(time.Second, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if t.said == reason && t.stage == stage {
+			t.say("%s", reason)
+		}
 	})
 }
 
-// Say passes a message to the user, through one of the tasks.
+func (t *task) say(format string, args ...any) {
+	t.peer.send(hostMessage{Say: fmt.Sprintf(format, args...)})
+}
+
+// Say passes a message to the user, through one of the tasks. If there is none, the next one says the latest message.
 func (h *Host) Say(format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.sayLocked(fmt.Sprintf(format, args...))
-}
-
-// sayLocked reports whether a task was there to pass the message on.
-func (h *Host) sayLocked(message string) bool {
-	i := slices.IndexFunc(h.mu.tasks, func(t *attached) bool { return !t.released })
-	if i >= 0 {
-		h.mu.tasks[i].send(hostMessage{Say: message})
+	var chosen *task
+	for _, t := range slices.Backward(h.mu.tasks) {
+		if (t.stage == admitted || t.stage == serving) && (chosen == nil || h.mu.ofFounder(t) || !h.mu.ofFounder(chosen)) {
+			chosen = t
+		}
 	}
-	return i >= 0
+	if chosen == nil {
+		h.mu.unsaid = fmt.Sprintf(format, args...)
+		return
+	}
+	chosen.say(format, args...)
 }
 
-// Stopping is closed when a task has got a signal that asks it to end.
-func (h *Host) Stopping() <-chan struct{} { return h.stopping }
+// await returns when holds does, which it calls under the lock, or when ctx ends.
+func (h *Host) await(ctx context.Context, holds func() bool) {
+	for ctx.Err() == nil {
+		h.mu.Lock()
+		done, changed := holds(), h.mu.changed
+		h.mu.Unlock()
+		if done {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
 
-// Run lets the programs start, and returns when all have ended or the host is abandoned. s3 may be nil. The programs get the variables
-// in environ besides their tasks'. flush waits until what has been written so far is stored; it is not called after Run has returned.
-func (h *Host) Run(ctx context.Context, s3 *Endpoint, environ []string, flush func() error) {
-	h.change(func() {
-		h.mu.ready, h.mu.flush = &hostMessage{Ready: true, S3: s3, Environ: environ}, flush
+// AwaitStarter returns when the task that has started the server is connected, so that it gets the first messages.
+func (h *Host) AwaitStarter() {
+	ctx, cancel := context.WithTimeout(h.ctx, starterWithin)
+	defer cancel()
+	h.await(ctx, func() bool { return h.mu.starter })
+}
+
+// AwaitStopping returns when a signal has asked the program of some task to end, and that task has not left.
+func (h *Host) AwaitStopping(ctx context.Context) {
+	h.await(ctx, func() bool { return h.mu.any(func(t *task) bool { return t.Stopping }) })
+}
+
+// ReportLoss tells all tasks of lost writes that only this server knows of; nil: there are none. A task fails with the latest report if the
+// server dies.
+func (h *Host) ReportLoss(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if loss := textOf(err); loss != h.mu.loss {
+		h.mu.loss = loss
 		for _, t := range h.mu.tasks {
-			t.send(h.mu.ready)
+			t.peer.send(hostMessage{Loss: &loss})
+		}
+	}
+}
+
+// Finish gives the result to the remaining tasks. They exit when this process does. If the cache has not started, the tasks of other jobs
+// get no result, and try for themselves.
+func (h *Host) Finish(result error) {
+	h.change(func() {
+		h.mu.closed = true
+		for _, t := range h.mu.tasks {
+			if t.stage == serving || t.stage == admitted && (h.mu.ofFounder(t) || t.Started) {
+				t.stage = released
+				t.peer.send(hostMessage{End: true, Last: true, Failure: textOf(result)})
+			}
 		}
 	})
-	select {
-	case <-h.idle:
-	case <-ctx.Done():
-	}
-	h.change(func() { closeOnce(h.idle) })
-	h.releases.Wait()
-}
-
-// Finish gives the result to the remaining tasks. They exit when this process does.
-func (h *Host) Finish(ctx context.Context, result error) {
-	select {
-	case <-h.complete:
-	case <-ctx.Done():
-	case <-time.After(lateTasksWithin):
-	}
-	h.change(func() {
-		closeOnce(h.idle)
-		for _, t := range h.mu.tasks {
-			t.send(hostMessage{End: true, Last: true, Failure: textOf(result)})
-		}
-	})
-}
-
-func textOf(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
-}
-
-func errorOf(text string) error {
-	if text == "" {
-		return nil
-	}
-	return errors.New(text)
-}
-
-func isClosed(c chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
-// closeOnce needs the lock.
-func closeOnce(c chan struct{}) {
-	if !isClosed(c) {
-		close(c)
-	}
 }

@@ -1,10 +1,10 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -14,14 +14,25 @@ import (
 	"time"
 )
 
-// helloWithin is how long the hub waits for a new connection to say which host it is.
-const helloWithin = 20 * time.Second
+// claimWithin is how long the hub waits for the first message of a new connection.
+const claimWithin = 20 * time.Second
 
-// The messages between a member and the hub: a hello, a welcome, and then for each exchange one entry, and the entries of all.
+// The messages between a server and the hub: a claim for each of its slots, a welcome, and then for each exchange one entry, and the entries
+// of all.
 type (
-	hello   struct{ Host, Hosts int }
+	memberMessage struct {
+		Claim *claim `json:",omitempty"`
+		Entry entry
+	}
+	claim struct {
+		Slot, Size int
+		Busy       bool // see [Options]
+	}
 	welcome struct {
+		Slots   []int  // the first of each host, in ascending order
+		Host    int    // the member's index in Slots
 		Address string // of the member, as the others reach it
+		Busy    []int  // the first slots of the hosts that are busy
 		Failure string
 	}
 	entry struct {
@@ -30,11 +41,25 @@ type (
 	}
 )
 
+// member is a server as the hub sees it.
+type member struct {
+	*peer
+	entries chan entry // closed when it has left
+	first   int        // the lowest of its slots
+	busy    bool
+}
+
+// arrival is a claim of a member, or without one its departure.
+type arrival struct {
+	*member
+	claim *claim
+}
+
 // hub connects the members of a group. It runs on the first host, and ends with that host's member.
 type hub struct {
 	Options
 	listener net.Listener
-	members  []*peer // by host; nil: it has not joined, or has left
+	members  []*member // by host, once all have joined; nil: it has left
 
 	acceptErr atomic.Pointer[error] // the latest; nil: there was none
 }
@@ -54,7 +79,7 @@ func startHub(o Options) (t ticket, stop func(), err error) {
 		listener.Close()
 		return t, nil, fmt.Errorf("cannot write the job's token: %w; name a folder that all hosts share by --job-dir", err)
 	}
-	h := &hub{Options: o, listener: listener, members: make([]*peer, len(o.Hosts))}
+	h := &hub{Options: o, listener: listener}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {
@@ -65,70 +90,93 @@ func startHub(o Options) (t ticket, stop func(), err error) {
 }
 
 func (h *hub) run(ctx context.Context) {
-	failure := h.gather(ctx)
+	w := welcome{Failure: h.gather(ctx)}
 	h.listener.Close()
 	os.Remove(h.ticketFile()) // before anybody goes on: the job's next goosefs run has the same name
+	for _, m := range h.members {
+		if w.Slots = append(w.Slots, m.first); m.busy {
+			w.Busy = append(w.Busy, m.first)
+		}
+	}
 	addresses := h.addresses()
-	h.broadcast(func(host int) any { return welcome{addresses[host], failure} })
-	for failure == "" && h.members[0] != nil {
+	h.broadcast(func(host int) any {
+		w.Host, w.Address = host, addresses[host]
+		return w
+	})
+	for w.Failure == "" && h.members[0] != nil {
 		entries := h.collect()
 		h.broadcast(func(int) any { return entries })
 	}
 }
 
-// gather waits for all hosts, or says which are missing.
+// gather waits until each slot has a member, or says which have none. The later of two claims counts: the launcher has restarted that task.
 func (h *hub) gather(ctx context.Context) (failure string) {
-	type arrival struct {
-		*peer
-		host int
-	}
 	arrivals := make(chan arrival)
 	gathering, cancel := context.WithTimeout(ctx, h.Timeout)
 	defer cancel()
-	go accept(h.listener, func(p *peer) {
-		context.AfterFunc(ctx, func() { p.Close() })
-		if host, ok := h.greet(p); ok {
-			select {
-			case arrivals <- arrival{p, host}:
-				return
-			case <-gathering.Done():
+	go accept(h.listener, func(p *peer) { h.listen(ctx, p, arrivals, gathering.Done()) }, func(err error) { h.acceptErr.Store(&err) })
+	bySlot := map[int]*member{}
+	drop := func(gone *member) {
+		gone.Close()
+		for slot, m := range bySlot {
+			if m == gone {
+				delete(bySlot, slot)
 			}
-		}
-		p.Close()
-	}, func(err error) { h.acceptErr.Store(&err) })
-	for slices.Contains(h.members, nil) {
-		select {
-		case a := <-arrivals:
-			if earlier := h.members[a.host]; earlier != nil { // the launcher has restarted that host's tasks
-				earlier.Close()
-			}
-			h.members[a.host] = a.peer
-		case <-gathering.Done():
-			return fmt.Sprintf("%s did not join the job within %s. %s", h.missing(), h.Timeout, h.whyMissing())
 		}
 	}
-	return ""
+	for len(bySlot) < h.Size && failure == "" {
+		select {
+		case a := <-arrivals:
+			if a.claim == nil {
+				drop(a.member)
+				continue
+			}
+			if earlier := bySlot[a.claim.Slot]; earlier != nil && earlier != a.member {
+				drop(earlier)
+			}
+			bySlot[a.claim.Slot], a.first, a.busy = a.member, min(a.first, a.claim.Slot), a.claim.Busy
+		case <-gathering.Done():
+			failure = fmt.Sprintf("%s did not join the job within %s. %s", h.missing(bySlot), h.Timeout, h.whyMissing())
+		}
+	}
+	for slot, m := range bySlot {
+		if slot == m.first {
+			h.members = append(h.members, m)
+		}
+	}
+	slices.SortFunc(h.members, func(a, b *member) int { return cmp.Compare(a.first, b.first) })
+	return failure
 }
 
-// acceptPause is the wait after a connection could not be accepted, for example for lack of file descriptors.
-const acceptPause = 100 * time.Millisecond
-
-// accept calls serve in a new goroutine for each connection, until the listener is closed. failed gets the first error of each series.
-func accept(l net.Listener, serve func(*peer), failed func(error)) {
-	failing := false
-	for {
-		conn, err := l.Accept()
-		switch {
-		case err == nil:
-			go serve(newPeer(conn))
-		case errors.Is(err, net.ErrClosed):
-			return
-		case !failing:
-			failed(err)
+// listen passes on the messages of a connection, until it or ctx ends.
+func (h *hub) listen(ctx context.Context, p *peer, arrivals chan<- arrival, gathered <-chan struct{}) {
+	m := &member{peer: p, entries: make(chan entry, 1), first: h.Size}
+	announce := func(c *claim) {
+		select {
+		case arrivals <- arrival{m, c}:
+		case <-gathered:
 		}
-		failing = err != nil
-		if failing {
-			time.Sleep(acceptPause)
+	}
+	defer announce(nil)
+	defer close(m.entries)
+	defer context.AfterFunc(ctx, func() { p.Close() })()
+	defer p.Close()
+	for p.SetDeadline(time.Now().Add(claimWithin)); ; p.SetDeadline(time.Time{}) {
+		var message memberMessage
+		if p.receive(&message) != nil {
+			return
+		}
+		switch c := message.Claim; {
+		case c == nil:
+			select {
+			case m.entries <- message.Entry:
+			case <-ctx.Done():
+			}
+		case c.Size != h.Size || c.Slot < 0 || c.Slot >= c.Size:
+			p.send(welcome{Failure: fmt.Sprintf("the job has the size %d according to %s, and %d according to this host", h.Size, h.Name(0), c.Size)})
+			return
+		default:
+			announce(c)
 		}
 	}
 }
@@ -136,36 +184,30 @@ func accept(l net.Listener, serve func(*peer), failed func(error)) {
 // whyMissing names the likely cause of a host's absence.
 func (h *hub) whyMissing() string {
 	if err := h.acceptErr.Load(); err != nil {
-		return fmt.Sprintf("%s could not accept a connection: %v", h.Hosts[0], *err)
+		return fmt.Sprintf("%s could not accept a connection: %v", h.Name(0), *err)
 	}
 	return h.advice()
 }
 
-// greet reads the hello of a connection.
-func (h *hub) greet(p *peer) (host int, ok bool) {
-	var m hello
-	p.SetDeadline(time.Now().Add(helloWithin))
-	defer p.SetDeadline(time.Time{})
-	if p.receive(&m) != nil {
-		return 0, false
-	}
-	if m.Hosts != len(h.Hosts) || m.Host < 0 || m.Host >= m.Hosts {
-		p.send(welcome{Failure: fmt.Sprintf("the job has %d hosts according to %s, and %d according to this one", len(h.Hosts), h.Hosts[0], m.Hosts)})
-		return 0, false
-	}
-	return m.Host, true
-}
-
-func (h *hub) missing() string {
-	const mostNamed = 8
-	var names []string
-	for host, p := range h.members {
-		if p == nil {
-			names = append(names, h.Hosts[host])
+func (h *hub) missing(bySlot map[int]*member) string {
+	var slots []int
+	for slot := range h.Size {
+		if bySlot[slot] == nil {
+			slots = append(slots, slot)
 		}
 	}
-	if len(names) > mostNamed {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:mostNamed], ", "), len(names)-mostNamed)
+	return h.names(slots)
+}
+
+// names lists some slots in a message.
+func (o Options) names(slots []int) string {
+	const mostNamed = 8
+	var names []string
+	for _, slot := range slots[:min(len(slots), mostNamed)] {
+		names = append(names, o.Name(slot))
+	}
+	if len(slots) > mostNamed {
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(slots)-mostNamed)
 	}
 	return strings.Join(names, ", ")
 }
@@ -173,15 +215,13 @@ func (h *hub) missing() string {
 // addresses returns the address that each member connected from. Members on the hub's own host get the address that the others connected to.
 func (h *hub) addresses() []string {
 	own, all := "127.0.0.1", make([]string, len(h.members))
-	for host, p := range h.members {
-		if p != nil && !p.RemoteAddr().(*net.TCPAddr).IP.IsLoopback() {
-			own, all[host] = p.LocalAddr().(*net.TCPAddr).IP.String(), p.RemoteAddr().(*net.TCPAddr).IP.String()
+	for host, m := range h.members {
+		if !m.RemoteAddr().(*net.TCPAddr).IP.IsLoopback() {
+			own, all[host] = m.LocalAddr().(*net.TCPAddr).IP.String(), m.RemoteAddr().(*net.TCPAddr).IP.String()
 		}
 	}
 	for host := range all {
-		if all[host] == "" {
-			all[host] = own
-		}
+		all[host] = cmp.Or(all[host], own)
 	}
 	return all
 }
@@ -189,8 +229,12 @@ func (h *hub) addresses() []string {
 // collect waits for the next entry of each member.
 func (h *hub) collect() []entry {
 	entries := make([]entry, len(h.members))
-	for host, p := range h.members {
-		if p == nil || p.receive(&entries[host]) != nil {
+	for host, m := range h.members {
+		present := m != nil
+		if present {
+			entries[host], present = <-m.entries
+		}
+		if !present {
 			h.members[host], entries[host] = nil, entry{Failure: errLeft.Error()}
 		}
 	}
@@ -200,9 +244,9 @@ func (h *hub) collect() []entry {
 // broadcast sends to the first host last, because that may stop the hub as soon as it has its message. A member that cannot be reached
 // shows in the next collect.
 func (h *hub) broadcast(message func(host int) any) {
-	for host, p := range slices.Backward(h.members) {
-		if p != nil {
-			p.send(message(host))
+	for host, m := range slices.Backward(h.members) {
+		if m != nil {
+			m.send(message(host))
 		}
 	}
 }

@@ -2,17 +2,115 @@ package job
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net"
+	"os"
+	"runtime"
+	"time"
+
+	"goosefs/wire"
+
+	"golang.org/x/sys/unix"
 )
 
-// peer is a connection that carries JSON values.
+// mostFiles is how many files can go with one message.
+const mostFiles = 8
+
+// peer is a connection that carries JSON values. A Unix socket carries files, too.
 type peer struct {
 	net.Conn
 	decoder *json.Decoder
+	files   []*os.File // that have arrived, and that nobody has taken; for the goroutine that receives
 }
 
-func newPeer(conn net.Conn) *peer { return &peer{conn, json.NewDecoder(conn)} }
+func newPeer(conn net.Conn) *peer {
+	p := &peer{Conn: conn}
+	p.decoder = json.NewDecoder(p)
+	return p
+}
 
-func (p *peer) send(message any) error { return json.NewEncoder(p.Conn).Encode(message) }
+// Read collects the files that come with the bytes.
+func (p *peer) Read(b []byte) (int, error) {
+	socket, ok := p.Conn.(*net.UnixConn)
+	if !ok {
+		return p.Conn.Read(b)
+	}
+	control := make([]byte, unix.CmsgSpace(4*mostFiles))
+	n, length, _, _, err := socket.ReadMsgUnix(b, control)
+	messages, _ := unix.ParseSocketControlMessage(control[:length])
+	for _, m := range messages {
+		fds, _ := unix.ParseUnixRights(&m)
+		for _, fd := range fds {
+			p.files = append(p.files, os.NewFile(uintptr(fd), "handover"))
+		}
+	}
+	return max(n, 0), err
+}
+
+func (p *peer) send(message any, files ...*os.File) error {
+	line, err := json.Marshal(message)
+	if err != nil {
+		return err
+	}
+	line = append(line, '\n')
+	if len(files) > 0 {
+		var fds []int
+		for _, f := range files { // Fd would make a socket blocking, for all processes that have it
+			raw, err := f.SyscallConn()
+			if err == nil {
+				err = raw.Control(func(fd uintptr) { fds = append(fds, int(fd)) })
+			}
+			if err != nil {
+				return err
+			}
+		}
+		n, _, err := p.Conn.(*net.UnixConn).WriteMsgUnix(line, unix.UnixRights(fds...), nil)
+		runtime.KeepAlive(files)
+		if line = line[max(n, 0):]; err != nil || len(line) == 0 {
+			return err
+		}
+	}
+	_, err = p.Write(line)
+	return err
+}
 
 func (p *peer) receive(message any) error { return p.decoder.Decode(message) }
+
+// takeFiles returns the files that have come with the messages so far.
+func (p *peer) takeFiles() (files []*os.File) {
+	files, p.files = p.files, nil
+	return files
+}
+
+// checkOwner refuses a Unix connection to a process of another user.
+func checkOwner(conn net.Conn) error {
+	uid, err := wire.Peer(conn.(*net.UnixConn))
+	if err == nil && int(uid) != os.Geteuid() {
+		err = fmt.Errorf("the socket %s belongs to user %d", conn.RemoteAddr(), uid)
+	}
+	return err
+}
+
+// acceptPause is the wait after a connection could not be accepted, for example for lack of file descriptors.
+const acceptPause = 100 * time.Millisecond
+
+// accept calls serve in a new goroutine for each connection, until the listener is closed. failed gets the first error of each series.
+func accept(l net.Listener, serve func(*peer), failed func(error)) {
+	failing := false
+	for {
+		conn, err := l.Accept()
+		switch {
+		case err == nil:
+			go serve(newPeer(conn))
+		case errors.Is(err, net.ErrClosed):
+			return
+		case !failing:
+			failed(err)
+		}
+		failing = err != nil
+		if failing {
+			time.Sleep(acceptPause)
+		}
+	}
+}

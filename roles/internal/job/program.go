@@ -11,38 +11,53 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// program is the user's process.
+// Program is the user's command, and how to run it.
+type Program struct {
+	Args, Environ []string
+	Dir           string // empty: the task's
+	Writes        string // the point of a mount that it can write to; empty: there is none
+	Ended         func() // called before the server learns of its end; may be nil
+}
+
+// process is a program that runs.
 //
 // With a terminal it stays in the task's process group, so that job control and its input work as without goosefs run. Otherwise it leads a
 // group of its own: then a signal to the task's group reaches it once, and the server can end its children if the task is killed.
-type program struct {
-	process *os.Process
-	group   int // 0: that of the task
-	exited  chan int
+type process struct {
+	*os.Process
+	group       int // 0: that of the task
+	exited      chan Result
+	stopReaping func()
 }
 
-func startProgram(args, environ []string) (*program, error) {
+func (plan Program) start() (*process, error) {
 	hasTerminal, _ := terminal()
-	cmd := exec.Command(args[0], args[1:]...)
+	cmd := exec.Command(plan.Args[0], plan.Args[1:]...)
 	if errors.Is(cmd.Err, exec.ErrDot) { // the user's PATH counts, as in a shell
 		cmd.Err = nil
 	}
-	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = environ, os.Stdin, os.Stdout, os.Stderr
+	cmd.Dir, cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = plan.Dir, plan.Environ, os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !hasTerminal, Pdeathsig: syscall.SIGKILL}
-	p, started := &program{exited: make(chan int, 1)}, make(chan error)
+	if plan.Writes != "" {
+		adoptOrphans()
+	}
+	p, started := &process{exited: make(chan Result, 1), stopReaping: func() {}}, make(chan error)
 	go func() {
 		runtime.LockOSThread() // Pdeathsig comes when the thread ends that has started the process
 		err := cmd.Start()
 		if started <- err; err == nil {
 			cmd.Wait()
-			p.exited <- exitCode(cmd.ProcessState)
+			p.exited <- resultOf(cmd.ProcessState)
 		}
 	}()
 	if err := <-started; err != nil {
 		return nil, err
 	}
-	if p.process = cmd.Process; !hasTerminal {
-		p.group = cmd.Process.Pid
+	if p.Process = cmd.Process; !hasTerminal {
+		p.group = p.Pid
+	}
+	if plan.Writes != "" {
+		p.stopReaping = reapOrphans(p.Pid)
 	}
 	return p, nil
 }
@@ -59,28 +74,28 @@ func terminal() (has, foreground bool) {
 }
 
 // forward passes a signal on, unless it is the task's own, or the terminal has sent it to the program, too.
-func (p *program) forward(s syscall.Signal) {
+func (p *process) forward(s syscall.Signal) {
 	_, foreground := terminal()
 	if s != syscall.SIGPIPE && !(foreground && (s == syscall.SIGINT || s == syscall.SIGQUIT)) {
-		p.process.Signal(s)
+		p.Signal(s)
 	}
 }
 
 // terminateGroup asks the processes that the program has left to end.
-func (p *program) terminateGroup() {
+func (p *process) terminateGroup() {
 	if p.group != 0 {
 		syscall.Kill(-p.group, syscall.SIGTERM)
 	}
 }
 
-func exitCode(state *os.ProcessState) int {
+func resultOf(state *os.ProcessState) Result {
 	if state == nil {
-		return Failed
+		return Result{Code: Failed, Err: errors.New("cannot tell how the program has ended")}
 	}
 	if status := state.Sys().(syscall.WaitStatus); status.Signaled() {
-		return signaled + int(status.Signal())
+		return Result{Code: signaled + int(status.Signal()), Interrupted: status.Signal() == syscall.SIGINT}
 	}
-	return state.ExitCode()
+	return Result{Code: state.ExitCode()}
 }
 
 // startFailure returns the exit code for a program that could not be started.

@@ -1,0 +1,130 @@
+package roles
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"goosefs/client"
+	"goosefs/conf"
+	"goosefs/roles/internal/job"
+	"goosefs/roles/internal/s3env"
+	"goosefs/roles/master"
+	"goosefs/roles/proxy"
+	"goosefs/roles/standalone"
+	"goosefs/ufs/s3"
+	"goosefs/wire/auth"
+)
+
+// keysWithin is how long the user's profile or role may take to give keys.
+const keysWithin = 10 * time.Second
+
+// s3Path returns the bucket and prefix under which S3 clients find a source: its URI's host and path, or the name of a folder.
+func s3Path(r standalone.Request) (string, error) {
+	if _, _, cluster := r.Cluster(); cluster {
+		return "", errors.New("--s3 is not for a cluster, which serves S3 by goosefs proxy")
+	}
+	if r.Frozen() {
+		return "", errors.New("--s3 serves the source as it is now; a snapshot needs a mount")
+	}
+	var at string
+	if folder, local := master.LocalFolder(r.Source); local {
+		at = filepath.Base(folder)
+	} else {
+		_, rest, _ := strings.Cut(r.Source, "://")
+		authority, prefix, _ := strings.Cut(rest, "/")
+		host := url.URL{Host: authority[strings.LastIndex(authority, "@")+1:]}
+		at = host.Hostname() + "/" + prefix
+	}
+	if at = path.Clean("/" + at); at == "/" {
+		return "", fmt.Errorf("--s3: %s has no name that could be that of a bucket", r.Shown())
+	}
+	return at, nil
+}
+
+// withEndpoint completes a program that gets an S3 endpoint. That runs in the task, which alone knows the program's keys and the sources of
+// outer runs. It is a client of each source's cache.
+func (t *runTask) withEndpoint(p job.Program, folder string) (job.Program, error) {
+	environ := t.undo.Apply(p.Environ)
+	variables := s3env.Parse(environ)
+	endpoint := s3env.Endpoint{Sources: []s3env.Source{{Scope: t.S3Path, Folder: folder, Properties: propertiesForClients(t.Mount.Properties)}}}
+	for _, s := range t.outer {
+		if _, err := os.Stat(filepath.Join(s.Folder, conf.SiteFile)); err == nil && s.Scope != t.S3Path { // a container may not see it
+			endpoint.Sources = append(endpoint.Sources, s)
+		}
+	}
+	endpoint.Keys, endpoint.Region = t.programKeys(variables)
+	o, err := endpointOptions(endpoint)
+	if err != nil {
+		return p, err
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return p, err
+	}
+	endpoint.Port = listener.Addr().(*net.TCPAddr).Port
+	server, err := proxy.Serve(listener, o)
+	if err != nil {
+		return p, err
+	}
+	running, stop := context.WithCancel(context.Background())
+	paceGC(running, gcPercent)
+	p.Environ, p.Ended = endpoint.Changes(variables).Apply(environ), func() {
+		leaveFiles("")
+		server.Close()
+		stop()
+	}
+	return p, nil
+}
+
+// programKeys returns the user's keys and region. Without any keys it makes some that only the endpoint knows.
+func (t *runTask) programKeys(variables s3env.Variables) (keys s3env.Keys, region string) {
+	ctx, cancel := context.WithTimeout(context.Background(), keysWithin)
+	defer cancel()
+	defer job.Announce(t.say, "waiting up to %s for the keys of your profile or role", keysWithin)()
+	found, region, err := s3.ProcessKeys(ctx)
+	if keys, has := variables.Keys(); has {
+		return keys, region
+	}
+	if err != nil {
+		t.say("warning: the program gets no keys for other services of AWS: %v", err)
+	}
+	if !found.HasKeys() {
+		return s3env.Keys{ID: "GFS" + rand.Text()[:17], Secret: rand.Text()}, region
+	}
+	return s3env.Keys{ID: found.AccessKeyID, Secret: found.SecretAccessKey, Token: found.SessionToken}, region
+}
+
+// endpointOptions returns those of a proxy for an endpoint. The first source's properties also set its limits.
+func endpointOptions(e s3env.Endpoint) (o proxy.Options, err error) {
+	for i, s := range e.Sources {
+		cfg, _, err := conf.Load(conf.Input{ConfDir: s.Folder, Env: func(string) string { return "" }, Args: slices.Clone(s.Properties), Role: conf.RoleUser})
+		if err != nil {
+			return o, err
+		}
+		config, err := clientConfig(cfg, logger(cfg, io.Discard))
+		if err != nil {
+			return o, err
+		}
+		if i > 0 {
+			o.Others = append(o.Others, proxy.Source{Scope: s.Scope, Client: config})
+			continue
+		}
+		if o, err = proxy.FromConf(cfg, config); err != nil {
+			return o, err
+		}
+		o.Scope, o.Client.ReadAheadTotal = s.Scope, wholeMemory(cfg).ProxyReadAhead()
+	}
+	o.Key = client.AccessKey{ID: e.Keys.ID, Secret: e.Keys.Secret, User: auth.ProcessUser()}
+	return o, nil
+}

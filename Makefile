@@ -260,7 +260,7 @@ MIMIC_TEST = $(GOTEST) -timeout 10m -exec 'env -u GOGC $(TOOLS)/mimic'
 old-kernels:
 	$(GO) build -o $(TOOLS)/ ./test/kernels/mimic
 	$(MIMIC_TEST) -skip OnDebian ./test/kernels
-	$(MIMIC_TEST) -run $(call pattern,$(OLD_MOUNT) VolumesOfPods) ./test/mount ./test/e2e
+	$(MIMIC_TEST) -run $(call pattern,$(OLD_MOUNT) VolumesOfPods JobsShareAMount) ./test/mount ./test/e2e
 	GOOSEFS_TEST_EMULATE=1 $(TEST) -timeout 20m -run OnDebian ./test/kernels
 
 # test-kubernetes builds the image, and runs the tests of driver and operator on a real Kubernetes of two nodes; needs root. As a stage it

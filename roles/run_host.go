@@ -184,8 +184,8 @@ func (h *jobHost) serve(ctx context.Context, offered offered) error {
 		Offer: job.Offer{Folder: h.folder.Dir, Patience: h.patience},
 		Flush: func(say func(string, ...any)) error {
 			err := flush(say)
-			if err == nil {
-				err = h.checkLoss(ctx)
+			if _, stuck := errors.AsType[*client.StuckError](err); err == nil || stuck { // the master answers
+				err = errors.Join(err, h.checkLoss(ctx))
 			}
 			return errors.Join(err, offered.check())
 		},

@@ -101,11 +101,40 @@ func TestJobsShareAMount(t *testing.T) {
 	}
 	h.open("second")
 	expectExit(t, second, 0, "sharing the cache")
+	expectExit(t, first, 0, "")
 	h.bucket.expect(t, "p/log", []byte("one\ninput"))
 	h.bucket.expect(t, "p/late", []byte("input"))
 	if mountedAt(filepath.Join(h.home, "mnt")) != "" {
 		t.Error("the last task has left the mount")
 	}
+}
+
+func TestTakeoverHidesNoLoss(t *testing.T) {
+	t.Parallel()
+	// takeOver runs a script in the second of two jobs, and kills the server with the first.
+	takeOver := func(h *runHost, script string, beforeKill func()) *program.Process {
+		if !fuse.CanOutlive() {
+			h.t.Skip("needs Linux 6.9")
+		}
+		first := h.run("SLURM_JOB_ID=1", "-o rw", "echo started; await first")
+		first.Await(h.t, "started\n")
+		second := h.shell("SLURM_JOB_ID=2", `exec $RUN s3://bkt/p mnt -o rw -- bash -c "$1" $G mnt out`, awaitFunction+script+"; echo started; await second")
+		second.Await(h.t, "started\n")
+		h.open("first")
+		first.Wait(h.t)
+		beforeKill()
+		h.killJob("SLURM_JOB_ID=1")
+		second.Await(h.t, "takes over")
+		h.open("second")
+		return second
+	}
+	t.Run("dropped writes", func(t *testing.T) {
+		expectExit(t, takeOver(newRunHost(t), "("+strings.ReplaceAll(dropScript, "a/q", "mnt/q")+")", func() {}), 125, `mnt/q/out", 6 byte(s)`)
+	})
+	t.Run("the cache is gone", func(t *testing.T) {
+		h := newRunHost(t)
+		expectExit(t, takeOver(h, "true", func() { must(t, os.Rename(h.home+"/cache", h.home+"/gone")) }), 125, "the folder of the cache is gone")
+	})
 }
 
 func TestRunDoesNotReplaceAMount(t *testing.T) {

@@ -23,11 +23,12 @@ type Flush func(say func(format string, args ...any)) error
 // Each change of their state happens under one lock, and is followed by what [state] decides. The task that stays last leaves with
 // [Host.Finish]. When no task is left before that, and the last was not let go, the host is abandoned.
 type Host struct {
-	ctx      context.Context
-	abandon  context.CancelFunc
-	place    string
-	founding *round
-	releases sync.WaitGroup
+	ctx       context.Context
+	abandon   context.CancelFunc
+	place     string
+	endWithin time.Duration // the least time that a task waits for this server's end
+	founding  *round
+	releases  sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
@@ -45,7 +46,7 @@ type Host struct {
 // Serve accepts the tasks of a server that founder has started. place is what refusals call the mount point. The context ends when the host
 // is abandoned.
 func Serve(l net.Listener, founder Request, place string) (context.Context, *Host) {
-	h := &Host{place: place, founding: newRound(founder.Size)}
+	h := &Host{place: place, endWithin: 30 * time.Second, founding: newRound(founder.Size)}
 	h.ctx, h.abandon = context.WithCancel(context.Background())
 	h.mu.state = state{founder: founder, rounds: map[string]*round{founder.Job: h.founding}}
 	h.mu.changed = make(chan struct{})
@@ -124,14 +125,23 @@ func (h *Host) change(do func()) {
 func (h *Host) consider(t *task) {
 	switch wait, refusal := h.mu.admission(t, h.place); {
 	case refusal != "":
-		t.stage = released
-		t.peer.send(hostMessage{End: true, Failure: refusal})
-		t.peer.Close()
-	case wait != "":
-		h.explain(t, wait)
-	default:
+		t.refuse(refusal)
+	case wait == "":
 		h.admit(t)
+	case wait != t.said:
+		if h.explain(t, wait); wait == serverEnds {
+			limit := max(t.Timeout, h.endWithin)
+			h.ifStillWaiting(t, limit, func() {
+				t.refuse(fmt.Sprintf("an earlier run at %s has not ended within %s; --join-timeout waits longer", h.place, limit))
+			})
+		}
 	}
+}
+
+func (t *task) refuse(reason string) {
+	t.stage = released
+	t.peer.send(hostMessage{End: true, Failure: reason})
+	t.peer.Close()
 }
 
 func (h *Host) admit(t *task) {
@@ -183,16 +193,20 @@ func (h *Host) releaseEnded() {
 
 // explain says why a task waits, if that still holds after a moment.
 func (h *Host) explain(t *task, reason string) {
-	if t.said == reason {
-		return
+	if t.said != reason {
+		t.said = reason
+		h.ifStillWaiting(t, time.Second, func() { t.say("%s", reason) })
 	}
-	t.said = reason
-	stage := t.stage
-	time.AfterFunc(time.Second, func() {
+}
+
+// ifStillWaiting calls do under the lock after a time, if a task then waits for the same as now.
+func (h *Host) ifStillWaiting(t *task, after time.Duration, do func()) {
+	stage, reason := t.stage, t.said
+	time.AfterFunc(after, func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if t.said == reason && t.stage == stage {
-			t.say("%s", reason)
+		if t.stage == stage && t.said == reason {
+			do()
 		}
 	})
 }

@@ -36,7 +36,9 @@ func (h *testHost) start(who string, program ...string) (<-chan Result, <-chan s
 		Prepare:     func(Offer) (Program, error) { return Program{Args: program, Environ: os.Environ()}, nil },
 		StartServer: func(l Launch) (*exec.Cmd, error) { return nil, h.serve(l, request(who)) },
 	}
-	task.Timeout = time.Minute
+	if task.Timeout = time.Minute; strings.Contains(who, ":impatient") {
+		task.Timeout = 0
+	}
 	go func() { result <- task.Run() }()
 	return result, said
 }
@@ -48,6 +50,7 @@ func (h *testHost) serve(launch Launch, founder Request) error {
 	}
 	h.servers.Add(1)
 	_, host := Serve(l, founder, "/data")
+	host.change(func() { host.endWithin = 0 })
 	go func() {
 		host.await(h.t.Context(), func() bool { return len(host.mu.tasks) > 0 })
 		host.Run(groupOfOne(""), Service{Flush: func(func(string, ...any)) error { return nil }, Settle: func() {}})
@@ -96,6 +99,10 @@ func TestTaskWaitsForAServerThatEnds(t *testing.T) {
 	<-h.ending
 	second, said := h.start("B0", "sh", "-c", "kill -INT $$")
 	for !strings.Contains(<-said, "waiting until an earlier run has ended") {
+	}
+	impatient, _ := h.start("C0:impatient", "true")
+	if r := <-impatient; r.Code != Failed || !strings.Contains(r.Err.Error(), "has not ended within") {
+		t.Errorf("at its limit a task got %+v", r)
 	}
 	close(h.slow)
 	if a, b := <-first, <-second; a != (Result{}) || b != (Result{Code: 130, Interrupted: true}) || h.servers.Load() != 2 {

@@ -66,6 +66,9 @@ func (s *state) repeats(t *task) bool {
 	return r != nil && t.Job != "" && r.ranks[t.Rank] && !s.any(func(other *task) bool { return other.round == r && other.Rank == t.Rank && other.runs() })
 }
 
+// serverEnds is the reason of a task that waits for nothing but the next server.
+const serverEnds = "waiting until an earlier run has ended and stored its changes"
+
 // admission decides about a task that waits. It gets in if both results are empty.
 //
 // The next run of a rank stays out of a cache with other hosts. Those may have let all their tasks end, and would wait for this host's
@@ -75,7 +78,7 @@ func (s *state) admission(t *task, place string) (wait, refusal string) {
 	founderIsHere := s.any(func(other *task) bool { return s.ofFounder(other) && other.stage != waiting })
 	switch {
 	case s.closed || s.lingers:
-		return "waiting until an earlier run has ended and stored its changes", ""
+		return serverEnds, ""
 	case s.ofFounder(t) && s.repeats(t) && (s.spans || differs != "" && founderIsHere):
 		return "waiting until the job's earlier goosefs run has ended in all its tasks", ""
 	case differs != "":

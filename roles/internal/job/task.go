@@ -132,6 +132,9 @@ func (r *run) follow(p *process) Result {
 	for {
 		select {
 		case result := <-p.exited:
+			for len(r.signals) > 0 { // the terminal has sent them to the program, too
+				r.note((<-r.signals).(syscall.Signal))
+			}
 			return result
 		case which := <-r.signals:
 			p.forward(which.(syscall.Signal))

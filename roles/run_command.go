@@ -45,7 +45,7 @@ func (e Env) runCommand() *cli.Command {
 		Description: "It mounts SOURCE, runs PROGRAM, stores what was written, and unmounts. It takes the flags of goosefs mount, and writing needs -o rw.\n" +
 			"Runs on one host that ask for the same share the mount, and the last one ends it. Under srun, torchrun, mpirun, DeepSpeed or\n" +
 			"Kubeflow the hosts of the job form one cache, and stay until all are done. They need a folder in common, such as the home folder.\n" +
-			"The cache is then in $TMPDIR by default.\n\n" +
+			"In a job, also in a batch script, the cache is in $TMPDIR by default.\n\n" +
 			"Signals go to PROGRAM. The exit code is that of PROGRAM, or 125 if the cache cannot start or something is not stored.\n\n" +
 			"Examples:\n" +
 			"  goosefs run s3://bucket/data /tmp/data -- python train.py\n" +
@@ -105,7 +105,7 @@ func (e Env) runTask(c *cli.Context, flags, program []string) error {
 	}
 	result := t.run()
 	if result.Err != nil {
-		return cli.Exit("goosefs run: "+result.Err.Error(), result.Code)
+		t.say("%v", result.Err)
 	}
 	if result.Interrupted {
 		job.DieOfInterrupt()
@@ -164,7 +164,7 @@ func (e Env) runRequestOf(c *cli.Context, source string) (r runRequest, err erro
 		return r, err
 	}
 	ownCache := r.Mount.Cache != ""
-	if !ownCache && t.Launcher != "" { // the home folder of a job's hosts is a network file system
+	if !ownCache && t.Job != "" && !c.Bool("standalone") && (t.Size > 1 || !pendingInDefaultCache(r.Mount)) { // the home folder of a job's hosts is a network file system
 		r.Mount.Cache = filepath.Join(cmp.Or(os.Getenv("SLURM_TMPDIR"), os.TempDir()), fmt.Sprint("goosefs-cache-", os.Geteuid()))
 		if err := wire.PrivateFolder(r.Mount.Cache); err != nil {
 			return r, fmt.Errorf("cannot use the folder for the cache: %w; --cache names another one", err)
@@ -186,6 +186,15 @@ func (e Env) runRequestOf(c *cli.Context, source string) (r runRequest, err erro
 	t.Ask = askOf(r.Mount, ownCache, timeAsked(r.Mount, options, t.Job))
 	t.Dir, err = filepath.Abs(cmp.Or(c.String("job-dir"), filepath.Join(cmp.Or(os.Getenv("XDG_STATE_HOME"), os.Getenv("HOME")+"/.local/state"), "goosefs", "jobs")))
 	return r, err
+}
+
+// pendingInDefaultCache reports whether a killed mount or run has left changes of a source in the cache that is the default outside of jobs.
+func pendingInDefaultCache(r standalone.Request) bool {
+	if !strings.Contains(r.Source, "://") {
+		r.Source, _ = filepath.Abs(r.Source)
+	}
+	mounts, _ := standalone.List()
+	return slices.ContainsFunc(mounts, func(m standalone.Mount) bool { return m.Source == r.Shown() && m.Folder != "" && m.PID == 0 })
 }
 
 // serveRunCommand is what the first task of a host starts.

@@ -18,6 +18,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/roles/internal/job"
+	"goosefs/roles/internal/processes"
 	"goosefs/roles/internal/s3env"
 	"goosefs/roles/master"
 	"goosefs/roles/proxy"
@@ -57,7 +58,7 @@ func s3Path(r standalone.Request) (string, error) {
 func (t *runTask) withEndpoint(p job.Program, folder string) (job.Program, error) {
 	environ := t.undo.Apply(p.Environ)
 	variables := s3env.Parse(environ)
-	endpoint := s3env.Endpoint{Sources: []s3env.Source{{Scope: t.S3Path, Folder: folder, Properties: propertiesForClients(t.Mount.Properties)}}}
+	endpoint := s3env.Endpoint{Sources: []s3env.Source{{Scope: t.S3Path, Folder: folder, Writable: t.Mount.Writable, Properties: propertiesForClients(t.Mount.Properties)}}}
 	for _, s := range t.outer {
 		if _, err := os.Stat(filepath.Join(s.Folder, conf.SiteFile)); err == nil && s.Scope != t.S3Path { // a container may not see it
 			endpoint.Sources = append(endpoint.Sources, s)
@@ -77,6 +78,9 @@ func (t *runTask) withEndpoint(p job.Program, folder string) (job.Program, error
 	if err != nil {
 		return p, err
 	}
+	if slices.ContainsFunc(endpoint.Sources, func(s s3env.Source) bool { return s.Writable }) {
+		p.Writes = endpointTarget{server}
+	}
 	running, stop := context.WithCancel(context.Background())
 	paceGC(running, gcPercent)
 	p.Environ, p.Ended = endpoint.Changes(variables).Apply(environ), func() {
@@ -85,6 +89,23 @@ func (t *runTask) withEndpoint(p job.Program, folder string) (job.Program, error
 		stop()
 	}
 	return p, nil
+}
+
+// endpointTarget is the [job.Target] of an endpoint. Whose requests it gets is not known, so all processes count while there are some.
+type endpointTarget struct{ *proxy.Proxy }
+
+func (e endpointTarget) Using(t processes.Table) processes.Table {
+	if e.Idle() > time.Second {
+		return nil
+	}
+	return t
+}
+
+func (e endpointTarget) Writing(t processes.Table) processes.Table {
+	if e.Idle() > 0 {
+		return nil
+	}
+	return t
 }
 
 // programKeys returns the user's keys and region. Without any keys it makes some that only the endpoint knows.

@@ -78,6 +78,18 @@ func (h *jobHost) checkWrites(ctx context.Context) error {
 	return h.checkDropped(ctx, h.masters, dropped.Query{Path: h.root})
 }
 
+// checkCacheOnly fails if the job ends with files that were never meant for the source: its disks may be wiped now.
+func (h *jobHost) checkCacheOnly(ctx context.Context) error {
+	if _, _, inCluster := h.Cluster(); inCluster || !h.Writable {
+		return nil
+	}
+	lacking, err := h.masters.Unstored(ctx, "/")
+	if lacking.CacheOnly.Files > 0 {
+		return fmt.Errorf("only the cache has %q; remove such files before the program ends, or store them by goosefs fs persist", lacking.CacheOnly.Example)
+	}
+	return err
+}
+
 // store is the last step. It clears the folder's record only if the master's host has said that nothing is pending.
 func (h *jobHost) store(ctx context.Context) error {
 	type outcome struct {
@@ -91,7 +103,7 @@ func (h *jobHost) store(ctx context.Context) error {
 		if own.Stored = err == nil; err != nil {
 			own.Failure = err.Error()
 		}
-		if err := errors.Join(h.checkWrites(ctx), h.parked); err != nil {
+		if err := errors.Join(h.checkWrites(ctx), h.parked, h.checkCacheOnly(ctx)); err != nil {
 			own.Dropped = err.Error()
 		}
 	}

@@ -78,7 +78,7 @@ func (t *runTask) inMount(p job.Program) (job.Program, error) {
 		p.Dir = dir
 	}
 	if t.Mount.Writable {
-		p.Writes = point
+		p.Writes = job.MountPoint(point)
 	}
 	p.Ended = func() { leaveFiles(point) }
 	return p, nil

@@ -118,8 +118,10 @@ type Proxy struct {
 	absent  absences
 	plain   sync.Map // of the mounts whose sources are no buckets
 
-	running atomic.Int64 // requests
-	counts  struct {
+	running  atomic.Int64 // requests
+	started  time.Time
+	answered atomic.Int64 // when the latest request ended, as the time since started
+	counts   struct {
 		took                   latency.ByName // by operation
 		failed                 sync.Map       // *atomic.Int64 by s3err.Code
 		received, sent, direct atomic.Int64   // bytes of objects; the last are those of sent that went by sendfile
@@ -137,7 +139,7 @@ func Serve(l net.Listener, o Options) (*Proxy, error) {
 		return nil, errors.Join(err, l.Close())
 	}
 	own := all[0].fs
-	p := &Proxy{options: o, log: o.Client.Log, own: own, sources: sortSources(all), users: newUsers(own, o.Key)}
+	p := &Proxy{options: o, log: o.Client.Log, started: time.Now(), own: own, sources: sortSources(all), users: newUsers(own, o.Key)}
 	p.buffers.New = func() any { return new([bufferSize]byte) }
 	p.http = &http.Server{
 		Handler: http.HandlerFunc(p.serve), ReadHeaderTimeout: o.Timeout, IdleTimeout: idleFor, MaxHeaderBytes: maxHeaders,
@@ -177,6 +179,14 @@ func (p *Proxy) Ready(ctx context.Context) error {
 		return err
 	}
 	return nil
+}
+
+// Idle returns for how long no request has been under way.
+func (p *Proxy) Idle() time.Duration {
+	if p.running.Load() > 0 {
+		return 0
+	}
+	return time.Since(p.started) - time.Duration(p.answered.Load())
 }
 
 // Metrics tells what the proxy counts.

@@ -45,7 +45,10 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		q.conn.SetReadDeadline(began.Add(p.options.Timeout))
 	}
 	running := p.running.Add(1)
-	defer p.running.Add(-1)
+	defer func() {
+		p.answered.Store(int64(time.Since(p.started)))
+		p.running.Add(-1)
+	}()
 	if running > int64(p.options.Requests) {
 		q.fail(s3err.SlowDown.Errorf("The proxy has %d requests under way (goosefs.proxy.requests.max).", p.options.Requests))
 		return

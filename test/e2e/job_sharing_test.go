@@ -165,6 +165,12 @@ func TestExitZeroMeansStored(t *testing.T) {
 		h := newRunHost(t)
 		expectExit(t, h.run("", "-o rw", "fusermount3 -uz mnt; touch mnt/lost"), 125, "was unmounted while a run used it")
 	})
+	t.Run("only for the cache", func(t *testing.T) {
+		h := newRunHost(t)
+		const scratch = "-o rw -Dgoosefs.user.file.writetype.default=MUST_CACHE"
+		expectExit(t, h.run("", scratch, "cp mnt/in mnt/scratch"), 125, `only the cache has "/scratch"`)
+		expectExit(t, h.run("", scratch, "rm mnt/scratch"), 0, "")
+	})
 	t.Run("by a daemon", func(t *testing.T) {
 		h := newRunHost(t)
 		p := h.run("", "-o rw", `setsid -f env -i sh -c "until [ -e go ]; do sleep 0.05; done; cp mnt/in mnt/late"`)
@@ -176,7 +182,7 @@ func TestExitZeroMeansStored(t *testing.T) {
 	t.Run("by processes that do not end", func(t *testing.T) {
 		h := newRunHost(t)
 		expectExit(t, h.run("", brief, "setsid -f sleep 1000"), 0, `warning: ending processes that the program has left behind: "`)
-		expectExit(t, h.run("", brief, "trap '' TERM; sleep 1000 >mnt/log &"), 125, "their writes may be incomplete")
+		expectExit(t, h.run("", brief, "trap '' TERM; exec 3>mnt/log; sleep 1000 &"), 125, "their writes may be incomplete")
 	})
 	t.Run("by another process, while the source is slow", func(t *testing.T) {
 		h := newRunHost(t)
@@ -218,6 +224,15 @@ func TestRunDiesOfAnInterrupt(t *testing.T) {
 			t.Errorf("%s: %v\n%s", script, p.Cmd.ProcessState, p.Out)
 		}
 	}
+	h.bucket.refuses.Store(http.StatusServiceUnavailable)
+	p := h.run("", "-o rw", "cp mnt/in mnt/out")
+	for _, says := range []string{"change(s)", "press Ctrl-C again"} {
+		p.Await(t, says)
+		must(t, p.Signal(syscall.SIGINT))
+	}
+	if p.Wait(t); !p.Cmd.ProcessState.Sys().(syscall.WaitStatus).Signaled() || !strings.Contains(p.Out.String(), "the next run stores") {
+		t.Errorf("after two interrupts: %v\n%s", p.Cmd.ProcessState, p.Out)
+	}
 }
 
 func TestEndpointWithSeveralSources(t *testing.T) {
@@ -246,6 +261,12 @@ func TestEndpointWithSeveralSources(t *testing.T) {
 	}
 	expectExit(t, h.shell("", `$RUN --s3 ./results -o rw -- $RUN s3://bkt/p mnt -- bash -ec "$1"`, call+`call results/mounted -T mnt/in`), 0, "")
 	stored("mounted")
+
+	late := h.shell("", `$RUN --s3 ./results -o rw -- $RUN --s3 s3://bkt/p -- bash -ec "$1"`, awaitFunction+call+`(await go; call results/late -T got) &`)
+	late.Await(t, "that the program has left behind")
+	h.open("go")
+	expectExit(t, late, 0, "")
+	stored("late")
 
 	// Keys of a profile, and none at all.
 	must(t, os.WriteFile(filepath.Join(h.home, "config"), []byte("[default]\naws_access_key_id=mine\naws_secret_access_key=s\nregion=eu-west-3\n"), 0o600))

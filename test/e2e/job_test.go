@@ -271,3 +271,44 @@ func TestTwoJobsOnThreeHosts(t *testing.T) {
 		}
 	}
 }
+
+// Without a limit of its own, the restart would wait until TCP gives up on the first host, which takes a quarter of an hour.
+func TestRestartWithoutASilentHost(t *testing.T) {
+	need.Long(t, "runs whole clusters")
+	need.Mount(t)
+	t.Parallel()
+	l := newLAN(t, "h1", "h2", "store")
+	j := newTestJob(t, l, 4323)
+	start := func(host string, rank, size int, script string) *program.Process {
+		variables := fmt.Sprintf("TORCHELASTIC_RUN_ID=r MASTER_ADDR=%s MASTER_PORT=1 WORLD_SIZE=%d RANK=%d", l.addresses["h1"], size, rank)
+		return j.on(host, strings.Fields(variables), j.bin, "run", "s3://bkt/p", host+"/mnt", "--cache", host+"/cache", "--size", "64M", "--", "sh", "-c", script)
+	}
+	lost, survivor := start("h1", 0, 2, "sleep 1000"), start("h2", 1, 2, "echo started; sleep 1000")
+	survivor.Await(t, "started\n")
+	l.cut("h1")
+	lost.Kill()
+	must(t, survivor.Signal(syscall.SIGTERM))
+	expectExit(t, survivor, 128+int(syscall.SIGTERM), "")
+	wait.Until(t, "no process remains", func() bool { return len(processesOf(j.home)) == 0 })
+	expectExit(t, start("h2", 0, 1, "ls h2/mnt"), 0, "model")
+}
+
+// 0.6 kept the cache of a batch script in the home folder, as it does outside of jobs.
+func TestBatchJobStoresWhatTheDefaultCacheHas(t *testing.T) {
+	need.Long(t, "runs whole clusters")
+	need.Mount(t)
+	t.Parallel()
+	j := newTestJob(t, newLAN(t, "h1", "store"), 4324)
+	start := func(job, script string) *program.Process {
+		return j.on("h1", []string{"SLURM_JOB_ID=" + job, "SLURM_TMPDIR=" + j.home + "/local"}, j.bin, "run", "s3://bkt/p", "mnt", "--size", "64M", "-o", "rw", "--", "sh", "-c", script)
+	}
+	j.bucket.refuses.Store(http.StatusServiceUnavailable)
+	killed := start("", "echo kept >mnt/out; echo written; sleep 1000")
+	killed.Await(t, "written\n")
+	killed.Kill()
+	wait.Until(t, "no process remains", func() bool { return len(processesOf(j.home)) == 0 })
+	j.bucket.refuses.Store(0)
+	expectExit(t, start("1", "true"), 0, j.home+"/.cache/goosefs")
+	j.bucket.expect(t, "p/out", []byte("kept\n"))
+	expectExit(t, start("2", "true"), 0, j.home+"/local/goosefs-cache-")
+}

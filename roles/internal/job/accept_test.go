@@ -54,7 +54,7 @@ func TestTaskIsAcceptedAfterAnError(t *testing.T) {
 func TestHubNamesItsAcceptError(t *testing.T) {
 	ctx, giveUp := context.WithCancel(t.Context())
 	o := options(t.TempDir(), 0)
-	h := &hub{Options: o, listener: listenFailing(t, giveUp)}
+	h := newHub(o, listenFailing(t, giveUp))
 	if failure := h.gather(ctx); !strings.Contains(failure, "a could not accept a connection: "+syscall.EMFILE.Error()) {
 		t.Errorf("the hosts get %q", failure)
 	}

@@ -218,6 +218,14 @@ func Exchange[T any](ctx context.Context, g *Group, value T, err error) ([]T, er
 	return values, err
 }
 
+// NoteFailing has the group give up on silent hosts soon. Any goroutine may call it.
+func (g *Group) NoteFailing() {
+	if g.hub != nil {
+		g.hub.limitSilence(silentForFailing)
+		g.hub.send(memberMessage{Failing: true})
+	}
+}
+
 // Close leaves the group.
 func (g *Group) Close() {
 	if g.hub != nil {

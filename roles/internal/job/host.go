@@ -105,6 +105,7 @@ func (h *Host) change(do func()) {
 		if t.stage == waiting {
 			h.consider(t)
 		}
+		h.mu.failing = h.mu.failing || t.round == h.founding && t.endsJob()
 		if t.stage == admitted && h.mu.offer != nil && t.round.met {
 			t.stage, t.round.ranks[t.Rank] = serving, true
 			offer := *h.mu.offer

@@ -21,8 +21,9 @@ const claimWithin = 20 * time.Second
 // of all.
 type (
 	memberMessage struct {
-		Claim *claim `json:",omitempty"`
-		Entry entry
+		Claim   *claim `json:",omitempty"`
+		Failing bool   `json:",omitempty"` // see [Group.NoteFailing]
+		Entry   entry
 	}
 	claim struct {
 		Slot, Size int
@@ -61,7 +62,16 @@ type hub struct {
 	listener net.Listener
 	members  []*member // by host, once all have joined; nil: it has left
 
+	failing     context.Context // ends when a member has reported that the job fails
+	noteFailing func()
+
 	acceptErr atomic.Pointer[error] // the latest; nil: there was none
+}
+
+func newHub(o Options, l net.Listener) *hub {
+	h := &hub{Options: o, listener: l}
+	h.failing, h.noteFailing = context.WithCancel(context.Background())
+	return h
 }
 
 // startHub listens, and publishes the ticket. stop returns when the ticket is removed and all connections are closing.
@@ -79,7 +89,7 @@ func startHub(o Options) (t ticket, stop func(), err error) {
 		listener.Close()
 		return t, nil, fmt.Errorf("cannot write the job's token: %w; name a folder that all hosts share by --job-dir", err)
 	}
-	h := &hub{Options: o, listener: listener}
+	h := newHub(o, listener)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {
@@ -161,12 +171,15 @@ func (h *hub) listen(ctx context.Context, p *peer, arrivals chan<- arrival, gath
 	defer close(m.entries)
 	defer context.AfterFunc(ctx, func() { p.Close() })()
 	defer p.Close()
+	defer context.AfterFunc(h.failing, func() { p.limitSilence(silentForFailing) })()
 	for p.SetDeadline(time.Now().Add(claimWithin)); ; p.SetDeadline(time.Time{}) {
 		var message memberMessage
 		if p.receive(&message) != nil {
 			return
 		}
 		switch c := message.Claim; {
+		case message.Failing:
+			h.noteFailing()
 		case c == nil:
 			select {
 			case m.entries <- message.Entry:

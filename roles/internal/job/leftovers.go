@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	idleWithin      = 10 * time.Second // for leftovers that do not use the mount
+	idleWithin      = 10 * time.Second // for leftovers that do not use the cache
 	terminateWithin = 2 * time.Second  // between SIGTERM and SIGKILL, and after that
 	scanEvery       = 100 * time.Millisecond
 	reapEvery       = time.Second // at most
@@ -55,14 +55,14 @@ func leftovers() processes.Table {
 }
 
 // endLeftovers waits for the processes that the program has left behind, and then ends them: after the run they would write into the folder
-// that the mount has covered. It fails if one was still at work in the mount.
-func (r *run) endLeftovers(point string, patience time.Duration, result *Result) error {
+// that a mount has covered. It fails if one was still at work.
+func (r *run) endLeftovers(target Target, patience time.Duration, result *Result) error {
 	succeeded := result.Code == 0
 	atWork := func(left processes.Table) processes.Table {
 		if succeeded && !r.stopping {
-			return left.Using(point)
+			return target.Using(left)
 		}
-		return left.Writing(point)
+		return target.Writing(left)
 	}
 	if !succeeded { // a launcher may be waiting to restart the job
 		patience = min(patience, idleWithin)
@@ -79,7 +79,7 @@ func (r *run) endLeftovers(point string, patience time.Duration, result *Result)
 		cut = atWork(leftovers())
 	}
 	if signalLeftovers(syscall.SIGKILL); len(cut) > 0 {
-		return fmt.Errorf("processes that the program has left behind still used %s, so their writes may be incomplete: %s", point, cut)
+		return fmt.Errorf("processes that the program has left behind still used the cache, so their writes may be incomplete: %s", cut)
 	}
 	return nil
 }
@@ -101,7 +101,7 @@ func (r *run) awaitLeftovers(atWork func(processes.Table) processes.Table, patie
 			return left
 		}
 		if !said && time.Since(began) > time.Second {
-			r.Say("waiting %s for processes that the program has left behind, and up to %s while they use the mount: %s", min(idleWithin, patience), patience, left)
+			r.Say("waiting %s for processes that the program has left behind, and up to %s while they use the cache: %s", min(idleWithin, patience), patience, left)
 			said = true
 		}
 		select {

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,6 +28,7 @@ type peer struct {
 func newPeer(conn net.Conn) *peer {
 	p := &peer{Conn: conn}
 	p.decoder = json.NewDecoder(p)
+	p.limitSilence(silentFor)
 	return p
 }
 
@@ -81,6 +83,28 @@ func (p *peer) receive(message any) error { return p.decoder.Decode(message) }
 func (p *peer) takeFiles() (files []*os.File) {
 	files, p.files = p.files, nil
 	return files
+}
+
+// How long a host of a group may be silent before it counts as gone. A job should outlast an outage of its network, but one that has failed
+// has a launcher that waits to restart it.
+const (
+	silentFor        = 150 * time.Second
+	silentForFailing = 8 * time.Second
+)
+
+// limitSilence has the kernel end a connection between two hosts when the other has acknowledged nothing for a time.
+func (p *peer) limitSilence(limit time.Duration) {
+	secure, ok := p.Conn.(*tls.Conn)
+	if !ok {
+		return
+	}
+	socket := secure.NetConn().(*net.TCPConn)
+	socket.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: limit / 8, Interval: limit / 8, Count: 8})
+	if raw, err := socket.SyscallConn(); err == nil { // keepalive does not cover bytes that are on their way
+		raw.Control(func(fd uintptr) {
+			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(limit.Milliseconds()))
+		})
+	}
 }
 
 // checkOwner refuses a Unix connection to a process of another user.

@@ -31,6 +31,9 @@ type task struct {
 
 func (t *task) runs() bool { return (t.stage == admitted || t.stage == serving) && !t.Done }
 
+// endsJob reports whether the task's launcher ends or restarts the job because of it, or has begun to.
+func (t *task) endsJob() bool { return t.FailFast && (t.Failed || t.Stopping) }
+
 // round is the tasks of a job that meet the same tasks on its other hosts. A script that calls goosefs run several times has several.
 type round struct {
 	ranks   map[string]bool // whose programs have been let start
@@ -52,6 +55,7 @@ type state struct {
 	offer     *Offer // nil until the cache is ready
 	spans     bool   // the cache has other hosts
 	closed    bool   // the server is about to end
+	failing   bool   // a task of the founder has failed, and its launcher ends the job
 	othersRun bool   // programs on other hosts go on, without a signal to stop
 	lingers   bool   // it has let its last task go, and stays for the other hosts
 }
@@ -112,7 +116,7 @@ func (s *state) keeper() (keep *task, reason string) {
 	case last == nil:
 		return nil, ""
 	case !s.any((*task).runs):
-		if keep = cmp.Or(lastOfFounder, last); s.othersRun && keep.FailFast && (keep.Failed || keep.Stopping) {
+		if keep = cmp.Or(lastOfFounder, last); s.othersRun && keep.endsJob() {
 			return nil, "" // the other hosts would never end
 		}
 		return keep, ""

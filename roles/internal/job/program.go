@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"syscall"
 
+	"goosefs/roles/internal/processes"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -15,9 +17,25 @@ import (
 type Program struct {
 	Args, Environ []string
 	Dir           string // empty: the task's
-	Writes        string // the point of a mount that it can write to; empty: there is none
+	Writes        Target // nil: it cannot write
 	Ended         func() // called before the server learns of its end; may be nil
 }
+
+// Target is where a program writes.
+type Target interface {
+	// Using returns those of the processes that use it, and Writing those that are seen to write.
+	Using(processes.Table) processes.Table
+	Writing(processes.Table) processes.Table
+}
+
+// MountPoint is the [Target] of a program with a mount.
+type MountPoint string
+
+// Using implements [Target].
+func (m MountPoint) Using(t processes.Table) processes.Table { return t.Using(string(m)) }
+
+// Writing implements [Target].
+func (m MountPoint) Writing(t processes.Table) processes.Table { return t.Writing(string(m)) }
 
 // process is a program that runs.
 //
@@ -38,7 +56,7 @@ func (plan Program) start() (*process, error) {
 	}
 	cmd.Dir, cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = plan.Dir, plan.Environ, os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !hasTerminal, Pdeathsig: syscall.SIGKILL}
-	if plan.Writes != "" {
+	if plan.Writes != nil {
 		adoptOrphans()
 	}
 	p, started := &process{exited: make(chan Result, 1), stopReaping: func() {}}, make(chan error)
@@ -56,7 +74,7 @@ func (plan Program) start() (*process, error) {
 	if p.Process = cmd.Process; !hasTerminal {
 		p.group = p.Pid
 	}
-	if plan.Writes != "" {
+	if plan.Writes != nil {
 		p.stopReaping = reapOrphans(p.Pid)
 	}
 	return p, nil

@@ -34,6 +34,11 @@ func (h *Host) Run(g *Group, s Service) {
 		h.founding.met, h.mu.spans = true, len(g.Hosts) > 1
 		h.mu.offer, h.mu.files, h.mu.flush = &s.Offer, s.Files, s.Flush
 	})
+	go func() {
+		if h.await(h.ctx, func() bool { return h.mu.failing }); h.ctx.Err() == nil {
+			g.NoteFailing()
+		}
+	}()
 	var warn sync.Once
 	exchange := func(open bool) (anyOpen bool) {
 		all, err := Exchange(h.ctx, g, open, nil)

@@ -119,7 +119,7 @@ func (r *run) execute(offer Offer) Result {
 	if r.stopping {
 		p.terminateGroup() // its children would keep files open, and the time is short
 	}
-	if plan.Writes != "" {
+	if plan.Writes != nil {
 		if err := r.endLeftovers(plan.Writes, offer.Patience, &result); err != nil {
 			return Result{Code: Failed, Err: err}
 		}
@@ -157,7 +157,7 @@ func (r *run) finish(result Result) Result {
 			switch r.note(which.(syscall.Signal)); {
 			case which != syscall.SIGINT:
 			case warned:
-				r.failure, r.ended = errors.New("interrupted; the next run stores what is pending"), true
+				return Result{Code: Failed, Err: errors.New("interrupted; the next run stores what is pending"), Interrupted: true}
 			default:
 				r.Say("waiting until all is stored; press Ctrl-C again to leave that to the next run")
 				warned, result.Interrupted = true, true

@@ -19,8 +19,9 @@ const variable = "GOOSEFS_RUN_S3"
 
 // Source is a directory of a cache on this host.
 type Source struct {
-	Scope      string   // /BUCKET/PREFIX
-	Folder     string   // of the cache
+	Scope      string // /BUCKET/PREFIX
+	Folder     string // of the cache
+	Writable   bool
 	Properties []string // of its clients
 }
 

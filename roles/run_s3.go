@@ -64,7 +64,9 @@ func (t *runTask) withEndpoint(p job.Program, folder string) (job.Program, error
 			endpoint.Sources = append(endpoint.Sources, s)
 		}
 	}
-	endpoint.Keys, endpoint.Region = t.programKeys(variables)
+	if endpoint.Keys, endpoint.Region = t.userKeys(variables); endpoint.Keys.ID == "" {
+		endpoint.Keys, endpoint.OnlyS3 = s3env.Keys{ID: "GFS" + rand.Text()[:17], Secret: rand.Text()}, !hasProfiles(variables)
+	}
 	o, err := endpointOptions(endpoint)
 	if err != nil {
 		return p, err
@@ -108,8 +110,8 @@ func (e endpointTarget) Writing(t processes.Table) processes.Table {
 	return t
 }
 
-// programKeys returns the user's keys and region. Without any keys it makes some that only the endpoint knows.
-func (t *runTask) programKeys(variables s3env.Variables) (keys s3env.Keys, region string) {
+// userKeys returns the user's keys, which are empty if there are none, and region.
+func (t *runTask) userKeys(variables s3env.Variables) (keys s3env.Keys, region string) {
 	ctx, cancel := context.WithTimeout(context.Background(), keysWithin)
 	defer cancel()
 	defer job.Announce(t.say, "waiting up to %s for the keys of your profile or role", keysWithin)()
@@ -120,10 +122,13 @@ func (t *runTask) programKeys(variables s3env.Variables) (keys s3env.Keys, regio
 	if err != nil {
 		t.say("warning: the program gets no keys for other services of AWS: %v", err)
 	}
-	if !found.HasKeys() {
-		return s3env.Keys{ID: "GFS" + rand.Text()[:17], Secret: rand.Text()}, region
-	}
 	return s3env.Keys{ID: found.AccessKeyID, Secret: found.SecretAccessKey, Token: found.SessionToken}, region
+}
+
+// hasProfiles reports whether the program could take keys from a profile that it names.
+func hasProfiles(variables s3env.Variables) bool {
+	_, err := os.Stat(filepath.Join(variables["HOME"], ".aws"))
+	return err == nil || variables["AWS_CONFIG_FILE"] != "" || variables["AWS_SHARED_CREDENTIALS_FILE"] != ""
 }
 
 // endpointOptions returns those of a proxy for an endpoint. The first source's properties also set its limits.

@@ -270,9 +270,9 @@ func TestEndpointWithSeveralSources(t *testing.T) {
 
 	// Keys of a profile, and none at all.
 	must(t, os.WriteFile(filepath.Join(h.home, "config"), []byte("[default]\naws_access_key_id=mine\naws_secret_access_key=s\nregion=eu-west-3\n"), 0o600))
-	const without = `unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_REGION; $RUN --s3 ./results -- bash -ec "$1"`
-	for variables, says := range map[string]string{"AWS_CONFIG_FILE=config": "input eu-west-3 mine", "": "input us-east-1 GFS"} {
-		expectExit(t, h.shell(variables, without, call+`echo $(call results/copy) $AWS_REGION $AWS_ACCESS_KEY_ID`), 0, says)
+	const without = `unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_REGION AWS_ENDPOINT_URL; $RUN --s3 ./results -- bash -ec "$1"`
+	for variables, says := range map[string]string{"AWS_CONFIG_FILE=config": "input eu-west-3 mine .", "": "input us-east-1 GFS http."} {
+		expectExit(t, h.shell(variables, without, call+`echo $(call results/copy) $AWS_REGION ${AWS_ACCESS_KEY_ID/GFS*/GFS} ${AWS_ENDPOINT_URL%%:*}.`), 0, says)
 	}
 	expectExit(t, h.shell("", `$RUN --s3 s3://results ./results -- true`), 2, "would be served as s3://results")
 }

@@ -32,6 +32,7 @@ type Keys struct{ ID, Secret, Token string }
 type Endpoint struct {
 	Port    int
 	Keys    Keys
+	OnlyS3  bool   // the user has no keys that another service could take
 	Region  string // of the user's profile; may be empty
 	Sources []Source
 }
@@ -103,6 +104,9 @@ func (e Endpoint) Changes(v Variables) Variables {
 		"no_proxy": direct, "NO_PROXY": direct,
 		// Amazon's libraries would ignore the endpoint with the first, and refuse it with the others.
 		"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS": "", "AWS_USE_FIPS_ENDPOINT": "", "AWS_USE_DUALSTACK_ENDPOINT": "",
+	}
+	if e.OnlyS3 { // some clients know no other variable
+		changes["AWS_ENDPOINT_URL"] = cmp.Or(v["AWS_ENDPOINT_URL"], url)
 	}
 	if _, has := v.Keys(); !has {
 		changes["AWS_ACCESS_KEY_ID"], changes["AWS_SECRET_ACCESS_KEY"], changes["AWS_SESSION_TOKEN"] = e.Keys.ID, e.Keys.Secret, e.Keys.Token

@@ -65,6 +65,7 @@ func TestCommandLine(t *testing.T) {
 		{"run s3://bucket -- python train.py", "name the source and the mount point", 2},
 		{"run --s3 s3://bucket /mnt/x -- true", "with --s3, name sources and no mount point", 2},
 		{"run --s3 goosefs://m1/data --standalone -- true", "--s3 is not for a cluster", 2},
+		{"run s3://bucket /mnt/x --cache /caf\xe9 -- true", `"/caf\xe9" is not UTF-8`, 2},
 		{"run s3://bucket /mnt/x --standalone --vfs-cache-max-size 1 -- ls --size", "goosefs run: option size: 1 is too small", 2},
 		{"run s3://bucket /mnt/x --foreground -- true", "unknown flag --foreground", 2},
 		{"run --help", "srun -N 16", 0},

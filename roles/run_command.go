@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"goosefs/roles/internal/background"
 	"goosefs/roles/internal/job"
@@ -164,7 +165,8 @@ func (e Env) runRequestOf(c *cli.Context, source string) (r runRequest, err erro
 		return r, err
 	}
 	ownCache := r.Mount.Cache != ""
-	if !ownCache && t.Job != "" && !c.Bool("standalone") && (t.Size > 1 || !pendingInDefaultCache(r.Mount)) { // the home folder of a job's hosts is a network file system
+	inJob := t.Job != "" && !c.Bool("standalone") // whose hosts have the home folder on a network file system
+	if inJob && !ownCache && (t.Size > 1 || !pendingInDefaultCache(r.Mount)) {
 		r.Mount.Cache = filepath.Join(cmp.Or(os.Getenv("SLURM_TMPDIR"), os.TempDir()), fmt.Sprint("goosefs-cache-", os.Geteuid()))
 		if err := wire.PrivateFolder(r.Mount.Cache); err != nil {
 			return r, fmt.Errorf("cannot use the folder for the cache: %w; --cache names another one", err)
@@ -172,6 +174,11 @@ func (e Env) runRequestOf(c *cli.Context, source string) (r runRequest, err erro
 	}
 	if r.Mount, err = r.Mount.Absolute(); err != nil {
 		return r, err
+	}
+	for _, name := range []string{r.Mount.Shown(), r.Mount.Cache} {
+		if !utf8.ValidString(name) { // the cache's processes pass it on as text
+			return r, fmt.Errorf("%q is not UTF-8; name the folder by a symbolic link that is", name)
+		}
 	}
 	if c.Bool("s3") {
 		r.Mount.Point = ""

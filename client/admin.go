@@ -2,10 +2,15 @@ package client
 
 import (
 	"context"
+	"errors"
+	"io"
+	"os"
 	"time"
 
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
 )
 
 // AddMaster takes the master at addr, where other masters reach it, into the quorum. It must run, with empty folders. It
@@ -48,6 +53,33 @@ type Backup struct {
 func (f *FS) Backup(ctx context.Context, dir string) (Backup, error) {
 	done, err := clusterpb.NewAdminClient(f.toLeader("backup", dir)).Backup(ctx, &clusterpb.BackupRequest{Directory: dir})
 	return Backup{done.GetHost(), done.GetPath(), done.GetEntries()}, err
+}
+
+// CopyBackup writes a backup into a file of the caller, in place of what that holds, and returns the number of its entries.
+func (f *FS) CopyBackup(ctx context.Context, file *os.File) (entries int64, err error) {
+	var local error // of the file: no other master would help
+	entries, err = callLeader(ctx, f, "backup", "/", func(ctx context.Context, conn *grpc.ClientConn) (entries int64, err error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		stream, err := clusterpb.NewAdminClient(conn).SendBackup(ctx, &clusterpb.BackupRequest{})
+		if err != nil {
+			return 0, err
+		}
+		w := io.NewOffsetWriter(file, 0)
+		for local = file.Truncate(0); local == nil; {
+			part, err := stream.Recv()
+			if err == io.EOF {
+				break
+			}
+			if err != nil {
+				return 0, err
+			}
+			entries = part.GetEntries()
+			_, local = w.Write(part.GetData())
+		}
+		return entries, nil
+	})
+	return entries, errors.Join(err, local)
 }
 
 // LostFile is a file that was only cached, and of which the cache has lost something.

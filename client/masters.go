@@ -268,6 +268,9 @@ func (m *masters) callError(ctx context.Context, op, path string, last error) er
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return &fs.PathError{Op: op, Path: path, Err: ctx.Err()}
 	}
+	if reason, waits := wire.WhyNotReady(last); waits {
+		return unreachable(op, path, syscall.ETIMEDOUT, fmt.Sprintf("cannot %s %s: %s", op, path, reason))
+	}
 	return m.noLeaderError(op, last)
 }
 

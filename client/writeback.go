@@ -117,6 +117,36 @@ func (f *FS) Resolve(ctx context.Context, path string, keep Keep) (first []Logge
 	return loggedChanges(reply.GetChanges()), reply.GetCount(), err
 }
 
+// RetryRefused has the masters try the changes at and below path again that are parked because their under file system refused them.
+func (f *FS) RetryRefused(ctx context.Context, path string) (count int64, err error) {
+	_, count, err = f.Resolve(ctx, path, clusterpb.ResolveRequest_RETRY)
+	return count, err
+}
+
+// CheckWrites has the masters ask the writable under file systems at and below path whether they take writes. In one that does not, changes
+// fail from then on instead of being parked later. refusal describes the first such; it is empty if there is none.
+func (f *FS) CheckWrites(ctx context.Context, path string) (refusal string, err error) {
+	reply, err := clusterpb.NewWritebackClient(f.toLeader("check", path)).CheckWrites(ctx, &clusterpb.CheckWritesRequest{Path: path})
+	if len(reply.GetRefusals()) == 0 {
+		return "", err
+	}
+	first := reply.Refusals[0]
+	if first.Mount != path {
+		return first.Mount + ": " + first.Reason, nil
+	}
+	return first.Reason, nil
+}
+
+// CheckWrite returns EACCES if the masters would refuse a write of a file, because its under file system does. doubted is false if that one is not
+// known to refuse any write.
+func (f *FS) CheckWrite(ctx context.Context, path string) (doubted bool, err error) {
+	reply, err := clusterpb.NewWritebackClient(f.toLeader("open", path)).CheckWrites(ctx, &clusterpb.CheckWritesRequest{Path: path, File: true})
+	if len(reply.GetRefusals()) > 0 {
+		err = &fs.PathError{Op: "open", Path: path, Err: fmt.Errorf("the under file system refuses writes: %s: %w", reply.Refusals[0].Reason, syscall.EACCES)}
+	}
+	return reply.GetDoubted(), err
+}
+
 // DiscardMount takes the mount at path away together with its pending changes, and counts what is lost by that. Masters without the
 // write-back log answer ENOTSUP.
 func (f *FS) DiscardMount(ctx context.Context, path string) (changes, bytes int64, err error) {

@@ -27,6 +27,8 @@ func commonProperties() []Property {
 			Meaning: "The host that a worker or a client is on. Workers whose value is that of the client are local. Not set: a number that the kernel gives all processes and containers of a host."},
 		{Name: "goosefs.network.hosts", Type: Hosts,
 			Meaning: "Not in GooseFS. Addresses of host names, as name=address,name=address. They take precedence over /etc/hosts and DNS."},
+		{Name: "goosefs.network.domain", Type: String, Scope: Client,
+			Meaning: "Not in GooseFS. The domain of the host names without a dot that a mount or a command calls, such as NAMESPACE.svc for a cluster in another namespace of Kubernetes."},
 		{Name: "goosefs.network.socket.folder", Type: String,
 			Meaning: "Not in GooseFS. If set, masters, workers and clients use Unix sockets in this folder instead of TCP ports, also for metrics. Only its owner and root can reach such a cluster. goosefs mount sets it."},
 		{Name: "goosefs.network.connect.timeout", Type: Duration, Default: "3s",

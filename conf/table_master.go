@@ -52,6 +52,8 @@ func masterState() []Property {
 			Meaning: "Not in GooseFS. How often changes are written from memory to the database. The log holds them until then, so a crash loses nothing."},
 		{Name: "goosefs.master.readonly", Type: Bool, Default: "false", Scope: Master,
 			Meaning: "Not in GooseFS. Whether all mounts are read-only, also those that are made later. No call can change that. Changes that are already pending are still stored."},
+		{Name: "goosefs.master.mount.table.expected", Type: List, Scope: Master, Live: true,
+			Meaning: "Not in GooseFS. Paths at which sources are going to be attached, percent-encoded. After a master's start, calls about such a path and listings above it wait until it has been a mount, or leaves this list. The operator sets it."},
 		{Name: "goosefs.master.mount.table.root.ufs", Scope: Master,
 			Meaning: "The under file system that is mounted at /. A missing local folder is created. Not set: no under file system holds /, and files written there, outside of every mount, are only cached. It takes effect while / is empty and has no under file system."},
 		{Name: "goosefs.master.mount.table.root.readonly", Type: Bool, Default: "false", Scope: Master, Meaning: "Whether / is read-only."},

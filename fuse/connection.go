@@ -97,7 +97,7 @@ func (c *Connection) Alive() bool {
 	at, ok, mountErr := mountinfo.At(c.Point)
 	dev := device.Recorded(c.Kept)
 	shown := mountErr == nil && ok && at.Type == Type && (dev == "" || dev == at.Dev)
-	return shown && connected(int(c.Device.Fd()))
+	return (shown || attachment{point: c.Point}.handed()) && connected(int(c.Device.Fd()))
 }
 
 // Connected reports whether the kernel still uses the connection, as it does after an unmount while files are open.
@@ -214,7 +214,8 @@ func (k *kept) connect(raw gofuse.RawFileSystem, connection int, o *gofuse.Mount
 	if reply := k.negotiated(); len(reply) > 0 { // go-fuse parses requests by the capabilities of its own reply
 		o.DisabledCapabilities |= ^reply.fields().Flags64()
 	}
-	s := &standIn{RawFileSystem: raw, kept: k, connection: connection, pair: pair}
+	s := &standIn{RawFileSystem: raw, kept: k, connection: connection, pair: pair, idMaps: o.IDMappedMount}
+	o.IDMappedMount = false // go-fuse's reply is the one that is recorded
 	server, err := gofuse.NewServer(s, "/dev/fd/"+strconv.Itoa(pair[0]), o)
 	return server, errors.Join(err, s.err)
 }
@@ -225,6 +226,7 @@ type standIn struct {
 	kept       *kept
 	connection int
 	pair       [2]int
+	idMaps     bool // see [initReply.allowingIDMaps]
 	err        error
 }
 
@@ -243,8 +245,12 @@ func (s *standIn) replace() error {
 	if err := s.kept.negotiate(answer[:n]); err != nil {
 		return err
 	}
+	reply := s.kept.negotiated()
+	if s.idMaps {
+		reply = reply.allowingIDMaps()
+	}
 	// The first process may have died just before it answered. Otherwise the kernel knows no such request.
-	if _, err := unix.Write(s.connection, s.kept.negotiated()); err != nil && err != unix.ENOENT {
+	if _, err := unix.Write(s.connection, reply); err != nil && err != unix.ENOENT {
 		return err
 	}
 	if err := unix.Dup3(s.connection, s.pair[0], unix.O_CLOEXEC); err != nil {

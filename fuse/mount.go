@@ -162,7 +162,9 @@ func (m *Mounted) serve(fd int) (server *gofuse.Server, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if server, err = m.kept.connect(newRouter(m), fd, m.serverOptions(m.view().locks != nil)); err == nil {
+	o := m.serverOptions(m.view().locks != nil)
+	o.IDMappedMount = m.kept.offer().Flags()&gofuse.CAP_ALLOW_IDMAP != 0 && !m.at.handed() // a helper may not have set default_permissions
+	if server, err = m.kept.connect(newRouter(m), fd, o); err == nil {
 		err = holdPages(server, !m.opts.ReadOnly)
 	}
 	if err != nil {
@@ -208,7 +210,7 @@ func (m *Mounted) start(server *gofuse.Server) {
 		defer close(served)
 		server.Serve()
 	}()
-	if first.handles.process == 1 { // a process that is killed while it uses its own mount holds up the next one
+	if first.handles.process == 1 && !m.at.handed() { // a process that is killed while it uses its own mount holds up the next one
 		waitUntilServing(m.at.point)
 	}
 	m.dev = recordDevice(m.nodes.file, m.at.point)
@@ -289,13 +291,18 @@ func (m *Mounted) Unmount(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.opts.UnmountWait)
 	defer cancel()
+	if m.at.handed() {
+		ctx = m.untilClosed(ctx)
+	}
 	// The process may be killed while it waits. A program's own publication may wait for long, and holds up those of its file.
 	runFor(ctx, publishWait, func() { m.view().publishOpen(func(string, error) {}) })
 	select {
 	case <-m.ended:
 	case <-ctx.Done():
 		runFor(context.Background(), publishWait, func() { m.view().publishOpen(m.unpublished) })
-		m.log.Warn("files of the mount are still open: reads of them fail when this process ends", "at", m.at.point, "open", m.stats.openNow.Load())
+		if open := m.stats.openNow.Load(); open > 0 || m.opts.NoOpen { // otherwise only a helper or a bind mount keeps it
+			m.log.Warn("files of the mount are still open: reads of them fail when this process ends", "at", m.at.point, "open", open)
+		}
 		close(m.hidden)
 	}
 	return nil

@@ -1,7 +1,9 @@
 package fuse
 
 import (
+	"encoding/binary"
 	"fmt"
+	"slices"
 	"syscall"
 	"unsafe"
 
@@ -27,6 +29,19 @@ func (r initReply) fields() *gofuse.InitOut {
 }
 
 func (r initReply) has(capability uint64) bool { return r.fields().Flags64()&capability != 0 }
+
+// allowingIDMaps returns the reply with which the kernel allows id-mapped mounts of this one, as containers in user namespaces need them.
+//
+// Only requests that make a file then carry a user and a group, and no others are asked for theirs. So this asks nothing of a process, and
+// is not recorded: an earlier release can still take the mount over. The kernel demands default_permissions for it.
+func (r initReply) allowingIDMaps() initReply {
+	const flags2 = unsafe.Sizeof(gofuse.OutHeader{}) + unsafe.Offsetof(gofuse.InitOut{}.Flags2)
+	const flags = unsafe.Sizeof(gofuse.OutHeader{}) + unsafe.Offsetof(gofuse.InitOut{}.Flags)
+	r, fields := slices.Clone(r), r.fields()
+	binary.NativeEndian.PutUint32(r[flags:], fields.Flags|gofuse.CAP_INIT_EXT)
+	binary.NativeEndian.PutUint32(r[flags2:], fields.Flags2|gofuse.CAP_ALLOW_IDMAP>>32)
+	return r
+}
 
 // negotiated returns the reply that holds for the mount. It is empty until a process has chosen one.
 func (k *kept) negotiated() initReply { return k.reply[:k.replyLen.Load()] }

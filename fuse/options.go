@@ -83,6 +83,9 @@ type Options struct {
 	QueueDir string
 	// LazySync has such a change return at once, as on a local disk. fsync waits for all changes before it.
 	LazySync bool
+	// AwaitSource is for a mount that writes through. The two calls that can still leave a change pending then wait for the source, for as long
+	// as that takes: the rename of a directory, and a close that fails. So a program that has ended has left nothing pending.
+	AwaitSource bool
 	// AnnounceAfter is how long a new file that is still open may stay unknown to the masters; 100 ms by default.
 	AnnounceAfter time.Duration
 

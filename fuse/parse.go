@@ -47,6 +47,10 @@ func (o *Options) set(name, value string) (known bool, err error) {
 		o.UID, err = number(value, 10, math.MaxInt32)
 	case "gid":
 		o.GID, err = number(value, 10, math.MaxInt32)
+	case "writer_group":
+		var group int
+		group, err = number(value, 10, math.MaxInt32)
+		o.WriterGroups = func() []uint32 { return []uint32{uint32(group)} }
 	case "umask":
 		var bits int
 		bits, err = number(value, 8, 0o777)
@@ -102,6 +106,8 @@ func (o *Options) flag(name string) (known bool, set func()) {
 		return true, func() { o.NoExec = true }
 	case "exec":
 		return true, func() { o.NoExec = false }
+	case "await_source":
+		return true, func() { o.AwaitSource = true }
 	case "lazy_sync":
 		return true, func() { o.LazySync = true }
 	case "acl":

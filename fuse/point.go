@@ -18,12 +18,18 @@ import (
 
 // checkPoint says why a mount point cannot be used.
 func checkPoint(ctx context.Context, mountpoint string, o Options) (attachment, error) {
+	if fd, handed := Descriptor(mountpoint); handed {
+		return attachment{point: mountpoint}, CheckDescriptor(fd)
+	}
 	defer lockPoint(mountpoint)()
 	return prepare(ctx, mountpoint, o)
 }
 
 // takePoint mounts if the mount point is still free, and returns the connection to the kernel.
 func takePoint(ctx context.Context, point string, o Options) (fd int, err error) {
+	if fd, handed := Descriptor(point); handed {
+		return fd, nil
+	}
 	defer lockPoint(point)()
 	at, err := prepare(context.WithoutCancel(ctx), point, o)
 	if err != nil {

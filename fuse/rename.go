@@ -69,6 +69,9 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 		return status(from.again(in.Pid, s.m.failed("rename", src, err), err == syscall.ESTALE))
 	}
 	lost = true
+	if moved.kind == syscall.S_IFDIR {
+		s.m.awaitSource(ctx, dst)
+	}
 	s.m.names.Invalidate(dst)
 	from.moveName(moved.node, oldName, to, newName)
 	if !to.learnRenamed(node{s.m, moved.node}, info, asked) {

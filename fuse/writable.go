@@ -3,6 +3,7 @@ package fuse
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"path"
 	"sync/atomic"
@@ -36,6 +37,8 @@ type changes struct {
 	// See queue.go. Both are nil if the tree has no client of its own, or no session.
 	queue  *queue.Queue
 	holder *exclusive.Holder
+
+	trusted trustedSources
 
 	underWay atomic.Int64 // requests that may wait for other hosts with a directory locked
 
@@ -107,6 +110,26 @@ func (n node) outdateName() (at string) {
 		n.m.names.Invalidate(at)
 	}
 	return at
+}
+
+// awaitSource waits for the pending changes at a path, also for parked ones. See [Options.AwaitSource].
+func (m *view) awaitSource(ctx context.Context, path string) {
+	for said := false; m.opts.AwaitSource && path != ""; said = true {
+		stuck, is := errors.AsType[*client.StuckError](m.changes.fs.Flush(ctx, path, nil))
+		if !is {
+			return
+		}
+		if !said {
+			m.log.Warn("a program waits until a parked change is stored", "path", path, "err", stuck)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.ended:
+			return
+		case <-time.After(time.Second):
+		}
+	}
 }
 
 // publishWait bounds how long a mount that ends waits for masters and workers.

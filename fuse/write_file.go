@@ -29,6 +29,9 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 	if n.needsLookup(in.Pid) {
 		return n.refuse("open", in.Pid, syscall.ESTALE)
 	}
+	if err := n.checkSource(ctx); err != nil {
+		return n.refuse("open", in.Pid, err)
+	}
 	info, err := n.enterAsWriter(ctx, in)
 	if err != nil {
 		return n.refuse("open", in.Pid, err)
@@ -244,7 +247,12 @@ func (s *fileSystem) publish(id, fh uint64, thread uint32, final bool) gofuse.St
 		}
 		return f.FlushCopy(ctx, path, last)
 	}
-	return status(n.outcome("write", n.publish(f, flush)))
+	err := n.publish(f, flush)
+	if err != nil && s.m.opts.AwaitSource { // a shell ignores the error
+		s.m.log.Warn("a close has failed: waiting for the source", "path", n.path(), "err", err)
+		s.m.awaitSource(context.Background(), n.path())
+	}
+	return status(n.outcome("write", err))
 }
 
 // share publishes what this mount has written to a file, if anything, without a wait for the under file system.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"syscall"
@@ -18,6 +17,7 @@ import (
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
 	"goosefs/internal/memory"
+	"goosefs/roles/standalone"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -34,6 +34,7 @@ func (e Env) fuseCommand() *cli.Command {
 			"umask=, attr_timeout=, entry_timeout=, negative_timeout=, direct_io, no_open, max_readahead=, nonempty, xattr.\n\n" +
 			"With -o rw,lazy_sync a change returns before a disk has it, as on a local file system. fsync, locks and unmounting wait for\n" +
 			"all earlier changes. If the host is lost, so are the newest changes.\n\n" +
+			"The MOUNTPOINT /dev/fd/N is the connection of a mount that a helper such as Apptainer has made. It needs no rights.\n\n" +
 			"On SIGTERM it releases the mount point at once. Open files stay readable until they are closed, for up to\n" +
 			"goosefs.fuse.umount.timeout; a second signal ends it at once.\n\n" +
 			"On SIGUSR1 it logs statistics, such as the number of opened files and how many of them are read directly from a worker's disk\n" +
@@ -45,6 +46,7 @@ func (e Env) fuseCommand() *cli.Command {
 			"  goosefs fuse --frozen train /mnt/train",
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{Name: "o", Usage: "mount options, separated by commas"},
+			&cli.BoolFlag{Name: "f", Hidden: true}, // helpers add it for libfuse: stay in the foreground
 			&cli.StringFlag{Name: "driver", Usage: "serve the mount NAMESPACE/NAME, given for MOUNTPOINT, of the goosefs csi that has its mounts in `FOLDER`; needs no rights"},
 			&cli.StringFlag{Name: "snapshot", Usage: "mount the snapshot `NAME`, or its part PATH; from its image, if it has one and this host can mount that"},
 			&cli.StringFlag{Name: "frozen", Usage: "mount the frozen state `NAME`, see goosefs fs freeze; needs root and Linux 6.12. Otherwise the directory that it is of is mounted as usual"},
@@ -59,6 +61,9 @@ func (e Env) fuseCommand() *cli.Command {
 			}
 			if driver := c.String("driver"); driver != "" {
 				return exit(e.holdMount(c.Context, driversMount(driver, c.Args().Get(0), c.Args().Get(1), c.StringSlice("o"))))
+			}
+			if state != "" && isHanded(c.Args().First()) {
+				return cli.Exit("goosefs fuse: --frozen needs a directory as its mount point", 2)
 			}
 			if state != "" && c.NArg() > 1 {
 				return cli.Exit("goosefs fuse: --frozen takes no PATH: the state has one", 2)
@@ -78,7 +83,7 @@ func (e Env) fuseCommand() *cli.Command {
 				if err != nil {
 					return exit(err)
 				}
-				if root = shown.root; shown.image != "" {
+				if root = shown.root; shown.image != "" && !isHanded(c.Args().First()) {
 					special = shown.mount
 				}
 			}
@@ -95,11 +100,10 @@ type mounter func(ctx context.Context, fs *client.FS, mountpoint string, o fuse.
 
 // runFuse mounts root, or by special if that is not nil.
 func (e Env) runFuse(ctx context.Context, mountpoint, root string, special mounter, raw []string) error {
-	mountpoint, err := filepath.Abs(mountpoint)
+	mountpoint, err := standalone.ResolvePoint(mountpoint)
 	if err != nil {
 		return err
 	}
-	mountpoint = mountinfo.Resolve(mountpoint)
 	if err := makeMountPoint(mountpoint); err != nil {
 		return err
 	}
@@ -118,10 +122,16 @@ func (e Env) runFuse(ctx context.Context, mountpoint, root string, special mount
 	})
 }
 
+// isHanded reports whether a mount point is the connection that a helper has handed over.
+func isHanded(mountpoint string) bool {
+	_, is := fuse.Descriptor(mountpoint)
+	return is
+}
+
 // makeMountPoint makes one that does not exist yet, as charts name them. The mount reports whatever else is wrong with it.
 func makeMountPoint(path string) error {
 	// A mount that is there already may wait for this process to go on with it. To look at it would be to wait, too.
-	if _, mounted, _ := mountinfo.At(path); mounted {
+	if _, mounted, _ := mountinfo.At(path); mounted || isHanded(path) {
 		return nil
 	}
 	if _, err := os.Lstat(path); !os.IsNotExist(err) {

@@ -114,7 +114,7 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 			return err
 		case exitedWith(err, leftUnsent):
 			return queue.ErrUnsent
-		case !h.Resumable() && (h.stays || ctx.Err() != nil || !h.Alive()): // the driver mounts anew, or nobody wants the mount
+		case !h.Resumable() && (h.stays || isHanded(h.Point) || ctx.Err() != nil || !h.Alive()): // the driver mounts anew, or nobody wants the mount
 			h.Abort()
 			return err
 		case relay.Served() > serverLives, killed(err), err == errStuckServer: // which says nothing of the program

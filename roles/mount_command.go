@@ -25,6 +25,7 @@ func (e Env) mountCommand() *cli.Command {
 			"takes; credentials come from the usual places, such as the AWS_* variables. goosefs://[MASTERS]/PATH is a directory of a cluster.\n\n" +
 			"The mount is read-only, unless -o rw is given, and only you can use it, unless --allow-other is. Changes in the source show within\n" +
 			"a minute. The cache stays for the next start, and so do pending changes if the mount is killed. goosefs umount waits for them.\n\n" +
+			"The MOUNTPOINT /dev/fd/N is the connection of a mount that a helper such as Apptainer has made.\n\n" +
 			"A change is on this host's disk when its call returns, and a new file when it is closed. -o rw,lazy_sync is faster: fsync, locks\n" +
 			"and unmounting wait for the disk, and a power cut loses the newest changes.\n\n" +
 			"OPTIONS are separated by commas: those of goosefs fuse; those of the source, which goosefs fs mount --help lists; properties; and\n" +

@@ -20,7 +20,7 @@ import (
 
 // mayUseImage reports whether an image could do all that is asked of the mount. Options are for FUSE, and a service manager keeps only that.
 func (s *sourceMount) mayUseImage() bool {
-	return !s.NoImage && os.Geteuid() == 0 && os.Getenv("NOTIFY_SOCKET") == "" &&
+	return !s.NoImage && !isHanded(s.Point) && os.Geteuid() == 0 && os.Getenv("NOTIFY_SOCKET") == "" &&
 		!slices.ContainsFunc(s.Fuse, func(option string) bool { return option != "ro" && option != "allow_other" })
 }
 

@@ -198,6 +198,7 @@ func (s *sourceMount) serve(ctx context.Context, e Env) error {
 
 // setAccess lets the cluster change the source only if the mount is writable, or an earlier one has left changes.
 func (s *sourceMount) setAccess(ctx context.Context, masters *client.FS) error {
+	defer s.checkWritable(ctx, masters, s.attached)
 	if err := s.replayQueue(ctx, masters); err != nil {
 		return err
 	}
@@ -225,6 +226,21 @@ func (s *sourceMount) setAccess(ctx context.Context, masters *client.FS) error {
 		s.say("warning: the mount is read-only: %s cannot be written", s.Shown())
 	}
 	return err
+}
+
+// writeCheckWait is how long the start of a mount waits for the result of [sourceMount.checkWritable]. Writes wait for it in any case.
+const writeCheckWait = 3 * time.Second
+
+// checkWritable has the masters ask the source whether it takes writes, and warns if it does not. Masters of earlier releases do not ask.
+func (s *sourceMount) checkWritable(ctx context.Context, masters *client.FS, path string) {
+	if !s.Writable {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, writeCheckWait)
+	defer cancel()
+	if refusal, _ := masters.CheckWrites(ctx, path); refusal != "" {
+		s.say("warning: these keys cannot write at the top of %s, so writes there fail: %s", s.Shown(), refusal)
+	}
 }
 
 func (s *sourceMount) readOnly(ctx context.Context, masters *client.FS) (bool, error) {
@@ -334,6 +350,12 @@ func (s *sourceMount) hold(ctx context.Context, e Env, defaults []string, ready 
 		waits.Stop()
 		if err != nil {
 			return held, err
+		}
+		if cluster && s.Writable {
+			_, _ = withClient(ctx, cfg, log, func(masters *client.FS) (any, error) { // the mount has just made such a client
+				s.checkWritable(ctx, masters, s.root)
+				return nil, masters.Close()
+			})
 		}
 		if err := s.folder.Mounted(s.Writable && !cluster); err != nil { // before anything can be written
 			held.leave()

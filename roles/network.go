@@ -35,7 +35,7 @@ func serverNetwork(ctx context.Context, c *conf.Conf, tcp wire.Network, role pki
 
 // clientNetwork is that of a command or a mount.
 func clientNetwork(c *conf.Conf, log *slog.Logger) (wire.Network, error) {
-	n, err := certs.Secure(c, network(c, wire.TCP{Hosts: c.HostTable()}), pki.Client, log)
+	n, err := certs.Secure(c, network(c, wire.TCP{Hosts: c.HostTable(), Domain: c.String("goosefs.network.domain")}), pki.Client, log)
 	certs.UseVouchers(n, trustedUser)
 	return n, err
 }

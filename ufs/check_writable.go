@@ -3,32 +3,62 @@ package ufs
 import (
 	"context"
 	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
 	"syscall"
 	"time"
+
+	"goosefs/internal/proof"
 )
 
 // checkLimit is how long a bucket may take for each request of [CheckWritable].
 const checkLimit = 5 * time.Second
 
-// CheckWritable returns the refusal of a bucket that lastingly denies writes to a name. It starts an upload and cancels it, so nothing becomes
-// visible. Other failures prove nothing, and give nil. So do other kinds of under file systems, whose uploads are files.
+// WriteCheckName is a name for [CheckWritable] that no file has.
+const WriteCheckName = ".goosefs-write-check"
+
+// CheckWritable returns the refusal of a bucket that lastingly denies writes to a name, with the right that is missing. It starts an upload
+// and cancels it, so nothing becomes visible. Other failures prove nothing, and give nil. So do other kinds of under file systems, whose
+// uploads are files, unless they have a method ProbeWrite.
 func CheckWritable(ctx context.Context, u UFS, name string) error {
-	changer := ChangerOf(u)
-	if !changer.Copies() {
-		return nil
-	}
 	// The caller's end must not leave an upload behind.
 	ctx = context.WithoutCancel(ctx)
 	beginning, cancel := context.WithTimeout(ctx, checkLimit)
 	defer cancel()
+	if p, able := u.(interface {
+		ProbeWrite(context.Context, string) error
+	}); able {
+		if err := p.ProbeWrite(beginning, name); denied(err) {
+			return withRemedy(u, err)
+		}
+	}
+	changer := ChangerOf(u)
+	if !changer.Copies() {
+		return nil
+	}
 	draft := Draft{Name: name, Token: "check-" + rand.Text(), Size: -1}
 	upload, err := changer.Begin(beginning, draft)
-	errno := Errno(err)
-	if !Retryable(err) && (errno == syscall.EACCES || errno == syscall.EPERM || errno == syscall.EROFS) {
-		return err
+	if denied(err) {
+		return withRemedy(u, err)
 	}
 	cancelCheck(ctx, changer, draft, upload) // also after a failure, which may be a lost answer
 	return nil
+}
+
+func denied(err error) bool {
+	errno := Errno(err)
+	return !Retryable(err) && (errno == syscall.EACCES || errno == syscall.EPERM || errno == syscall.EROFS)
+}
+
+// withRemedy adds to the refusal of a bucket what its maker calls the right to write.
+func withRemedy(u UFS, err error) error {
+	bucket, is := u.(interface{ Prober(dir string) proof.Prober })
+	at, known := errors.AsType[*fs.PathError](err)
+	if reason, _ := errors.AsType[*Reason](err); !is || !known || reason != nil && reason.Source { // wrong keys lack no right
+		return err
+	}
+	return &fs.PathError{Op: at.Op, Path: at.Path, Err: fmt.Errorf("%w; %s", at.Err, bucket.Prober("").Grant(proof.Write))}
 }
 
 // cancelTries is how often the upload of a check is canceled before it is left. It has no bytes.

@@ -22,6 +22,7 @@ type Network interface {
 // TCP is the network of the machine. Hosts maps names to IP addresses ahead of DNS and /etc/hosts.
 type TCP struct {
 	Hosts   map[string]string
+	Domain  string        // is added to the other names that it dials, if they have no dot
 	Timeout time.Duration // of one attempt to connect; 3 s if 0
 	Log     *slog.Logger  // of what Listen decides; nil logs nothing
 
@@ -31,7 +32,15 @@ type TCP struct {
 // Dial implements [Network].
 func (n TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	d := net.Dialer{Timeout: cmp.Or(n.Timeout, 3*time.Second), KeepAlive: 15 * time.Second}
-	return d.DialContext(ctx, "tcp", n.Resolve(addr))
+	return d.DialContext(ctx, "tcp", n.qualify(n.Resolve(addr)))
+}
+
+func (n TCP) qualify(addr string) string {
+	host, port, err := net.SplitHostPort(addr)
+	if n.Domain == "" || err != nil || host == "" || host == "localhost" || strings.ContainsAny(host, ".:") {
+		return addr
+	}
+	return net.JoinHostPort(host+"."+n.Domain, port)
 }
 
 // Resolve replaces the host of addr by its address in the static table, if it stands there.

@@ -121,6 +121,16 @@ func SafeMode() error {
 	return notServing("GooseFS master is in safe mode. Please try again later.", "")
 }
 
+// NotReady is like [SafeMode], for one call and with its reason.
+func NotReady(reason string) error { return notServing(notReady+reason, "") }
+
+const notReady = "not ready: "
+
+// WhyNotReady returns the reason of an error of [NotReady].
+func WhyNotReady(err error) (reason string, is bool) {
+	return strings.CutPrefix(status.Convert(err).Message(), notReady)
+}
+
 func notServing(text, leader string) error {
 	return detailed(codes.Unavailable, text, &errdetails.ErrorInfo{
 		Reason: notLeader, Domain: errorDomain, Metadata: map[string]string{keyLeader: leader},

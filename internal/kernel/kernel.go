@@ -56,18 +56,23 @@ func ReadInit(device int) (Init, error) {
 
 // Has reports whether the kernel offers an ability of FUSE.
 func (r Init) Has(name string) bool {
+	for _, a := range Abilities() {
+		if a.Name == name {
+			return r.Flags()&a.flag != 0
+		}
+	}
+	return false
+}
+
+// Flags returns all that the kernel offers.
+func (r Init) Flags() uint64 {
 	const flagsAt, extended = 52, 1 << 30 // fuse_init_in.flags, which flags2 follows with FUSE_INIT_EXT
 	if len(r) < flagsAt+4 {
-		return false
+		return 0
 	}
 	flags := uint64(binary.NativeEndian.Uint32(r[flagsAt:]))
 	if flags&extended != 0 && len(r) >= flagsAt+8 {
 		flags |= uint64(binary.NativeEndian.Uint32(r[flagsAt+4:])) << 32
 	}
-	for _, a := range Abilities() {
-		if a.Name == name {
-			return flags&a.flag != 0
-		}
-	}
-	return false
+	return flags
 }

@@ -1,9 +1,11 @@
 package master
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"syscall"
 	"time"
 
@@ -94,6 +96,38 @@ func (s *adminService) Backup(ctx context.Context, req *clusterpb.BackupRequest)
 		return nil, err
 	}
 	return &clusterpb.BackupDone{Host: hostOf(s.self.Address), Path: done.path, Entries: done.entries}, nil
+}
+
+// SendBackup sends such a file to the caller.
+func (s *adminService) SendBackup(_ *clusterpb.BackupRequest, stream clusterpb.Admin_SendBackupServer) error {
+	if err := s.core.Confirm(stream.Context()); err != nil {
+		return err
+	}
+	parts := bufio.NewWriterSize(backupSender{stream}, backupPart)
+	entries, err := s.writeBackup(stream.Context(), parts)
+	if err == nil {
+		err = parts.Flush()
+	}
+	if err != nil {
+		return err
+	}
+	return stream.Send(&clusterpb.BackupPart{Entries: entries})
+}
+
+// backupPart is the size of the messages of a backup.
+const backupPart = 256 << 10
+
+type backupSender struct {
+	stream clusterpb.Admin_SendBackupServer
+}
+
+func (s backupSender) Write(p []byte) (int, error) {
+	for part := range slices.Chunk(p, backupPart) {
+		if err := s.stream.Send(&clusterpb.BackupPart{Data: slices.Clone(part)}); err != nil {
+			return 0, err
+		}
+	}
+	return len(p), nil
 }
 
 func hostOf(addr string) string {

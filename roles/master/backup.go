@@ -52,23 +52,13 @@ func (m *Master) backup(ctx context.Context, dir string) (done backupDone, err e
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return done, err
 	}
-	if err := m.purge(ctx); err != nil && ctx.Err() == nil { // an image has the free pages, too
-		m.log.Warn("this backup may hold secrets in clear", "err", err)
-	}
-	snapshot, err := m.core.Store.Snapshot()
-	if err != nil {
-		return done, err
-	}
-	image := snapshot.(*metastore.Image)
-	defer image.Close()
 	now := m.core.Now().UTC()
-	done.entries = image.Entries
 	done.path = filepath.Join(dir, fmt.Sprintf("%s%s-%d%s", backupPrefix, now.Format(time.DateOnly), now.UnixMilli(), backupSuffix))
 	f, err := os.CreateTemp(dir, "."+backupPrefix+"*")
 	if err != nil {
 		return done, err
 	}
-	err = backup.Write(&contextWriter{ctx, f}, image, sealAuthority(m.options, m.core.Store))
+	done.entries, err = m.writeBackup(ctx, f)
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = os.Rename(f.Name(), done.path)
 	}
@@ -76,6 +66,20 @@ func (m *Master) backup(ctx context.Context, dir string) (done backupDone, err e
 		return done, errors.Join(err, os.Remove(f.Name()))
 	}
 	return done, syncFolder(dir)
+}
+
+// writeBackup writes the namespace as it is now, and returns the number of its entries.
+func (m *Master) writeBackup(ctx context.Context, w io.Writer) (entries int64, err error) {
+	if err := m.purge(ctx); err != nil && ctx.Err() == nil { // an image has the free pages, too
+		m.log.Warn("this backup may hold secrets in clear", "err", err)
+	}
+	snapshot, err := m.core.Store.Snapshot()
+	if err != nil {
+		return 0, err
+	}
+	image := snapshot.(*metastore.Image)
+	defer image.Close()
+	return image.Entries, backup.Write(&contextWriter{ctx, w}, image, sealAuthority(m.options, m.core.Store))
 }
 
 // sealAuthority returns what a restored cluster needs so that the hosts of this one accept it.

@@ -136,6 +136,7 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 	m.wg.Go(m.watchWorkers)
 	m.wg.Go(func() { keepIndexes(m.ctx, m.core, &m.orphans) })
 	m.wg.Go(m.watchDisks)
+	m.wg.Go(func() { m.expected.follow(m.ctx, store) })
 	m.wg.Go(func() { m.core.Quorum.Watch(m.ctx) })
 	m.wg.Go(m.keepSecrets)
 	m.wg.Go(m.keepPurged)

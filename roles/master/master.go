@@ -54,6 +54,7 @@ type Master struct {
 
 	purges        purgeState
 	orphans       orphans
+	expected      expectedMounts
 	jobs          *jobs.Service
 	calls         metrics.Calls
 	audit         *audit.Log // nil: there is none
@@ -92,6 +93,7 @@ func Start(o Options) (*Master, error) {
 	}
 	m.audit = openAudit(o)
 	m.conf.Store(o.Conf)
+	m.expected.awaited.Store(&o.ExpectedMounts)
 	m.limiter = limits.New(o.Limits, o.Log)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.core = core.New(m.ctx, o.coreOptions(self), m.wg.Go)
@@ -162,8 +164,8 @@ func (m *Master) serveClients() error {
 		return err
 	}}
 	server := wire.NewServer(m.log, slices.Concat(
-		m.calls.ServerOptions(), m.audited(gate.ServerOptions()), guard.ServerOptions(), m.limiter.ServerOptions(), recalling(m.core),
-		m.core.Rights.ServerOptions(), explainingMoves(m.core),
+		m.calls.ServerOptions(), m.audited(gate.ServerOptions()), guard.ServerOptions(), m.limiter.ServerOptions(),
+		m.expected.serverOptions(m.core.Store), recalling(m.core), m.core.Rights.ServerOptions(), explainingMoves(m.core),
 	)...)
 	gate.Register(server)
 	services := m.limiter.Registrar(server, gate)

@@ -41,6 +41,8 @@ type Options struct {
 	RootShared   bool
 	ReadOnly     bool // no call changes anything in any mount
 
+	ExpectedMounts []string // clean paths: calls about them wait until sources are attached there
+
 	UFSOptions   map[string]string // for all under file systems; a mount's own options go before
 	UFSTimeout   time.Duration     // the longest silence of a request about one object; its property's default
 	OutageWait   time.Duration     // how long a source may be out of reach before lookups no longer wait for it; 0: they do not wait
@@ -245,6 +247,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		MetaDir:         c.String("goosefs.master.metastore.dir"),
 		RootUFS:         c.String("goosefs.master.mount.table.root.ufs"),
 		RootReadOnly:    c.Bool("goosefs.master.mount.table.root.readonly"),
+		ExpectedMounts:  expectedPaths(c.List(expectedProperty)),
 		ReadOnly:        c.Bool("goosefs.master.readonly"),
 		RootShared:      c.Bool("goosefs.master.mount.table.root.shared"),
 		RootOptions:     trimmed(c, "goosefs.master.mount.table.root.option."),

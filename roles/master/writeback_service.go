@@ -51,7 +51,7 @@ func (s *writebackService) Resolve(ctx context.Context, req *clusterpb.ResolveRe
 	if err != nil {
 		return nil, err
 	}
-	if keep := req.GetKeep(); keep != clusterpb.ResolveRequest_GOOSEFS && keep != clusterpb.ResolveRequest_STORE {
+	if keep := req.GetKeep(); keep != clusterpb.ResolveRequest_GOOSEFS && keep != clusterpb.ResolveRequest_STORE && keep != clusterpb.ResolveRequest_RETRY {
 		return nil, &metastore.Error{Text: "Say which side to keep: goosefs or store", Err: fserr.Path("resolve", p, syscall.EINVAL)}
 	}
 	if err := s.core.Confirm(ctx); err != nil {
@@ -69,6 +69,29 @@ func (s *writebackService) Resolve(ctx context.Context, req *clusterpb.ResolveRe
 		return nil, err
 	}
 	return reply, droppedWrites{t.Keeper.Table, s.core.Store}.acknowledge(ctx, p, reply)
+}
+
+// CheckWrites asks the under file systems at and below a path whether they take writes.
+func (s *writebackService) CheckWrites(ctx context.Context, req *clusterpb.CheckWritesRequest) (*clusterpb.CheckWritesReply, error) {
+	p, err := metastore.CleanPath("check", req.GetPath())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.core.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	reply := &clusterpb.CheckWritesReply{}
+	if s.core.Options.ReadOnly { // not even an upload is begun
+		return reply, nil
+	}
+	return reply, s.core.WithLog(func(l *writeback.Log) (err error) {
+		if req.GetFile() {
+			reply.Refusals, reply.Doubted, err = l.CheckFile(ctx, p)
+		} else {
+			reply.Refusals, err = l.CheckWrites(ctx, p)
+		}
+		return err
+	})
 }
 
 // DiscardMount removes a mount together with its pending changes.

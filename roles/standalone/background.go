@@ -2,14 +2,19 @@ package standalone
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
+	"strconv"
 	"sync"
 	"syscall"
 
+	"goosefs/fuse"
 	"goosefs/roles/internal/background"
+
+	"golang.org/x/sys/unix"
 )
 
 // ServeCommand is the command of the process that [Start] starts.
@@ -35,7 +40,11 @@ func Start(r Request, w io.Writer) error {
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
 	defer close(signals)
 	defer signal.Stop(signals)
-	server, err := background.Start([]string{ServeCommand, r.Shown(), r.Point}, r, talk)
+	files := []*os.File{talk}
+	if fd, handed := fuse.Descriptor(r.Point); handed {
+		files = append(files, os.NewFile(uintptr(fd), r.Point))
+	}
+	server, err := background.Start([]string{ServeCommand, r.Shown(), r.Point}, r, files...)
 	talk.Close()
 	if err != nil {
 		return err
@@ -69,6 +78,13 @@ func Started() (Request, *Starter, error) {
 	files, ok := background.Started(&r, syscall.S_IFIFO)
 	if !ok {
 		return r, nil, fmt.Errorf("goosefs mount runs this by itself; to mount, run: goosefs mount SOURCE MOUNTPOINT")
+	}
+	if len(files) > 1 { // the connection of a helper's mount
+		fd, err := unix.FcntlInt(files[1].Fd(), unix.F_DUPFD_CLOEXEC, 0)
+		if err = errors.Join(err, files[1].Close()); err != nil {
+			return r, nil, err
+		}
+		r.Point = "/dev/fd/" + strconv.Itoa(fd)
 	}
 	return r, &Starter{talk: files[0]}, nil
 }

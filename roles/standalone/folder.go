@@ -17,6 +17,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/diskspace"
+	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
 	"goosefs/wire"
 
@@ -49,7 +50,10 @@ type candidate struct {
 }
 
 // serves reports whether the folder's process has, or had, a mount at a point. goosefs run --s3 has no point.
-func (c candidate) serves(point string) bool { return c.busy && c.Point == point && point != "" }
+func (c candidate) serves(point string) bool {
+	_, handed := fuse.Descriptor(point) // each process has its own
+	return c.busy && c.Point == point && point != "" && !handed
+}
 
 // Take takes the folder for a request. It waits for a mount at the same point that is ending, because that has the warm cache, and changes
 // that must arrive before new ones.
@@ -286,6 +290,9 @@ func (f *Folder) Save() error { return f.Record.write(f.Dir) }
 // Mounted notes which mount the folder serves, and whether changes may be pending in it from now on.
 func (f *Folder) Mounted(writable bool) error {
 	at, _, err := mountinfo.At(f.Record.Point)
+	if _, handed := fuse.Descriptor(f.Record.Point); handed { // the number is not known
+		at.Dev = f.Record.Point
+	}
 	f.unused, f.Record.Dev, f.Record.Pending = false, at.Dev, f.Record.Pending || writable
 	return errors.Join(err, f.Save())
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
 )
 
@@ -32,7 +33,12 @@ func (r Request) Absolute() (Request, error) {
 			return r, failed
 		}
 	}
-	r.Cache, r.Point = abs(r.Cache), mountinfo.Resolve(abs(r.Point))
+	r.Cache = abs(r.Cache)
+	point, err := ResolvePoint(abs(r.Point))
+	if err != nil {
+		return r, err
+	}
+	r.Point = point
 	if !strings.Contains(r.Source, "://") {
 		folder := abs(r.Source)
 		_, err := os.Stat(folder)
@@ -58,6 +64,15 @@ func (r Request) Absolute() (Request, error) {
 		}
 	}
 	return r, failed
+}
+
+// ResolvePoint returns a mount point as the table of mounts has it. A descriptor stays as it is, and is checked.
+func ResolvePoint(point string) (string, error) {
+	if fd, handed := fuse.Descriptor(point); handed {
+		return point, fuse.CheckDescriptor(fd)
+	}
+	point, err := filepath.Abs(point)
+	return mountinfo.Resolve(point), err
 }
 
 // NoFolderError is about a source without a scheme that is no folder. Other programs take such a name for a bucket.

@@ -72,10 +72,6 @@ func (r Request) Probe(ctx context.Context, options map[string]string, say func(
 		return Identity{}, fmt.Errorf("cannot mount %s: %w", r.Shown(), err)
 	case empty && !r.Writable && !r.Frozen():
 		say("warning: %s is empty", r.Shown())
-	case r.Writable:
-		if err := ufs.CheckWritable(ctx, u, ".goosefs-write-check"); err != nil {
-			say("warning: these keys cannot write at the top of %s, so writes may fail: %v", r.Shown(), err)
-		}
 	}
 	return r.identify(u, options, pins), nil
 }

@@ -83,7 +83,7 @@ func admitted() map[string]string {
 		{"Access", workers, "CheckFile"},
 		{"AccessKeys", superusers, "IssueAccessKey ListAccessKeys RevokeAccessKey"},
 		{"AccessKeys", workers, "FindAccessKey"},
-		{"Admin", superusers, "ChangeQuorum Checkpoint Backup LostFiles Decommission Recover"},
+		{"Admin", superusers, "ChangeQuorum Checkpoint Backup SendBackup LostFiles Decommission Recover"},
 		{"Certificates", certified, "Join Renew ListRevoked"}, // a plain connection gets no certificate
 		{"Certificates", masters, "Revoke"},
 		{"Cluster", users, "Status ListWorkers Invalidations Sources"},
@@ -123,6 +123,7 @@ func admitted() map[string]string {
 		{"Standby", masters, "Vouch ForwardEvents"},
 		{"Workers", workers, "Report Source Destination Persisted ConfirmPut Loaded Whereabouts"},
 		{"Writeback", trusted, "Backlog"},
+		{"Writeback", owners, "CheckWrites"},
 		{"Writeback", superusers, "Resolve DiscardMount"},
 		{"Writes", users, "Reserve HoldClaim ReleaseClaim"},
 		{"Writes", owners, "Publish PublishContent MakeDirectory RenameFile Claim"},

@@ -73,4 +73,7 @@ func TestOneLineOnAzure(t *testing.T) {
 	signature := "AZURE_STORAGE_CONNECTION_STRING=BlobEndpoint=" + server.Endpoint() + ";SharedAccessSignature=" + owner.SAS(t, sas.ContainerPermissions{Read: true, List: true})
 	o.expect(command(signature, o.program, "mount", "--cache", "second", "abfss://"+owner.Name+"@team.dfs.core.windows.net/p", "b", "--size", "256M"), 0, "")
 	o.expect(command(signature, "sh", "-ec", `cd b/repo; git fsck --strict; git diff --exit-code HEAD; test -d ../step/empty; test -x run.sh -a -L link; ./link`), 0, "ran\nagain")
+
+	o.expect(command(signature, o.program, "mount", "--cache", "third", "az://"+owner.Name+"/p", "a", "--size", "256M", "-o", "rw"), 0, "a SAS with cw")
+	o.expect(command(signature, "sh", "-c", "echo lost >a/new || exit 7"), 7, "Permission denied")
 }

@@ -139,6 +139,15 @@ func (u *UFS) Capacity(context.Context) (total, used int64, err error) {
 	return int64(s.Blocks) * unit, int64(s.Blocks-s.Bfree) * unit, nil
 }
 
+// ProbeWrite fails if the folder's file system is mounted read-only. See [ufs.CheckWritable].
+func (u *UFS) ProbeWrite(context.Context, string) error {
+	const write = 2
+	if err := syscall.Access(u.base, write); err == syscall.EROFS {
+		return &fs.PathError{Op: "check", Path: u.base, Err: err}
+	}
+	return nil
+}
+
 // within runs f on the folder. If f finds something missing, it is made sure that
 // the folder itself is still the one that was mounted; if it was made anew
 // meanwhile, f runs once more in the new one.

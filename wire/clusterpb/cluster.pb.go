@@ -6752,6 +6752,58 @@ func (x *BackupDone) GetEntries() int64 {
 	return 0
 }
 
+type BackupPart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	Entries       int64                  `protobuf:"varint,2,opt,name=entries,proto3" json:"entries,omitempty"` // in the last part
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupPart) Reset() {
+	*x = BackupPart{}
+	mi := &file_cluster_cluster_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupPart) ProtoMessage() {}
+
+func (x *BackupPart) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_cluster_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
+func (*BackupPart) Descriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *BackupPart) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *BackupPart) GetEntries() int64 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
+}
+
 type LostFilesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Most          int64                  `protobuf:"varint,1,opt,name=most,proto3" json:"most,omitempty"` // files that are listed; all are counted
@@ -6761,7 +6813,7 @@ type LostFilesRequest struct {
 
 func (x *LostFilesRequest) Reset() {
 	*x = LostFilesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[84]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6773,7 +6825,7 @@ func (x *LostFilesRequest) String() string {
 func (*LostFilesRequest) ProtoMessage() {}
 
 func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[84]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6786,7 +6838,7 @@ func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFilesRequest.ProtoReflect.Descriptor instead.
 func (*LostFilesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{84}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *LostFilesRequest) GetMost() int64 {
@@ -6806,7 +6858,7 @@ type LostFileList struct {
 
 func (x *LostFileList) Reset() {
 	*x = LostFileList{}
-	mi := &file_cluster_cluster_proto_msgTypes[85]
+	mi := &file_cluster_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6818,7 +6870,7 @@ func (x *LostFileList) String() string {
 func (*LostFileList) ProtoMessage() {}
 
 func (x *LostFileList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[85]
+	mi := &file_cluster_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6831,7 +6883,7 @@ func (x *LostFileList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFileList.ProtoReflect.Descriptor instead.
 func (*LostFileList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{85}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *LostFileList) GetFiles() []*LostFile {
@@ -6860,7 +6912,7 @@ type LostFile struct {
 
 func (x *LostFile) Reset() {
 	*x = LostFile{}
-	mi := &file_cluster_cluster_proto_msgTypes[86]
+	mi := &file_cluster_cluster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6872,7 +6924,7 @@ func (x *LostFile) String() string {
 func (*LostFile) ProtoMessage() {}
 
 func (x *LostFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[86]
+	mi := &file_cluster_cluster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6885,7 +6937,7 @@ func (x *LostFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFile.ProtoReflect.Descriptor instead.
 func (*LostFile) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{86}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *LostFile) GetPath() string {
@@ -6928,7 +6980,7 @@ type WorkerHealth_Disk struct {
 
 func (x *WorkerHealth_Disk) Reset() {
 	*x = WorkerHealth_Disk{}
-	mi := &file_cluster_cluster_proto_msgTypes[87]
+	mi := &file_cluster_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6940,7 +6992,7 @@ func (x *WorkerHealth_Disk) String() string {
 func (*WorkerHealth_Disk) ProtoMessage() {}
 
 func (x *WorkerHealth_Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[87]
+	mi := &file_cluster_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6994,7 +7046,7 @@ type WorkerHealth_Source struct {
 
 func (x *WorkerHealth_Source) Reset() {
 	*x = WorkerHealth_Source{}
-	mi := &file_cluster_cluster_proto_msgTypes[88]
+	mi := &file_cluster_cluster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7006,7 +7058,7 @@ func (x *WorkerHealth_Source) String() string {
 func (*WorkerHealth_Source) ProtoMessage() {}
 
 func (x *WorkerHealth_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[88]
+	mi := &file_cluster_cluster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7047,7 +7099,7 @@ type RecoveryPlan_Member struct {
 
 func (x *RecoveryPlan_Member) Reset() {
 	*x = RecoveryPlan_Member{}
-	mi := &file_cluster_cluster_proto_msgTypes[90]
+	mi := &file_cluster_cluster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7059,7 +7111,7 @@ func (x *RecoveryPlan_Member) String() string {
 func (*RecoveryPlan_Member) ProtoMessage() {}
 
 func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[90]
+	mi := &file_cluster_cluster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7703,7 +7755,11 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"BackupDone\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x18\n" +
-	"\aentries\x18\x03 \x01(\x03R\aentries\"&\n" +
+	"\aentries\x18\x03 \x01(\x03R\aentries\":\n" +
+	"\n" +
+	"BackupPart\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
+	"\aentries\x18\x02 \x01(\x03R\aentries\"&\n" +
 	"\x10LostFilesRequest\x12\x12\n" +
 	"\x04most\x18\x01 \x01(\x03R\x04most\"X\n" +
 	"\fLostFileList\x122\n" +
@@ -7740,12 +7796,14 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\fStartPersist\x12'.goosefs.cluster.v1.StartPersistRequest\x1a\x17.goosefs.cluster.v1.Job\x12D\n" +
 	"\x06GetJob\x12!.goosefs.cluster.v1.GetJobRequest\x1a\x17.goosefs.cluster.v1.Job\x12L\n" +
 	"\bListJobs\x12#.goosefs.cluster.v1.ListJobsRequest\x1a\x1b.goosefs.cluster.v1.JobList\x12J\n" +
-	"\tCancelJob\x12$.goosefs.cluster.v1.CancelJobRequest\x1a\x17.goosefs.cluster.v1.Job2\x88\x04\n" +
+	"\tCancelJob\x12$.goosefs.cluster.v1.CancelJobRequest\x1a\x17.goosefs.cluster.v1.Job2\xdb\x04\n" +
 	"\x05Admin\x12S\n" +
 	"\fChangeQuorum\x12 .goosefs.cluster.v1.QuorumChange\x1a!.goosefs.cluster.v1.QuorumChanged\x12W\n" +
 	"\n" +
 	"Checkpoint\x12%.goosefs.cluster.v1.CheckpointRequest\x1a\".goosefs.cluster.v1.CheckpointDone\x12K\n" +
-	"\x06Backup\x12!.goosefs.cluster.v1.BackupRequest\x1a\x1e.goosefs.cluster.v1.BackupDone\x12S\n" +
+	"\x06Backup\x12!.goosefs.cluster.v1.BackupRequest\x1a\x1e.goosefs.cluster.v1.BackupDone\x12Q\n" +
+	"\n" +
+	"SendBackup\x12!.goosefs.cluster.v1.BackupRequest\x1a\x1e.goosefs.cluster.v1.BackupPart0\x01\x12S\n" +
 	"\tLostFiles\x12$.goosefs.cluster.v1.LostFilesRequest\x1a .goosefs.cluster.v1.LostFileList\x12^\n" +
 	"\fDecommission\x12'.goosefs.cluster.v1.DecommissionRequest\x1a%.goosefs.cluster.v1.DecommissionReply\x12O\n" +
 	"\aRecover\x12\".goosefs.cluster.v1.RecoverRequest\x1a .goosefs.cluster.v1.RecoveryPlanB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
@@ -7763,7 +7821,7 @@ func file_cluster_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
+var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
 var file_cluster_cluster_proto_goTypes = []any{
 	(Peer_Standing)(0),               // 0: goosefs.cluster.v1.Peer.Standing
 	(PackRequest_Part)(0),            // 1: goosefs.cluster.v1.PackRequest.Part
@@ -7854,13 +7912,14 @@ var file_cluster_cluster_proto_goTypes = []any{
 	(*CheckpointDone)(nil),           // 86: goosefs.cluster.v1.CheckpointDone
 	(*BackupRequest)(nil),            // 87: goosefs.cluster.v1.BackupRequest
 	(*BackupDone)(nil),               // 88: goosefs.cluster.v1.BackupDone
-	(*LostFilesRequest)(nil),         // 89: goosefs.cluster.v1.LostFilesRequest
-	(*LostFileList)(nil),             // 90: goosefs.cluster.v1.LostFileList
-	(*LostFile)(nil),                 // 91: goosefs.cluster.v1.LostFile
-	(*WorkerHealth_Disk)(nil),        // 92: goosefs.cluster.v1.WorkerHealth.Disk
-	(*WorkerHealth_Source)(nil),      // 93: goosefs.cluster.v1.WorkerHealth.Source
-	nil,                              // 94: goosefs.cluster.v1.FileSource.OptionsEntry
-	(*RecoveryPlan_Member)(nil),      // 95: goosefs.cluster.v1.RecoveryPlan.Member
+	(*BackupPart)(nil),               // 89: goosefs.cluster.v1.BackupPart
+	(*LostFilesRequest)(nil),         // 90: goosefs.cluster.v1.LostFilesRequest
+	(*LostFileList)(nil),             // 91: goosefs.cluster.v1.LostFileList
+	(*LostFile)(nil),                 // 92: goosefs.cluster.v1.LostFile
+	(*WorkerHealth_Disk)(nil),        // 93: goosefs.cluster.v1.WorkerHealth.Disk
+	(*WorkerHealth_Source)(nil),      // 94: goosefs.cluster.v1.WorkerHealth.Source
+	nil,                              // 95: goosefs.cluster.v1.FileSource.OptionsEntry
+	(*RecoveryPlan_Member)(nil),      // 96: goosefs.cluster.v1.RecoveryPlan.Member
 }
 var file_cluster_cluster_proto_depIdxs = []int32{
 	9,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
@@ -7879,8 +7938,8 @@ var file_cluster_cluster_proto_depIdxs = []int32{
 	29, // 13: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
 	16, // 14: goosefs.cluster.v1.WorkerReport.health:type_name -> goosefs.cluster.v1.WorkerHealth
 	15, // 15: goosefs.cluster.v1.WorkerReport.lists:type_name -> goosefs.cluster.v1.BlockList
-	92, // 16: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
-	93, // 17: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
+	93, // 16: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
+	94, // 17: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
 	24, // 18: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
 	23, // 19: goosefs.cluster.v1.Counters.shares:type_name -> goosefs.cluster.v1.ShareUsage
 	21, // 20: goosefs.cluster.v1.CacheShares.shares:type_name -> goosefs.cluster.v1.CacheShare
@@ -7900,7 +7959,7 @@ var file_cluster_cluster_proto_depIdxs = []int32{
 	39, // 34: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
 	34, // 35: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
 	36, // 36: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
-	94, // 37: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
+	95, // 37: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
 	40, // 38: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
 	48, // 39: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
 	51, // 40: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
@@ -7919,9 +7978,9 @@ var file_cluster_cluster_proto_depIdxs = []int32{
 	77, // 53: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
 	78, // 54: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
 	2,  // 55: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
-	95, // 56: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
+	96, // 56: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
 	4,  // 57: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
-	91, // 58: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
+	92, // 58: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
 	48, // 59: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
 	3,  // 60: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
 	8,  // 61: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
@@ -7950,39 +8009,41 @@ var file_cluster_cluster_proto_depIdxs = []int32{
 	83, // 84: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
 	85, // 85: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
 	87, // 86: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
-	89, // 87: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
-	81, // 88: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
-	79, // 89: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
-	12, // 90: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
-	12, // 91: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
-	6,  // 92: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
-	25, // 93: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
-	39, // 94: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
-	39, // 95: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
-	45, // 96: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
-	45, // 97: goosefs.cluster.v1.Workers.ConfirmPut:output_type -> goosefs.cluster.v1.PersistedReply
-	37, // 98: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
-	47, // 99: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
-	61, // 100: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
-	64, // 101: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
-	67, // 102: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
-	56, // 103: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
-	59, // 104: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
-	54, // 105: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
-	76, // 106: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
-	76, // 107: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
-	76, // 108: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
-	76, // 109: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
-	74, // 110: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
-	76, // 111: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
-	84, // 112: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
-	86, // 113: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
-	88, // 114: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
-	90, // 115: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
-	82, // 116: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
-	80, // 117: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
-	90, // [90:118] is the sub-list for method output_type
-	62, // [62:90] is the sub-list for method input_type
+	87, // 87: goosefs.cluster.v1.Admin.SendBackup:input_type -> goosefs.cluster.v1.BackupRequest
+	90, // 88: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
+	81, // 89: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
+	79, // 90: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
+	12, // 91: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
+	12, // 92: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
+	6,  // 93: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
+	25, // 94: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
+	39, // 95: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
+	39, // 96: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
+	45, // 97: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
+	45, // 98: goosefs.cluster.v1.Workers.ConfirmPut:output_type -> goosefs.cluster.v1.PersistedReply
+	37, // 99: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
+	47, // 100: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
+	61, // 101: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
+	64, // 102: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
+	67, // 103: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
+	56, // 104: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
+	59, // 105: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
+	54, // 106: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
+	76, // 107: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
+	76, // 108: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
+	76, // 109: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
+	76, // 110: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
+	74, // 111: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
+	76, // 112: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
+	84, // 113: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
+	86, // 114: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
+	88, // 115: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
+	89, // 116: goosefs.cluster.v1.Admin.SendBackup:output_type -> goosefs.cluster.v1.BackupPart
+	91, // 117: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
+	82, // 118: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
+	80, // 119: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
+	91, // [91:120] is the sub-list for method output_type
+	62, // [62:91] is the sub-list for method input_type
 	62, // [62:62] is the sub-list for extension type_name
 	62, // [62:62] is the sub-list for extension extendee
 	0,  // [0:62] is the sub-list for field type_name
@@ -8004,7 +8065,7 @@ func file_cluster_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_cluster_proto_rawDesc), len(file_cluster_cluster_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   91,
+			NumMessages:   92,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -1160,6 +1160,7 @@ const (
 	Admin_ChangeQuorum_FullMethodName = "/goosefs.cluster.v1.Admin/ChangeQuorum"
 	Admin_Checkpoint_FullMethodName   = "/goosefs.cluster.v1.Admin/Checkpoint"
 	Admin_Backup_FullMethodName       = "/goosefs.cluster.v1.Admin/Backup"
+	Admin_SendBackup_FullMethodName   = "/goosefs.cluster.v1.Admin/SendBackup"
 	Admin_LostFiles_FullMethodName    = "/goosefs.cluster.v1.Admin/LostFiles"
 	Admin_Decommission_FullMethodName = "/goosefs.cluster.v1.Admin/Decommission"
 	Admin_Recover_FullMethodName      = "/goosefs.cluster.v1.Admin/Recover"
@@ -1177,6 +1178,8 @@ type AdminClient interface {
 	Checkpoint(ctx context.Context, in *CheckpointRequest, opts ...grpc.CallOption) (*CheckpointDone, error)
 	// Backup writes the namespace to a file on the leader's host.
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (*BackupDone, error)
+	// SendBackup sends such a file to the caller instead.
+	SendBackup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupPart], error)
 	// LostFiles lists files that were only cached, and of which the cache has lost something.
 	LostFiles(ctx context.Context, in *LostFilesRequest, opts ...grpc.CallOption) (*LostFileList, error)
 	// Decommission has a worker leave the cluster, or stay after all. Cluster.ListWorkers tells how far it is.
@@ -1223,6 +1226,25 @@ func (c *adminClient) Backup(ctx context.Context, in *BackupRequest, opts ...grp
 	return out, nil
 }
 
+func (c *adminClient) SendBackup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupPart], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_SendBackup_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[BackupRequest, BackupPart]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_SendBackupClient = grpc.ServerStreamingClient[BackupPart]
+
 func (c *adminClient) LostFiles(ctx context.Context, in *LostFilesRequest, opts ...grpc.CallOption) (*LostFileList, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LostFileList)
@@ -1265,6 +1287,8 @@ type AdminServer interface {
 	Checkpoint(context.Context, *CheckpointRequest) (*CheckpointDone, error)
 	// Backup writes the namespace to a file on the leader's host.
 	Backup(context.Context, *BackupRequest) (*BackupDone, error)
+	// SendBackup sends such a file to the caller instead.
+	SendBackup(*BackupRequest, grpc.ServerStreamingServer[BackupPart]) error
 	// LostFiles lists files that were only cached, and of which the cache has lost something.
 	LostFiles(context.Context, *LostFilesRequest) (*LostFileList, error)
 	// Decommission has a worker leave the cluster, or stay after all. Cluster.ListWorkers tells how far it is.
@@ -1289,6 +1313,9 @@ func (UnimplementedAdminServer) Checkpoint(context.Context, *CheckpointRequest) 
 }
 func (UnimplementedAdminServer) Backup(context.Context, *BackupRequest) (*BackupDone, error) {
 	return nil, status.Error(codes.Unimplemented, "method Backup not implemented")
+}
+func (UnimplementedAdminServer) SendBackup(*BackupRequest, grpc.ServerStreamingServer[BackupPart]) error {
+	return status.Error(codes.Unimplemented, "method SendBackup not implemented")
 }
 func (UnimplementedAdminServer) LostFiles(context.Context, *LostFilesRequest) (*LostFileList, error) {
 	return nil, status.Error(codes.Unimplemented, "method LostFiles not implemented")
@@ -1373,6 +1400,17 @@ func _Admin_Backup_Handler(srv interface{}, ctx context.Context, dec func(interf
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _Admin_SendBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(BackupRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServer).SendBackup(m, &grpc.GenericServerStream[BackupRequest, BackupPart]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_SendBackupServer = grpc.ServerStreamingServer[BackupPart]
 
 func _Admin_LostFiles_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LostFilesRequest)
@@ -1460,6 +1498,12 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Admin_Recover_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "SendBackup",
+			Handler:       _Admin_SendBackup_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "cluster/cluster.proto",
 }

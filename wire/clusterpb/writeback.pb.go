@@ -29,6 +29,7 @@ const (
 	ResolveRequest_UNSPECIFIED ResolveRequest_Keep = 0
 	ResolveRequest_GOOSEFS     ResolveRequest_Keep = 1 // carry the changes out, also over the version that the under file system has now
 	ResolveRequest_STORE       ResolveRequest_Keep = 2 // drop the changes: the namespace shows what the under file system has
+	ResolveRequest_RETRY       ResolveRequest_Keep = 3 // try those again that it has refused, and leave the others
 )
 
 // Enum value maps for ResolveRequest_Keep.
@@ -37,11 +38,13 @@ var (
 		0: "UNSPECIFIED",
 		1: "GOOSEFS",
 		2: "STORE",
+		3: "RETRY",
 	}
 	ResolveRequest_Keep_value = map[string]int32{
 		"UNSPECIFIED": 0,
 		"GOOSEFS":     1,
 		"STORE":       2,
+		"RETRY":       3,
 	}
 )
 
@@ -69,7 +72,163 @@ func (x ResolveRequest_Keep) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ResolveRequest_Keep.Descriptor instead.
 func (ResolveRequest_Keep) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{8, 0}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{11, 0}
+}
+
+type CheckWritesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	File          bool                   `protobuf:"varint,2,opt,name=file,proto3" json:"file,omitempty"` // only tell whether a write of this file would be refused, and ask no under file system that is not in doubt
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckWritesRequest) Reset() {
+	*x = CheckWritesRequest{}
+	mi := &file_cluster_writeback_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckWritesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckWritesRequest) ProtoMessage() {}
+
+func (x *CheckWritesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_writeback_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckWritesRequest.ProtoReflect.Descriptor instead.
+func (*CheckWritesRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *CheckWritesRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *CheckWritesRequest) GetFile() bool {
+	if x != nil {
+		return x.File
+	}
+	return false
+}
+
+type CheckWritesReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Refusals      []*WriteRefusal        `protobuf:"bytes,1,rep,name=refusals,proto3" json:"refusals,omitempty"`
+	Doubted       bool                   `protobuf:"varint,2,opt,name=doubted,proto3" json:"doubted,omitempty"` // of a file: its under file system has refused a write, so other files may get another answer
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckWritesReply) Reset() {
+	*x = CheckWritesReply{}
+	mi := &file_cluster_writeback_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckWritesReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckWritesReply) ProtoMessage() {}
+
+func (x *CheckWritesReply) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_writeback_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckWritesReply.ProtoReflect.Descriptor instead.
+func (*CheckWritesReply) Descriptor() ([]byte, []int) {
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CheckWritesReply) GetRefusals() []*WriteRefusal {
+	if x != nil {
+		return x.Refusals
+	}
+	return nil
+}
+
+func (x *CheckWritesReply) GetDoubted() bool {
+	if x != nil {
+		return x.Doubted
+	}
+	return false
+}
+
+type WriteRefusal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mount         string                 `protobuf:"bytes,1,opt,name=mount,proto3" json:"mount,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteRefusal) Reset() {
+	*x = WriteRefusal{}
+	mi := &file_cluster_writeback_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteRefusal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteRefusal) ProtoMessage() {}
+
+func (x *WriteRefusal) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_writeback_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteRefusal.ProtoReflect.Descriptor instead.
+func (*WriteRefusal) Descriptor() ([]byte, []int) {
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *WriteRefusal) GetMount() string {
+	if x != nil {
+		return x.Mount
+	}
+	return ""
+}
+
+func (x *WriteRefusal) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
 }
 
 type BacklogRequest struct {
@@ -88,7 +247,7 @@ type BacklogRequest struct {
 
 func (x *BacklogRequest) Reset() {
 	*x = BacklogRequest{}
-	mi := &file_cluster_writeback_proto_msgTypes[0]
+	mi := &file_cluster_writeback_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -100,7 +259,7 @@ func (x *BacklogRequest) String() string {
 func (*BacklogRequest) ProtoMessage() {}
 
 func (x *BacklogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[0]
+	mi := &file_cluster_writeback_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -113,7 +272,7 @@ func (x *BacklogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacklogRequest.ProtoReflect.Descriptor instead.
 func (*BacklogRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{0}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BacklogRequest) GetPath() string {
@@ -182,7 +341,7 @@ type DroppedQuery struct {
 
 func (x *DroppedQuery) Reset() {
 	*x = DroppedQuery{}
-	mi := &file_cluster_writeback_proto_msgTypes[1]
+	mi := &file_cluster_writeback_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -194,7 +353,7 @@ func (x *DroppedQuery) String() string {
 func (*DroppedQuery) ProtoMessage() {}
 
 func (x *DroppedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[1]
+	mi := &file_cluster_writeback_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -207,7 +366,7 @@ func (x *DroppedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DroppedQuery.ProtoReflect.Descriptor instead.
 func (*DroppedQuery) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{1}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DroppedQuery) GetHost() string {
@@ -237,7 +396,7 @@ type BacklogReport struct {
 
 func (x *BacklogReport) Reset() {
 	*x = BacklogReport{}
-	mi := &file_cluster_writeback_proto_msgTypes[2]
+	mi := &file_cluster_writeback_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -249,7 +408,7 @@ func (x *BacklogReport) String() string {
 func (*BacklogReport) ProtoMessage() {}
 
 func (x *BacklogReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[2]
+	mi := &file_cluster_writeback_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -262,7 +421,7 @@ func (x *BacklogReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacklogReport.ProtoReflect.Descriptor instead.
 func (*BacklogReport) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{2}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *BacklogReport) GetMounts() []*MountBacklog {
@@ -315,7 +474,7 @@ type DroppedWrite struct {
 
 func (x *DroppedWrite) Reset() {
 	*x = DroppedWrite{}
-	mi := &file_cluster_writeback_proto_msgTypes[3]
+	mi := &file_cluster_writeback_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -327,7 +486,7 @@ func (x *DroppedWrite) String() string {
 func (*DroppedWrite) ProtoMessage() {}
 
 func (x *DroppedWrite) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[3]
+	mi := &file_cluster_writeback_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -340,7 +499,7 @@ func (x *DroppedWrite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DroppedWrite.ProtoReflect.Descriptor instead.
 func (*DroppedWrite) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{3}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DroppedWrite) GetId() uint64 {
@@ -402,7 +561,7 @@ type Unstored struct {
 
 func (x *Unstored) Reset() {
 	*x = Unstored{}
-	mi := &file_cluster_writeback_proto_msgTypes[4]
+	mi := &file_cluster_writeback_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -414,7 +573,7 @@ func (x *Unstored) String() string {
 func (*Unstored) ProtoMessage() {}
 
 func (x *Unstored) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[4]
+	mi := &file_cluster_writeback_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -427,7 +586,7 @@ func (x *Unstored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unstored.ProtoReflect.Descriptor instead.
 func (*Unstored) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{4}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Unstored) GetLinks() int64 {
@@ -497,7 +656,7 @@ type FileTotal struct {
 
 func (x *FileTotal) Reset() {
 	*x = FileTotal{}
-	mi := &file_cluster_writeback_proto_msgTypes[5]
+	mi := &file_cluster_writeback_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -509,7 +668,7 @@ func (x *FileTotal) String() string {
 func (*FileTotal) ProtoMessage() {}
 
 func (x *FileTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[5]
+	mi := &file_cluster_writeback_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -522,7 +681,7 @@ func (x *FileTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileTotal.ProtoReflect.Descriptor instead.
 func (*FileTotal) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{5}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FileTotal) GetFiles() int64 {
@@ -562,7 +721,7 @@ type MountBacklog struct {
 
 func (x *MountBacklog) Reset() {
 	*x = MountBacklog{}
-	mi := &file_cluster_writeback_proto_msgTypes[6]
+	mi := &file_cluster_writeback_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -574,7 +733,7 @@ func (x *MountBacklog) String() string {
 func (*MountBacklog) ProtoMessage() {}
 
 func (x *MountBacklog) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[6]
+	mi := &file_cluster_writeback_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -587,7 +746,7 @@ func (x *MountBacklog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountBacklog.ProtoReflect.Descriptor instead.
 func (*MountBacklog) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{6}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MountBacklog) GetPath() string {
@@ -661,7 +820,7 @@ type LoggedChange struct {
 
 func (x *LoggedChange) Reset() {
 	*x = LoggedChange{}
-	mi := &file_cluster_writeback_proto_msgTypes[7]
+	mi := &file_cluster_writeback_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -673,7 +832,7 @@ func (x *LoggedChange) String() string {
 func (*LoggedChange) ProtoMessage() {}
 
 func (x *LoggedChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[7]
+	mi := &file_cluster_writeback_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -686,7 +845,7 @@ func (x *LoggedChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoggedChange.ProtoReflect.Descriptor instead.
 func (*LoggedChange) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{7}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LoggedChange) GetKind() string {
@@ -748,7 +907,7 @@ type ResolveRequest struct {
 
 func (x *ResolveRequest) Reset() {
 	*x = ResolveRequest{}
-	mi := &file_cluster_writeback_proto_msgTypes[8]
+	mi := &file_cluster_writeback_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -760,7 +919,7 @@ func (x *ResolveRequest) String() string {
 func (*ResolveRequest) ProtoMessage() {}
 
 func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[8]
+	mi := &file_cluster_writeback_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -773,7 +932,7 @@ func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRequest.ProtoReflect.Descriptor instead.
 func (*ResolveRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{8}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ResolveRequest) GetPath() string {
@@ -800,7 +959,7 @@ type ResolveReply struct {
 
 func (x *ResolveReply) Reset() {
 	*x = ResolveReply{}
-	mi := &file_cluster_writeback_proto_msgTypes[9]
+	mi := &file_cluster_writeback_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +971,7 @@ func (x *ResolveReply) String() string {
 func (*ResolveReply) ProtoMessage() {}
 
 func (x *ResolveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[9]
+	mi := &file_cluster_writeback_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +984,7 @@ func (x *ResolveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveReply.ProtoReflect.Descriptor instead.
 func (*ResolveReply) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{9}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ResolveReply) GetChanges() []*LoggedChange {
@@ -851,7 +1010,7 @@ type DiscardMountRequest struct {
 
 func (x *DiscardMountRequest) Reset() {
 	*x = DiscardMountRequest{}
-	mi := &file_cluster_writeback_proto_msgTypes[10]
+	mi := &file_cluster_writeback_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +1022,7 @@ func (x *DiscardMountRequest) String() string {
 func (*DiscardMountRequest) ProtoMessage() {}
 
 func (x *DiscardMountRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[10]
+	mi := &file_cluster_writeback_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +1035,7 @@ func (x *DiscardMountRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardMountRequest.ProtoReflect.Descriptor instead.
 func (*DiscardMountRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{10}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DiscardMountRequest) GetPath() string {
@@ -896,7 +1055,7 @@ type DiscardMountReply struct {
 
 func (x *DiscardMountReply) Reset() {
 	*x = DiscardMountReply{}
-	mi := &file_cluster_writeback_proto_msgTypes[11]
+	mi := &file_cluster_writeback_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -908,7 +1067,7 @@ func (x *DiscardMountReply) String() string {
 func (*DiscardMountReply) ProtoMessage() {}
 
 func (x *DiscardMountReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[11]
+	mi := &file_cluster_writeback_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -921,7 +1080,7 @@ func (x *DiscardMountReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardMountReply.ProtoReflect.Descriptor instead.
 func (*DiscardMountReply) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{11}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DiscardMountReply) GetChanges() int64 {
@@ -942,7 +1101,16 @@ var File_cluster_writeback_proto protoreflect.FileDescriptor
 
 const file_cluster_writeback_proto_rawDesc = "" +
 	"\n" +
-	"\x17cluster/writeback.proto\x12\x12goosefs.cluster.v1\"\xf4\x01\n" +
+	"\x17cluster/writeback.proto\x12\x12goosefs.cluster.v1\"<\n" +
+	"\x12CheckWritesRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04file\x18\x02 \x01(\bR\x04file\"j\n" +
+	"\x10CheckWritesReply\x12<\n" +
+	"\brefusals\x18\x01 \x03(\v2 .goosefs.cluster.v1.WriteRefusalR\brefusals\x12\x18\n" +
+	"\adoubted\x18\x02 \x01(\bR\adoubted\"<\n" +
+	"\fWriteRefusal\x12\x14\n" +
+	"\x05mount\x18\x01 \x01(\tR\x05mount\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xf4\x01\n" +
 	"\x0eBacklogRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05flush\x18\x02 \x01(\bR\x05flush\x12\x13\n" +
@@ -1003,14 +1171,15 @@ const file_cluster_writeback_proto_rawDesc = "" +
 	"\x05bytes\x18\x04 \x01(\x03R\x05bytes\x12\x15\n" +
 	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\x12\x16\n" +
 	"\x06parked\x18\x06 \x01(\tR\x06parked\x12\x16\n" +
-	"\x06reason\x18\a \x01(\tR\x06reason\"\x92\x01\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\"\x9d\x01\n" +
 	"\x0eResolveRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12;\n" +
-	"\x04keep\x18\x02 \x01(\x0e2'.goosefs.cluster.v1.ResolveRequest.KeepR\x04keep\"/\n" +
+	"\x04keep\x18\x02 \x01(\x0e2'.goosefs.cluster.v1.ResolveRequest.KeepR\x04keep\":\n" +
 	"\x04Keep\x12\x0f\n" +
 	"\vUNSPECIFIED\x10\x00\x12\v\n" +
 	"\aGOOSEFS\x10\x01\x12\t\n" +
-	"\x05STORE\x10\x02\"`\n" +
+	"\x05STORE\x10\x02\x12\t\n" +
+	"\x05RETRY\x10\x03\"`\n" +
 	"\fResolveReply\x12:\n" +
 	"\achanges\x18\x01 \x03(\v2 .goosefs.cluster.v1.LoggedChangeR\achanges\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x03R\x05count\")\n" +
@@ -1018,11 +1187,12 @@ const file_cluster_writeback_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tR\x04path\"C\n" +
 	"\x11DiscardMountReply\x12\x18\n" +
 	"\achanges\x18\x01 \x01(\x03R\achanges\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes2\x8e\x02\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes2\xeb\x02\n" +
 	"\tWriteback\x12P\n" +
 	"\aBacklog\x12\".goosefs.cluster.v1.BacklogRequest\x1a!.goosefs.cluster.v1.BacklogReport\x12O\n" +
 	"\aResolve\x12\".goosefs.cluster.v1.ResolveRequest\x1a .goosefs.cluster.v1.ResolveReply\x12^\n" +
-	"\fDiscardMount\x12'.goosefs.cluster.v1.DiscardMountRequest\x1a%.goosefs.cluster.v1.DiscardMountReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\fDiscardMount\x12'.goosefs.cluster.v1.DiscardMountRequest\x1a%.goosefs.cluster.v1.DiscardMountReply\x12[\n" +
+	"\vCheckWrites\x12&.goosefs.cluster.v1.CheckWritesRequest\x1a$.goosefs.cluster.v1.CheckWritesReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_writeback_proto_rawDescOnce sync.Once
@@ -1037,44 +1207,50 @@ func file_cluster_writeback_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_writeback_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_writeback_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_cluster_writeback_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_cluster_writeback_proto_goTypes = []any{
 	(ResolveRequest_Keep)(0),    // 0: goosefs.cluster.v1.ResolveRequest.Keep
-	(*BacklogRequest)(nil),      // 1: goosefs.cluster.v1.BacklogRequest
-	(*DroppedQuery)(nil),        // 2: goosefs.cluster.v1.DroppedQuery
-	(*BacklogReport)(nil),       // 3: goosefs.cluster.v1.BacklogReport
-	(*DroppedWrite)(nil),        // 4: goosefs.cluster.v1.DroppedWrite
-	(*Unstored)(nil),            // 5: goosefs.cluster.v1.Unstored
-	(*FileTotal)(nil),           // 6: goosefs.cluster.v1.FileTotal
-	(*MountBacklog)(nil),        // 7: goosefs.cluster.v1.MountBacklog
-	(*LoggedChange)(nil),        // 8: goosefs.cluster.v1.LoggedChange
-	(*ResolveRequest)(nil),      // 9: goosefs.cluster.v1.ResolveRequest
-	(*ResolveReply)(nil),        // 10: goosefs.cluster.v1.ResolveReply
-	(*DiscardMountRequest)(nil), // 11: goosefs.cluster.v1.DiscardMountRequest
-	(*DiscardMountReply)(nil),   // 12: goosefs.cluster.v1.DiscardMountReply
+	(*CheckWritesRequest)(nil),  // 1: goosefs.cluster.v1.CheckWritesRequest
+	(*CheckWritesReply)(nil),    // 2: goosefs.cluster.v1.CheckWritesReply
+	(*WriteRefusal)(nil),        // 3: goosefs.cluster.v1.WriteRefusal
+	(*BacklogRequest)(nil),      // 4: goosefs.cluster.v1.BacklogRequest
+	(*DroppedQuery)(nil),        // 5: goosefs.cluster.v1.DroppedQuery
+	(*BacklogReport)(nil),       // 6: goosefs.cluster.v1.BacklogReport
+	(*DroppedWrite)(nil),        // 7: goosefs.cluster.v1.DroppedWrite
+	(*Unstored)(nil),            // 8: goosefs.cluster.v1.Unstored
+	(*FileTotal)(nil),           // 9: goosefs.cluster.v1.FileTotal
+	(*MountBacklog)(nil),        // 10: goosefs.cluster.v1.MountBacklog
+	(*LoggedChange)(nil),        // 11: goosefs.cluster.v1.LoggedChange
+	(*ResolveRequest)(nil),      // 12: goosefs.cluster.v1.ResolveRequest
+	(*ResolveReply)(nil),        // 13: goosefs.cluster.v1.ResolveReply
+	(*DiscardMountRequest)(nil), // 14: goosefs.cluster.v1.DiscardMountRequest
+	(*DiscardMountReply)(nil),   // 15: goosefs.cluster.v1.DiscardMountReply
 }
 var file_cluster_writeback_proto_depIdxs = []int32{
-	2,  // 0: goosefs.cluster.v1.BacklogRequest.dropped:type_name -> goosefs.cluster.v1.DroppedQuery
-	7,  // 1: goosefs.cluster.v1.BacklogReport.mounts:type_name -> goosefs.cluster.v1.MountBacklog
-	8,  // 2: goosefs.cluster.v1.BacklogReport.changes:type_name -> goosefs.cluster.v1.LoggedChange
-	5,  // 3: goosefs.cluster.v1.BacklogReport.unstored:type_name -> goosefs.cluster.v1.Unstored
-	4,  // 4: goosefs.cluster.v1.BacklogReport.dropped:type_name -> goosefs.cluster.v1.DroppedWrite
-	6,  // 5: goosefs.cluster.v1.Unstored.sourceless:type_name -> goosefs.cluster.v1.FileTotal
-	6,  // 6: goosefs.cluster.v1.Unstored.cache_only:type_name -> goosefs.cluster.v1.FileTotal
-	6,  // 7: goosefs.cluster.v1.Unstored.unclosed:type_name -> goosefs.cluster.v1.FileTotal
-	0,  // 8: goosefs.cluster.v1.ResolveRequest.keep:type_name -> goosefs.cluster.v1.ResolveRequest.Keep
-	8,  // 9: goosefs.cluster.v1.ResolveReply.changes:type_name -> goosefs.cluster.v1.LoggedChange
-	1,  // 10: goosefs.cluster.v1.Writeback.Backlog:input_type -> goosefs.cluster.v1.BacklogRequest
-	9,  // 11: goosefs.cluster.v1.Writeback.Resolve:input_type -> goosefs.cluster.v1.ResolveRequest
-	11, // 12: goosefs.cluster.v1.Writeback.DiscardMount:input_type -> goosefs.cluster.v1.DiscardMountRequest
-	3,  // 13: goosefs.cluster.v1.Writeback.Backlog:output_type -> goosefs.cluster.v1.BacklogReport
-	10, // 14: goosefs.cluster.v1.Writeback.Resolve:output_type -> goosefs.cluster.v1.ResolveReply
-	12, // 15: goosefs.cluster.v1.Writeback.DiscardMount:output_type -> goosefs.cluster.v1.DiscardMountReply
-	13, // [13:16] is the sub-list for method output_type
-	10, // [10:13] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	3,  // 0: goosefs.cluster.v1.CheckWritesReply.refusals:type_name -> goosefs.cluster.v1.WriteRefusal
+	5,  // 1: goosefs.cluster.v1.BacklogRequest.dropped:type_name -> goosefs.cluster.v1.DroppedQuery
+	10, // 2: goosefs.cluster.v1.BacklogReport.mounts:type_name -> goosefs.cluster.v1.MountBacklog
+	11, // 3: goosefs.cluster.v1.BacklogReport.changes:type_name -> goosefs.cluster.v1.LoggedChange
+	8,  // 4: goosefs.cluster.v1.BacklogReport.unstored:type_name -> goosefs.cluster.v1.Unstored
+	7,  // 5: goosefs.cluster.v1.BacklogReport.dropped:type_name -> goosefs.cluster.v1.DroppedWrite
+	9,  // 6: goosefs.cluster.v1.Unstored.sourceless:type_name -> goosefs.cluster.v1.FileTotal
+	9,  // 7: goosefs.cluster.v1.Unstored.cache_only:type_name -> goosefs.cluster.v1.FileTotal
+	9,  // 8: goosefs.cluster.v1.Unstored.unclosed:type_name -> goosefs.cluster.v1.FileTotal
+	0,  // 9: goosefs.cluster.v1.ResolveRequest.keep:type_name -> goosefs.cluster.v1.ResolveRequest.Keep
+	11, // 10: goosefs.cluster.v1.ResolveReply.changes:type_name -> goosefs.cluster.v1.LoggedChange
+	4,  // 11: goosefs.cluster.v1.Writeback.Backlog:input_type -> goosefs.cluster.v1.BacklogRequest
+	12, // 12: goosefs.cluster.v1.Writeback.Resolve:input_type -> goosefs.cluster.v1.ResolveRequest
+	14, // 13: goosefs.cluster.v1.Writeback.DiscardMount:input_type -> goosefs.cluster.v1.DiscardMountRequest
+	1,  // 14: goosefs.cluster.v1.Writeback.CheckWrites:input_type -> goosefs.cluster.v1.CheckWritesRequest
+	6,  // 15: goosefs.cluster.v1.Writeback.Backlog:output_type -> goosefs.cluster.v1.BacklogReport
+	13, // 16: goosefs.cluster.v1.Writeback.Resolve:output_type -> goosefs.cluster.v1.ResolveReply
+	15, // 17: goosefs.cluster.v1.Writeback.DiscardMount:output_type -> goosefs.cluster.v1.DiscardMountReply
+	2,  // 18: goosefs.cluster.v1.Writeback.CheckWrites:output_type -> goosefs.cluster.v1.CheckWritesReply
+	15, // [15:19] is the sub-list for method output_type
+	11, // [11:15] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_cluster_writeback_proto_init() }
@@ -1088,7 +1264,7 @@ func file_cluster_writeback_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_writeback_proto_rawDesc), len(file_cluster_writeback_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

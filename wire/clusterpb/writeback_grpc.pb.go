@@ -24,6 +24,7 @@ const (
 	Writeback_Backlog_FullMethodName      = "/goosefs.cluster.v1.Writeback/Backlog"
 	Writeback_Resolve_FullMethodName      = "/goosefs.cluster.v1.Writeback/Resolve"
 	Writeback_DiscardMount_FullMethodName = "/goosefs.cluster.v1.Writeback/DiscardMount"
+	Writeback_CheckWrites_FullMethodName  = "/goosefs.cluster.v1.Writeback/CheckWrites"
 )
 
 // WritebackClient is the client API for Writeback service.
@@ -38,6 +39,8 @@ type WritebackClient interface {
 	Resolve(ctx context.Context, in *ResolveRequest, opts ...grpc.CallOption) (*ResolveReply, error)
 	// DiscardMount removes a mount together with its pending changes, which are lost.
 	DiscardMount(ctx context.Context, in *DiscardMountRequest, opts ...grpc.CallOption) (*DiscardMountReply, error)
+	// CheckWrites asks the under file systems at and below a path whether they take writes. Changes in one that does not fail from then on.
+	CheckWrites(ctx context.Context, in *CheckWritesRequest, opts ...grpc.CallOption) (*CheckWritesReply, error)
 }
 
 type writebackClient struct {
@@ -78,6 +81,16 @@ func (c *writebackClient) DiscardMount(ctx context.Context, in *DiscardMountRequ
 	return out, nil
 }
 
+func (c *writebackClient) CheckWrites(ctx context.Context, in *CheckWritesRequest, opts ...grpc.CallOption) (*CheckWritesReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckWritesReply)
+	err := c.cc.Invoke(ctx, Writeback_CheckWrites_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // WritebackServer is the server API for Writeback service.
 // All implementations must embed UnimplementedWritebackServer
 // for forward compatibility.
@@ -90,6 +103,8 @@ type WritebackServer interface {
 	Resolve(context.Context, *ResolveRequest) (*ResolveReply, error)
 	// DiscardMount removes a mount together with its pending changes, which are lost.
 	DiscardMount(context.Context, *DiscardMountRequest) (*DiscardMountReply, error)
+	// CheckWrites asks the under file systems at and below a path whether they take writes. Changes in one that does not fail from then on.
+	CheckWrites(context.Context, *CheckWritesRequest) (*CheckWritesReply, error)
 	mustEmbedUnimplementedWritebackServer()
 }
 
@@ -108,6 +123,9 @@ func (UnimplementedWritebackServer) Resolve(context.Context, *ResolveRequest) (*
 }
 func (UnimplementedWritebackServer) DiscardMount(context.Context, *DiscardMountRequest) (*DiscardMountReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method DiscardMount not implemented")
+}
+func (UnimplementedWritebackServer) CheckWrites(context.Context, *CheckWritesRequest) (*CheckWritesReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckWrites not implemented")
 }
 func (UnimplementedWritebackServer) mustEmbedUnimplementedWritebackServer() {}
 func (UnimplementedWritebackServer) testEmbeddedByValue()                   {}
@@ -184,6 +202,24 @@ func _Writeback_DiscardMount_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Writeback_CheckWrites_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckWritesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WritebackServer).CheckWrites(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Writeback_CheckWrites_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WritebackServer).CheckWrites(ctx, req.(*CheckWritesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Writeback_ServiceDesc is the grpc.ServiceDesc for Writeback service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -202,6 +238,10 @@ var Writeback_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DiscardMount",
 			Handler:    _Writeback_DiscardMount_Handler,
+		},
+		{
+			MethodName: "CheckWrites",
+			Handler:    _Writeback_CheckWrites_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -87,6 +87,8 @@ func requiredPermissions(req any) ([]requirement, bool) {
 			return nil, false // it names files of all users
 		}
 		return one("flush", cmp.Or(r.GetPath(), "/"), toStat)
+	case *clusterpb.CheckWritesRequest:
+		return one("check", r.GetPath(), toStat)
 	case *clusterpb.StartLoadRequest: // what is below the path is checked when the job comes to it
 		if len(r.GetSelection().GetList()) > 0 {
 			return one("load", cmp.Or(r.GetPath(), r.GetSelection().GetPath()), toStat)

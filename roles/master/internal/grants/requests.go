@@ -30,6 +30,8 @@ func ScopeOf(req any) Scope {
 	switch r := req.(type) {
 	case *clusterpb.GetQuotaRequest, *clusterpb.ClaimRequest: // a held tree has no quota
 		return Scope{}
+	case *clusterpb.CheckWritesRequest: // it concerns the stores alone
+		return Scope{}
 	case *clusterpb.BacklogRequest: // monitoring asks again and again
 		s.Paths, s.Cause = []string{cmp.Or(r.GetPath(), "/")}, Incidental
 	case *clusterpb.BackupRequest:

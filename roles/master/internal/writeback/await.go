@@ -208,7 +208,7 @@ const admitLimit = 30 * time.Second
 func (l *Log) TakesMore(m metastore.Mount) bool {
 	open, _ := l.Store.LogState()
 	changes, bytes := l.Store.Backlog(m.ID)
-	return open && changes < l.MostChanges && bytes < l.MostBytes && l.Store.Parked(m.ID, metastore.Refused) == 0
+	return open && changes < l.MostChanges && bytes < l.MostBytes && l.Store.Parked(m.ID, metastore.Refused) == 0 && !l.writeCheckOf(m).doubted.Load()
 }
 
 // Admit returns when the backlog of a mount has room for a change, which adds bytes or not.

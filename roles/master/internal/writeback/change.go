@@ -43,10 +43,8 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 		if err := l.Admit(ctx, m, c.Adds); err != nil {
 			return nil, err
 		}
-		if c.Adds && !c.Wait { // a caller that waits gets the store's own answer
-			if err := l.checkWrite(ctx, m, c.Path); err != nil {
-				return nil, err
-			}
+		if err := l.checkWrite(ctx, m, c); err != nil {
+			return nil, err
 		}
 		h.Wait, h.Store = c.Wait, l.Abilities(ctx, m)
 	}

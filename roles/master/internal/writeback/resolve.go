@@ -40,6 +40,9 @@ func (l *Log) Resolve(ctx context.Context, path string, keep clusterpb.ResolveRe
 		if p.Park == metastore.NotParked || p.Seq == 0 || !slices.ContainsFunc(p.paths, func(at string) bool { return nspath.Within(at, path) }) {
 			continue
 		}
+		if keep == clusterpb.ResolveRequest_RETRY && p.Park != metastore.Refused {
+			continue
+		}
 		if err := l.resolve(ctx, p.Seq, keep); err != nil {
 			return nil, err
 		}
@@ -55,11 +58,11 @@ func (l *Log) resolve(ctx context.Context, seq uint64, keep clusterpb.ResolveReq
 	release, err := l.setAside(ctx, seq)
 	defer release()
 	r, _ := l.Store.Record(seq)
-	if err != nil || r == nil || r.Park == metastore.NotParked {
+	if err != nil || r == nil || r.Park == metastore.NotParked || keep == clusterpb.ResolveRequest_RETRY && r.Park != metastore.Refused {
 		return err
 	}
 	m, step := l.mountOf(r.Mount), metastore.Step{Seq: seq, Kind: metastore.Drop, Token: r.Token}
-	if keep == clusterpb.ResolveRequest_GOOSEFS {
+	if keep != clusterpb.ResolveRequest_STORE {
 		step.Kind = metastore.Resume
 		err = l.use(m, func(s store) error { return l.overrule(ctx, s, r, &step) })
 	}

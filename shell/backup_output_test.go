@@ -1,0 +1,54 @@
+package shell
+
+import (
+	"compress/gzip"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// sendsBackup is a cluster whose backup is a text.
+type sendsBackup struct {
+	cluster
+	text string
+	err  error
+}
+
+func (c sendsBackup) CopyBackup(_ context.Context, file *os.File) (int64, error) {
+	z := gzip.NewWriter(file)
+	_, err := z.Write([]byte("goosemds" + c.text))
+	return 1, errors.Join(err, z.Close(), c.err)
+}
+
+// A backup replaces only an earlier one, and only when it is whole.
+func TestBackupOutput(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "new")
+	write := func(name string, c sendsBackup) (string, error) {
+		_, err := downloadBackup(t.Context(), c, filepath.Join(dir, name))
+		data, _ := os.ReadFile(filepath.Join(dir, name))
+		return string(data), err
+	}
+	first, err := write("b.gz", sendsBackup{text: "first"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := write("b.gz", sendsBackup{text: "cut", err: syscall.EIO}); !errors.Is(err, syscall.EIO) || got != first {
+		t.Errorf("a backup that fails has replaced one: %v", err)
+	}
+	if got, err := write("b.gz", sendsBackup{text: "second"}); err != nil || got == first {
+		t.Errorf("the first backup stays: %v", err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "theirs"), []byte("theirs"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := write("theirs", sendsBackup{}); got != "theirs" || err == nil || !strings.Contains(err.Error(), "is no backup") {
+		t.Errorf("another file is now %q: %v", got, err)
+	}
+	if left, _ := os.ReadDir(dir); len(left) != 2 {
+		t.Errorf("the folder has %v", left)
+	}
+}

@@ -120,7 +120,7 @@ var mayImport = map[string][]string{
 	"wire":                            {"accounts", "filelock", "internal/pki"},
 	"conf":                            {"secrets"},
 	"secrets":                         {},
-	"kubernetes":                      {"internal/hits", "client", "manifest", "conf", "wire", "roles/apply", "internal/pki", "secrets", "internal/ports", "internal/bucketvolume"},
+	"kubernetes":                      {"internal/hits", "client", "manifest", "conf", "wire", "roles/apply", "internal/pki", "secrets", "internal/ports", "internal/bucketvolume", "internal/dropped", "ufs/frozen"},
 	"test":                            {"internal/kernel"},
 }
 

@@ -296,15 +296,15 @@ func TestEveryCommandHasATranscript(t *testing.T) {
 	walk("", app.Commands)
 }
 
-// TestFluidsContainersHaveATranscript wants the containers that docs/reference/fluid.md lists to be started in a transcript.
+// TestFluidsContainersHaveATranscript wants the containers that docs/internals/fluid-controller.md lists to be started in a transcript.
 func TestFluidsContainersHaveATranscript(t *testing.T) {
-	page, err := os.ReadFile("docs/reference/fluid.md")
+	page, err := os.ReadFile("docs/internals/fluid-controller.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows := regexp.MustCompile("(?m)^\\| `/entrypoint.sh ([^`]+)`").FindAllStringSubmatch(string(page), -1)
 	if len(rows) < 5 {
-		t.Errorf("docs/reference/fluid.md lists %d containers only: this test no longer finds them", len(rows))
+		t.Errorf("docs/internals/fluid-controller.md lists %d containers only: this test no longer finds them", len(rows))
 	}
 	lines := transcribed(t)
 	for _, row := range rows {

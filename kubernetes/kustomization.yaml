@@ -6,6 +6,7 @@ resources:
   - chart/crds/datasets.yaml
   - chart/crds/goosefsruntimes.yaml
   - chart/crds/dataloads.yaml
+  - chart/crds/databackups.yaml
   - chart/operator/preferences.yaml
   - chart/operator/priority.yaml
   - chart/operator/rights.yaml

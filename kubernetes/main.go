@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/exec"
 	"strings"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"goosefs/kubernetes/internal/downlevel"
 	"goosefs/kubernetes/internal/podtask"
 	"goosefs/kubernetes/internal/prestop"
+	"goosefs/kubernetes/internal/sidecar"
 	"goosefs/kubernetes/operator"
 	"goosefs/kubernetes/plan"
 
@@ -55,6 +57,15 @@ func main() {
 	if flag.Arg(0) == podtask.Command { // in an init container, or a cleaner
 		if err := podtask.Run(context.Background(), flag.Args()[1:]); err != nil {
 			fmt.Fprintln(os.Stderr, "goosefs-operator task:", err)
+			os.Exit(1)
+		}
+		return
+	}
+	if flag.Arg(0) == sidecar.Command { // in a user's pod
+		if err := sidecar.Run(context.Background(), flag.Args()[1:]); err != nil {
+			if !errors.As(err, new(*exec.ExitError)) { // otherwise goosefs has said why, and that is to be the last line
+				fmt.Fprintln(os.Stderr, "goosefs-operator sidecar:", err)
+			}
 			os.Exit(1)
 		}
 		return

@@ -85,8 +85,8 @@ func reconcile(t *testing.T, s *apiservertest.Server, version string) {
 		condition = "has-claims"
 	}
 	awaitSaying(t, s, wait, "get", "statefulset", "d-master", "-o", "jsonpath={.spec.minReadySeconds}")
-	awaitSaying(t, s, strings.TrimSpace("trusted "+condition), "get", "mutatingwebhookconfiguration", "goosefs-operator", "-o",
-		"go-template={{range .webhooks}}{{if .clientConfig.caBundle}}trusted{{end}} {{range .matchConditions}}{{.name}}{{end}}{{end}}")
+	awaitSaying(t, s, strings.TrimSpace("trusted trusted trusted "+condition), "get", "mutatingwebhookconfiguration", "goosefs-operator", "-o",
+		"go-template={{range .webhooks}}{{if .clientConfig.caBundle}}trusted {{end}}{{end}}{{range .webhooks}}{{range .matchConditions}}{{.name}}{{end}}{{end}}")
 
 	if version == apiservertest.Newest { // nobody would start the operator again if it gave up its lease
 		s.Stall(t, 15*time.Second)

@@ -153,9 +153,9 @@ func fluidNumbers(lines []string, n int) error {
 	return nil
 }
 
-// TestFluid runs what docs/reference/fluid.md lists, and reads it as Fluid does.
+// TestFluid runs what docs/internals/fluid-controller.md lists, and reads it as Fluid does.
 func TestFluid(t *testing.T) {
-	page, err := os.ReadFile("../docs/reference/fluid.md")
+	page, err := os.ReadFile("../docs/internals/fluid-controller.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestFluid(t *testing.T) {
 	for _, row := range fluidRow.FindAllStringSubmatch(string(page), -1) {
 		rule, known := rules[row[1]]
 		if !known {
-			t.Errorf("docs/reference/fluid.md lists %s: say in this test what Fluid reads of it", row[1])
+			t.Errorf("docs/internals/fluid-controller.md lists %s: say in this test what Fluid reads of it", row[1])
 			continue
 		}
 		delete(rules, row[1])
@@ -186,6 +186,6 @@ func TestFluid(t *testing.T) {
 		}
 	}
 	for command := range rules {
-		t.Errorf("docs/reference/fluid.md does not list %s", command)
+		t.Errorf("docs/internals/fluid-controller.md does not list %s", command)
 	}
 }

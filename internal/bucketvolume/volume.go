@@ -1,7 +1,7 @@
 // Package bucketvolume reads a PersistentVolume that names a bucket, as users of Mountpoint and gcsfuse write it.
 //
-// The operator makes a Dataset and a runtime for such a volume in its own namespace, and the driver shows that dataset to pods. The two never
-// talk to each other: both derive the dataset's name from the fields that the kubelet passes to the driver.
+// The operator makes a Dataset and a runtime for such a volume in its own namespace, and the driver shows that dataset to the pods that a
+// [Grant] names.
 package bucketvolume
 
 import (
@@ -19,8 +19,7 @@ import (
 
 // A Volume is what a PersistentVolume asks for.
 type Volume struct {
-	// Dataset is the name of the Dataset and its runtime. It changes with everything that selects other data, so a pod never gets the data of
-	// an earlier edit, or of another volume with the same handle.
+	// Dataset is the name of the Dataset and its runtime. It changes with everything that selects other data. See also [Volume.Names].
 	Dataset string
 	Source  string // a URI
 
@@ -88,7 +87,30 @@ func Parse(handle string, attributes map[string]string, options []string) (Volum
 	return v, nil
 }
 
-// datasetName begins with a letter and has at most 45 characters, as the name of a runtime must.
+// mostRuntimes is how many sets of mount options can be in use at once for the same data.
+const mostRuntimes = 8
+
+// Names returns the names that the runtimes for this data can have. The first is Dataset. The others are for options that the mounts of a
+// running one cannot take.
+func (v *Volume) Names() []string {
+	names := []string{v.Dataset}
+	for n := 1; n < mostRuntimes; n++ {
+		names = append(names, fmt.Sprintf("%s-%d", v.Dataset, n))
+	}
+	return names
+}
+
+// MountSum returns a hash of the options that a mount keeps from its start.
+func (v *Volume) MountSum() string {
+	properties := maps.Clone(v.Properties)
+	maps.DeleteFunc(properties, func(name, _ string) bool {
+		return strings.HasPrefix(name, "goosefs.master.") || strings.HasPrefix(name, "goosefs.worker.")
+	})
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %t", v.Fuse, properties, v.ReadOnly))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// datasetName begins with a letter and has at most 42 characters. The name of a runtime may have 45.
 func datasetName(handle, source, endpoint string) string {
 	const longest = 24
 	readable := regexp.MustCompile(`[^a-z0-9]+`).ReplaceAllString(strings.ToLower(handle), "-")

@@ -122,6 +122,7 @@ func (c config) properties(role, pod, address string) (map[string]string, error)
 		}
 		root, _ := properties.OfRoot(mounts)
 		maps.Copy(site, root)
+		maps.Copy(site, properties.OfExpected(mounts))
 	case "worker":
 		of = c.Worker
 		site["goosefs.worker.hostname"] = address

@@ -19,11 +19,36 @@ const (
 )
 
 // keysOf is the name of the operator's copy of a volume's Secret.
-func keysOf(b bucketvolume.Volume) string { return b.Dataset + "-keys" }
+func keysOf(dataset string) string { return dataset + "-keys" }
+
+type fields = map[string]any
+
+func texts(m map[string]string) fields {
+	all := fields{}
+	for name, value := range m {
+		all[name] = value
+	}
+	return all
+}
+
+func accessMode(b bucketvolume.Volume) string {
+	if b.ReadOnly {
+		return "ReadOnlyMany"
+	}
+	return "ReadWriteMany"
+}
+
+// bucketMount is the only entry in spec.mounts of a volume's Dataset.
+func bucketMount(b bucketvolume.Volume, keys []string) fields {
+	secrets := []any{}
+	for _, key := range keys {
+		secrets = append(secrets, fields{"name": key, "valueFrom": fields{"secretKeyRef": fields{"name": keysOf(b.Dataset), "key": key}}})
+	}
+	return fields{"name": "bucket", "path": "/", "mountPoint": b.Source, "options": texts(b.Options), "encryptOptions": secrets}
+}
 
 // bucketObjects returns the Dataset and the runtime of a volume. keys are the options that are in its Secret.
 func bucketObjects(b bucketvolume.Volume, namespace, volume string, keys []string) (dataset, runtime *unstructured.Unstructured) {
-	type fields = map[string]any
 	named := func(kind string, spec fields) *unstructured.Unstructured {
 		u := object(kind)
 		u.SetNamespace(namespace)
@@ -32,30 +57,18 @@ func bucketObjects(b bucketvolume.Volume, namespace, volume string, keys []strin
 		u.Object["spec"] = spec
 		return u
 	}
-	texts := func(m map[string]string) fields {
-		all := fields{}
-		for name, value := range m {
-			all[name] = value
-		}
-		return all
-	}
-
-	secrets := []any{}
-	for _, key := range keys {
-		secrets = append(secrets, fields{"name": key, "valueFrom": fields{"secretKeyRef": fields{"name": keysOf(b), "key": key}}})
-	}
-	mode, access := "ReadWriteMany", "rw"
+	access := "rw"
 	if b.ReadOnly {
-		mode, access = "ReadOnlyMany", "ro"
+		access = "ro"
 	}
-	dataset = named("Dataset", fields{
-		"accessModes": []any{mode},
-		"mounts":      []any{fields{"name": "bucket", "path": "/", "mountPoint": b.Source, "options": texts(b.Options), "encryptOptions": secrets}},
-	})
+	dataset = named("Dataset", fields{"accessModes": []any{accessMode(b)}, "mounts": []any{bucketMount(b, keys)}})
 
 	spec := fields{
 		"properties": texts(b.Properties),
-		"fuse":       fields{"cleanPolicy": string(demand.OnDemand), "args": []any{"--fuse-opts=" + strings.Join(slices.Concat([]string{access}, b.Fuse), ",")}},
+		"fuse": fields{
+			"cleanPolicy": string(demand.OnDemand), "args": []any{"--fuse-opts=" + strings.Join(slices.Concat([]string{access}, b.Fuse), ",")},
+			"annotations": fields{mountNote: b.MountSum()},
+		},
 		"tieredstore": fields{"levels": []any{fields{
 			"mediumtype": "SSD", "path": cmp.Or(b.CacheFolder, bucketCacheFolder), "quota": strconv.FormatInt(cmp.Or(b.CacheSize, bucketCacheSize), 10),
 		}}},

@@ -172,7 +172,7 @@ func (o *Operator) keepCopy(ctx context.Context, runtime client.Object, kept *co
 
 // networkWith reaches the masters of a namespace with the operator's copy of their Secret, or without TLS if there is none.
 func networkWith(namespace string, kept pki.Files) (wire.Network, error) {
-	plain := services{wire.TCP{}, namespace}
+	plain := wire.TCP{Domain: namespace + ".svc"}
 	if kept == nil {
 		return plain, nil
 	}

@@ -22,8 +22,7 @@ func (o *Operator) warn(about client.Object, reason, format string, args ...any)
 }
 
 func (o *Operator) event(about client.Object, kind, reason, text string) {
-	key := [3]string{string(about.GetUID()), reason, text}
-	if at, said := o.said.Load(key); said && time.Since(at.(time.Time)) < sayAgain {
+	if o.hasSaid(about, reason, text) {
 		return
 	}
 	o.said.Range(func(key, at any) bool {
@@ -32,11 +31,16 @@ func (o *Operator) event(about client.Object, kind, reason, text string) {
 		}
 		return true
 	})
-	o.said.Store(key, time.Now())
+	o.said.Store([3]string{string(about.GetUID()), reason, text}, time.Now())
 	o.Events.Event(about, kind, reason, text)
 }
 
-// forget is for objects that are gone.
+func (o *Operator) hasSaid(about client.Object, reason, text string) bool {
+	at, said := o.said.Load([3]string{string(about.GetUID()), reason, text})
+	return said && time.Since(at.(time.Time)) < sayAgain
+}
+
+// forget is for objects that are gone, and for those whose trouble is over: their events can be made again, so that the last one holds.
 func (o *Operator) forget(about client.Object) {
 	o.said.Range(func(key, _ any) bool {
 		if key.([3]string)[0] == string(about.GetUID()) {
@@ -45,3 +49,10 @@ func (o *Operator) forget(about client.Object) {
 		return true
 	})
 }
+
+// noteTrouble remembers that an object has been warned.
+func (o *Operator) noteTrouble(about client.Object) {
+	o.said.Store([3]string{string(about.GetUID())}, time.Now())
+}
+
+func (o *Operator) hasTrouble(about client.Object) bool { return o.hasSaid(about, "", "") }

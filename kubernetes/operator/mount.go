@@ -100,7 +100,13 @@ func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *
 		return err
 	}
 	defer func() { seen.Facts = s.facts(workers) }()
-	if err := o.syncMounts(ctx, s.fs, &s.told, c, runtime, dataset); err != nil {
+	err = o.syncMounts(ctx, s.fs, &s.told, c, runtime, dataset)
+	if c.Writable() {
+		checking, cancel := context.WithTimeout(ctx, 2*answerWithin) // the rest needs time, too
+		seen.NotStored = checkStored(checking, s.fs, &s.retries, s.told)
+		cancel()
+	}
+	if err != nil {
 		return err
 	}
 	seen.Mounted = true
@@ -126,7 +132,7 @@ func (o *Operator) syncMounts(ctx context.Context, masters apply.Cluster, told *
 	records := slices.DeleteFunc(slices.Clone(table.Records), func(r apply.Record) bool { // a mount that waits is not removed
 		return slices.ContainsFunc(c.Dataset.Mounts, isAt(r.Path)) && !slices.ContainsFunc(mounts, isAt(r.Path))
 	})
-	steps, sum := apply.Decide(table.Mounts, mounts, records), sha256.Sum256(fmt.Append(nil, mounts))
+	steps, sum := apply.Decide(table.Mounts, mounts, records), sumOfMounts(mounts)
 	say := func(format string, args ...any) { o.note(dataset, "Mounted", format, args...) }
 	unchanged := apply.Unchanged(steps, records, apply.Records(mounts))
 	if unchanged {
@@ -142,6 +148,10 @@ func (o *Operator) syncMounts(ctx context.Context, masters apply.Cluster, told *
 		return waiting
 	}
 	return o.remember(ctx, runtime, wanted)
+}
+
+func sumOfMounts(mounts []manifest.Mount) [sha256.Size]byte {
+	return sha256.Sum256(fmt.Append(nil, mounts))
 }
 
 // remember writes down which mounts are the operator's.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"goosefs/kubernetes/internal/diagnose"
 	"goosefs/kubernetes/plan"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -74,4 +75,14 @@ func (o *Operator) explainPods(ctx context.Context, runtime client.Object, objec
 		}
 	}
 	return refused, nil
+}
+
+// whyPending explains why a master or a worker does not run.
+func whyPending(c plan.Cluster, pods []corev1.Pod) string {
+	for _, pod := range pods {
+		if why := diagnose.Pod(&pod); why != "" {
+			return why
+		}
+	}
+	return c.WhyPending(pods)
 }

@@ -162,6 +162,7 @@ func (o *Operator) ServePreferencesAt(m ctrl.Manager, namespace, host string, po
 		c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate, nil }
 	}}})
 	server.Register(hookPath, &webhook.Admission{Handler: prefers{o}})
+	server.Register("/sidecar", &webhook.Admission{Handler: injects{o}})
 	if err := m.Add(server); err != nil {
 		return err
 	}
@@ -174,6 +175,9 @@ func (o *Operator) ServePreferencesAt(m ctrl.Manager, namespace, host string, po
 		before := hook.DeepCopy()
 		for i := range hook.Webhooks {
 			hook.Webhooks[i].ClientConfig.CABundle = public
+			if hook.Webhooks[i].Name != "prefer.goosefs.io" { // the others select by labels
+				continue
+			}
 			// Servers before 1.27 ignore this here, and would refuse it in a manifest.
 			hook.Webhooks[i].MatchConditions = []admissionregistrationv1.MatchCondition{
 				{Name: "has-claims", Expression: "has(object.spec.volumes) && object.spec.volumes.exists(v, has(v.persistentVolumeClaim)) || " +

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"maps"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -16,6 +15,8 @@ import (
 	"goosefs/roles/apply"
 	"goosefs/wire"
 	"goosefs/wire/auth"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 const (
@@ -45,7 +46,17 @@ type session struct {
 	lostNext time.Time // when they are counted again
 	lostBusy bool
 
-	told [sha256.Size]byte // of the mounts that the masters were told last, secrets and all
+	told    [sha256.Size]byte // of the mounts that the masters were told last, secrets and all
+	retries retries
+}
+
+// sessionOf is the client of a cluster.
+func (o *Operator) sessionOf(c plan.Cluster) (*session, error) {
+	masters, err := c.Masters()
+	if err != nil {
+		return nil, err
+	}
+	return o.sessions.of(c.Runtime.Namespace+"/"+c.Runtime.Name, o.networkOf(&metav1.ObjectMeta{Namespace: c.Runtime.Namespace, UID: c.Owner.UID}), masters)
 }
 
 // of is the client of a cluster, whose masters have moved if their list has changed.
@@ -89,20 +100,6 @@ func (s *session) close() {
 	}
 	s.mu.Unlock()
 	s.fs.Close()
-}
-
-// services is the network as pods of a namespace see it: they call services by their names alone.
-type services struct {
-	wire.TCP
-	namespace string
-}
-
-func (n services) Dial(ctx context.Context, address string) (net.Conn, error) {
-	host, port, err := net.SplitHostPort(address)
-	if err == nil && net.ParseIP(host) == nil {
-		address = net.JoinHostPort(host+"."+n.namespace+".svc", port)
-	}
-	return n.TCP.Dial(ctx, address)
 }
 
 // facts are what is known of the dataset, and of the workers.

@@ -67,6 +67,9 @@ func (o *Operator) tellWait(ctx context.Context, runtime *unstructured.Unstructu
 		what += ": " + why
 	}
 	text := fmt.Sprintf("the deletion waits for %s; %s", what, discardHint(runtime))
+	if left != nil && left.Parked > 0 && o.bucketOf(runtime) == "" {
+		text += "; corrected keys apply while its Dataset exists"
+	}
 	if held, _ := time.Parse(time.RFC3339, runtime.GetAnnotations()[heldUntil]); time.Now().After(held) {
 		o.warn(runtime, "NotStored", "%s", text)
 		if err := o.annotate(ctx, runtime, heldUntil, time.Now().Add(progressEvery).UTC().Format(time.RFC3339)); err != nil {

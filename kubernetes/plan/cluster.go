@@ -15,6 +15,7 @@
 //   - Secrets hbase-goosefs-master-tls, -worker-tls and -fuse-tls: the certificates of the pods.
 //   - Secret hbase-secrets-key: the key that encrypts credentials in the masters' journal.
 //   - NetworkPolicy hbase-goosefs: who reaches the masters, workers and mounts.
+//   - NetworkPolicy hbase-sidecars, only of a volume that names a bucket: admits the sidecars in the namespace of its claim.
 //   - PersistentVolume default.hbase, claim hbase: what pods mount. A volume that Fluid or an earlier operator named default-hbase keeps
 //     that name.
 //   - ConfigMap runtime-UID, in the operator's namespace: the operator's record of the runtime: its volume, and its folders on the nodes.
@@ -30,6 +31,7 @@ import (
 	"path"
 	"strconv"
 
+	"goosefs/kubernetes/internal/backupfile"
 	"goosefs/kubernetes/internal/defaults"
 	"goosefs/manifest"
 
@@ -57,7 +59,8 @@ type Cluster struct {
 	Pods        Pods
 	Native      Native
 	Record      Record
-	Durable     *Durable // nil: it is read-only, or ran without before
+	Durable     *Durable             // nil: it is read-only, or ran without before
+	Restore     *backupfile.Location // that the masters begin with; nil: none
 	Holds       Holds
 	BetaBudgets bool                  // Kubernetes is older than 1.21, and has disruption budgets only in policy/v1beta1
 	Now         Sets                  // 0: as many as the runtime says

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"goosefs/conf"
+	"goosefs/kubernetes/internal/backupfile"
 	"goosefs/manifest"
 	"goosefs/manifest/properties"
 
@@ -54,6 +55,8 @@ func (c Cluster) site(p ports) (map[string]string, error) {
 	site := map[string]string{"goosefs.work.dir": workFolder}
 	maps.Copy(site, c.copies())
 	maps.Copy(site, c.tlsDefaults())
+	maps.Copy(site, properties.OfExpected(c.Dataset.Mounts))
+	maps.Copy(site, c.restoreProperties())
 	if c.Isolated && !c.Writable() {
 		site["goosefs.master.readonly"] = "true"
 	}
@@ -107,9 +110,13 @@ func (c Cluster) configMap(site map[string]string) *corev1.ConfigMap {
 }
 
 // sumOf tells one configuration from another. Pods carry it, so that they start anew when a property changes that concerns them: not
-// one of the other processes, nor one that they take over while they run. They learn of new masters by themselves.
+// one of the other processes, nor one that they take over while they run. They learn of new masters by themselves, and read a backup only
+// when they found a cluster.
 func sumOf(site map[string]string, others ...string) string {
 	own := maps.Clone(site)
+	if strings.HasPrefix(own[restoreProperty], backupfile.MountPath+"/") {
+		delete(own, restoreProperty)
+	}
 	maps.DeleteFunc(own, func(name, _ string) bool {
 		return conf.IsLive(name) || name == "goosefs.master.rpc.addresses" || name == "goosefs.master.embedded.journal.addresses"
 	})

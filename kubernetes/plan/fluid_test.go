@@ -25,7 +25,7 @@ func TestFluidManifests(t *testing.T) {
 		"root.yaml":  nil,
 		"tuned.yaml": nil,
 		"every-field.yaml": slices.Concat([]string{
-			"spec.cleanCachePolicy", "spec.data.pin", "spec.dataRestoreLocation", "spec.goosefsVersion", "spec.initUsers",
+			"spec.cleanCachePolicy", "spec.data.pin", "spec.goosefsVersion", "spec.initUsers",
 			"spec.jobMaster", "spec.jobWorker", "spec.runAs",
 		}, component("fuse", "image", "imagePullPolicy", "imageTag"),
 			component("apiGateway", "annotations", "jvmOptions[0][goosefs.user.unheard.of]", "nodeSelector", "ports", "replicas"),

@@ -29,7 +29,7 @@ func ParseHostPaths(list string) ([]string, error) {
 // hostPaths are the folders of nodes that the runtime and the dataset choose. Those that the operator chooses are not among them.
 func (c Cluster) hostPaths() []string {
 	tiers, _, _ := c.tierVolumes()
-	return hostPathsAmong(slices.Concat(tiers, c.Native.Volumes, c.Pods.Volumes))
+	return hostPathsAmong(slices.Concat(tiers, c.Native.Volumes, c.Pods.Volumes, c.restoreVolumes()))
 }
 
 // HostPathsOf are the folders of nodes that the pods of a StatefulSet or a DaemonSet have.

@@ -12,7 +12,7 @@ import (
 func honoured() []string {
 	names := []string{
 		"status", "spec.podMetadata", "spec.imagePullSecrets", "spec.volumes", "spec.hadoopConfig", "spec.disablePrometheus", "spec.serviceAccountName",
-		"spec.tolerations", "spec.nodeAffinity", "spec.placement", "spec.runtimes", "spec.apiGateway.resources",
+		"spec.tolerations", "spec.nodeAffinity", "spec.placement", "spec.runtimes", "spec.dataRestoreLocation", "spec.apiGateway.resources",
 		"spec.master.volumeClaimTemplates", "spec.worker.volumeClaimTemplates", "spec.fuse.cleanPolicy",
 		"spec.fuse.global", // mounts are on any node
 	}

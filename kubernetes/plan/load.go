@@ -8,7 +8,7 @@ import (
 	"github.com/robfig/cron/v3"
 )
 
-// When says when a DataLoad runs, and for how long it is remembered.
+// When says when a DataLoad or a DataBackup runs, and for how long it is remembered.
 type When struct {
 	Policy   string `json:"policy"` // Once, Cron or OnEvent
 	Schedule string `json:"schedule"`
@@ -20,10 +20,10 @@ type When struct {
 	TTL *int64 `json:"ttlSecondsAfterFinished"`
 }
 
-// WhenOf reads that from the spec of a DataLoad, and returns the rest, which says what is loaded.
+// WhenOf reads that from the spec of either, and returns the rest, which says what is done.
 func WhenOf(spec map[string]any) (w When, rest map[string]any, err error) {
 	if err := decode(spec, &w); err != nil {
-		return w, nil, fmt.Errorf("spec of the DataLoad: %w", err)
+		return w, nil, fmt.Errorf("spec: %w", err)
 	}
 	rest = maps.Clone(spec)
 	for _, name := range []string{"policy", "schedule", "runAfter", "ttlSecondsAfterFinished"} {
@@ -40,8 +40,8 @@ func WhenOf(spec map[string]any) (w When, rest map[string]any, err error) {
 	default:
 		return w, rest, fmt.Errorf("spec.policy: %s: write Once or Cron", w.Policy)
 	}
-	if w.After != nil && (w.After.Kind != "DataLoad" || w.After.Name == "") {
-		return w, rest, fmt.Errorf("spec.runAfter: %s %s: it can wait for a DataLoad only; write its kind and name", w.After.Kind, w.After.Name)
+	if w.After != nil && (w.After.Kind != "DataLoad" && w.After.Kind != "DataBackup" || w.After.Name == "") {
+		return w, rest, fmt.Errorf("spec.runAfter: %s %s: it can wait for a DataLoad or a DataBackup; write its kind and name", w.After.Kind, w.After.Name)
 	}
 	return w, rest, nil
 }

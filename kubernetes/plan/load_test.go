@@ -23,8 +23,8 @@ func TestWhenOf(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(rest, what) || *w.TTL != 60 || w.After.Name != "first" {
 		t.Errorf("got %+v, %v, %v", w, rest, err)
 	}
-	if _, _, err := WhenOf(map[string]any{"runAfter": map[string]any{"kind": "DataBackup", "name": "x"}}); err == nil {
-		t.Error("it waits for a backup")
+	if _, _, err := WhenOf(map[string]any{"runAfter": map[string]any{"kind": "DataMigrate", "name": "x"}}); err == nil {
+		t.Error("it waits for a kind that never completes")
 	}
 }
 

@@ -17,6 +17,9 @@ func (c Cluster) masterSet(p ports, config string) *appsv1.StatefulSet {
 		Ports:          []corev1.ContainerPort{port("rpc", p.master), port("web", p.masterWeb), port("embedded", p.journal)},
 		ReadinessProbe: readiness(p.masterWeb),
 	}
+	if c.Restore != nil { // a backup that cannot be read ends the master, and the status shows why
+		container.TerminationMessagePolicy = corev1.TerminationMessageFallbackToLogsOnError
+	}
 	var volumes []corev1.Volume
 	journal, claims := journalName, c.journalClaims()
 	if len(claims) > 0 {

@@ -28,7 +28,7 @@ func (c Cluster) mountSet(p ports, config string) *appsv1.DaemonSet {
 		},
 		Env:            javaOptions("GOOSEFS_FUSE_JAVA_OPTS", c.Runtime.Fuse.Process),
 		Ports:          []corev1.ContainerPort{port("web", p.mountWeb)},
-		ReadinessProbe: readiness(p.mountWeb),
+		ReadinessProbe: readiness(p.mountWeb), TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
 		VolumeMounts: []corev1.VolumeMount{
 			{Name: "node", MountPath: c.nodeFolder(), MountPropagation: new(corev1.MountPropagationHostToContainer)},
 			{Name: "driver", MountPath: driver},

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"goosefs/kubernetes/internal/sidecar"
+
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -32,4 +34,14 @@ func (c Cluster) networkPolicy() *networkingv1.NetworkPolicy {
 			},
 		},
 	}
+}
+
+// SidecarPolicy also admits the pods with a sidecar in another namespace, which has the claim of the cluster's only volume.
+func (c Cluster) SidecarPolicy(namespace string) *networkingv1.NetworkPolicy {
+	policy := c.networkPolicy()
+	policy.Name = c.name() + "-sidecars"
+	policy.Spec.Ingress = []networkingv1.NetworkPolicyIngressRule{{From: []networkingv1.NetworkPolicyPeer{{
+		PodSelector: selecting(map[string]string{sidecar.DoneLabel: "true"}), NamespaceSelector: selecting(map[string]string{corev1.LabelMetadataName: namespace}),
+	}}}}
+	return policy
 }

@@ -42,7 +42,7 @@ func (c Cluster) Processes() ([]Object, error) {
 		objects = append(objects, c.proxyService(p))
 	}
 	return append(append(objects, c.Budgets()...),
-		sparingSources(c.masterSet(p, sumOf(site, "goosefs.worker.", "goosefs.fuse.")+c.rootSum())),
+		sparingSources(c.withRestore().masterSet(p, sumOf(site, "goosefs.worker.", "goosefs.fuse.")+c.rootSum())),
 		c.workerSet(p, sumOf(site, "goosefs.fuse.")), c.mountSet(p, sumOf(site))), nil
 }
 

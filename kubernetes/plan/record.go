@@ -27,6 +27,7 @@ type Record struct {
 	Durable   *Durable          `json:"durable,omitempty"`
 	Isolated  bool              `json:"isolated,omitempty"` // see [Cluster.Isolated]
 	TLS       string            `json:"tls,omitempty"`      // the mode that its pods were given last
+	Restored  bool              `json:"restored,omitempty"` // it began with a dataRestoreLocation
 }
 
 const (
@@ -62,7 +63,7 @@ func RecordIn(m *corev1.ConfigMap, runtime metav1.Object) (r Record, err error) 
 func (c Cluster) Recorded() Record {
 	r := c.Record
 	r.Durable, r.Isolated = cmp.Or(r.Durable, c.Durable), r.Isolated || c.Isolated
-	r.TLS = cmp.Or(c.TLS, r.TLS)
+	r.TLS, r.Restored = cmp.Or(c.TLS, r.TLS), r.Restored || c.Restore != nil
 	r.Bounds, r.Written = merged(r.Bounds), c.Native.written()
 	for _, folder := range c.hostPaths() {
 		if bound := c.boundOf(folder); bound != "" {

@@ -19,6 +19,7 @@ type Seen struct {
 	Updating                 bool   // a mount waits for pods with its volume
 	PendingPod               string // why a pod has not started
 	Scaling                  string // why workers stay that are to go
+	NotStored                string // why writes do not reach a source; empty: they do
 }
 
 // Count says how many pods of a role there are to be, and how many do their job.
@@ -128,7 +129,7 @@ func DatasetStatus(d manifest.Dataset, before map[string]any, s Seen, now time.T
 // condition is one of a status, without its time.
 type condition struct{ kind, status, reason, message string }
 
-// conditions are Ready, Quorum and FilesIntact, and WorkersScaled while that is False.
+// conditions are Ready, Quorum and FilesIntact, and WorkersScaled and Stored while these are False.
 func conditions(before map[string]any, s Seen, now time.Time) []any {
 	ready := s.ready()
 	if ready.status == "False" && ready.reason != "Refused" && s.PendingPod != "" {
@@ -137,6 +138,9 @@ func conditions(before map[string]any, s Seen, now time.Time) []any {
 	all := []condition{ready, s.quorum(), s.filesIntact()}
 	if s.Scaling != "" {
 		all = append(all, condition{"WorkersScaled", "False", "HandingOver", s.Scaling})
+	}
+	if s.NotStored != "" {
+		all = append(all, condition{"Stored", "False", "NotStored", s.NotStored})
 	}
 	return stamp(before, now, all...)
 }

@@ -17,7 +17,7 @@ func bucket(t *testing.T, n node) {
 	if err := os.WriteFile(filepath.Join(stored, "old"), []byte("theirs\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	n.apply(strings.NewReplacer("https://s3.us-east-1.amazonaws.com", "http://10.0.0.11:9001", "YOUR-ID", "id", "YOUR-SECRET", "made-up").Replace(volumeOfManual(t)))
+	n.apply(volumeOfManual(t, "lake", 9001))
 	start := func(name, on string) {
 		n.apply(fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %s}, spec: {nodeSelector: {kubernetes.io/hostname: %s}, terminationGracePeriodSeconds: 0,
   containers: [{name: c, image: "localhost/busybox:1", command: [sleep, "100000"], volumeMounts: [{name: v, mountPath: /data}]}],
@@ -40,6 +40,14 @@ func bucket(t *testing.T, n node) {
 	n.kubectl("exec", "lake-reader", "--", "sh", "-c", "seq 300000 | cmp - /data/out/numbers")
 	mountsAre("n2")
 
+	// A new pod gets the options as they are now, beside one that keeps the earlier ones.
+	n.kubectl("patch", "pv", "lake", "--type=json", "-p", `[{"op": "add", "path": "/spec/mountOptions/-", "value": "uid=77"}]`)
+	start("lake-owner", "n2")
+	if got := n.kubectl("exec", "lake-owner", "--", "stat", "-c%u", "/data/old") + n.kubectl("exec", "lake-reader", "--", "stat", "-c%u", "/data/old"); !strings.HasPrefix(got, "77\n") || strings.HasSuffix(got, "\n77\n") {
+		t.Errorf("the new pod and the old one see the owners\n%s", got)
+	}
+	n.kubectl("delete", "pod", "lake-owner")
+
 	n.kubectl("delete", "pv/lake", "pvc/lake", "--wait=false")
 	n.kubectl("exec", "lake-reader", "--", "sh", "-c", "echo last >/data/last")
 	n.kubectl("delete", "pod", "lake-reader")
@@ -58,14 +66,24 @@ func bucket(t *testing.T, n node) {
 	}
 }
 
-// volumeOfManual returns the first block of code in the manual's section on buckets.
-func volumeOfManual(t *testing.T) string {
-	page, err := os.ReadFile("../../docs/operate/kubernetes.md")
-	block := regexp.MustCompile(`\n## A bucket as a volume\n(?:\n|[^ #\n].*\n)*((?:    .*\n)+)`).FindSubmatch(page)
-	if block == nil {
-		t.Fatalf("the manual has no volume: %v", err)
+// ofManual returns the blocks of code in a section of one of the manual's pages on Kubernetes.
+func ofManual(t *testing.T, page, section string) (blocks []string) {
+	text, err := os.ReadFile("../../docs/" + page + "/kubernetes.md")
+	_, rest, _ := strings.Cut(string(text), "# "+section+"\n")
+	rest, _, _ = strings.Cut(rest, "\n#")
+	for _, block := range regexp.MustCompile(`(?m)(?:^    .*\n)+`).FindAllString(rest, -1) {
+		blocks = append(blocks, regexp.MustCompile(`(?m)^    `).ReplaceAllString(block, ""))
 	}
-	return regexp.MustCompile(`(?m)^    `).ReplaceAllString(string(block[1]), "")
+	if blocks == nil {
+		t.Fatalf("the manual has no code in %s: %v", section, err)
+	}
+	return blocks
+}
+
+// volumeOfManual is the manual's volume, its claim and its Secret, under a name and for the server at a port of n1.
+func volumeOfManual(t *testing.T, name string, port int) string {
+	return strings.NewReplacer("https://s3.us-east-1.amazonaws.com", fmt.Sprint("http://10.0.0.11:", port), "YOUR-ID", "id", "YOUR-SECRET", "made-up", "lake", name).
+		Replace(ofManual(t, "start", "A bucket as a volume")[0])
 }
 
 // serveBucket runs an S3 server on n1, outside of Kubernetes, in a folder below /mnt/shared. It ends with the node. The result is where the

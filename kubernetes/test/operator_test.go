@@ -52,6 +52,8 @@ func installed(t *testing.T) node {
 func TestOperator(t *testing.T) {
 	n := installed(t)
 	sums := n.serveSource()
+	n.serveBucket("pond", "my-bucket", 9002)
+	n.apply(volumeOfManual(t, "pond", 9002)) // for Sidecar; it starts meanwhile
 	// These run side by side. Each keeps to its own names, and leaves nodes and operator alone.
 	t.Run("Together", func(t *testing.T) {
 		for _, part := range []struct {
@@ -64,6 +66,7 @@ func TestOperator(t *testing.T) {
 			{"Heal", heal},
 			{"Claim", claim},
 			{"Bucket", bucket},
+			{"Backup", backup},
 			{"DeleteRuntime", func(_ *testing.T, n node) { deleteRuntime(n) }},
 			{"DeleteNamespace", func(_ *testing.T, n node) { deleteNamespace(n) }},
 			{"DeleteInForeground", func(_ *testing.T, n node) { deleteInForeground(n) }},
@@ -83,6 +86,7 @@ func TestOperator(t *testing.T) {
 	if t.Failed() { // the next ones would take the operator's log away
 		return
 	}
+	t.Run("Sidecar", func(t *testing.T) { sidecar(t, n.of(t)) })
 	t.Run("StandDown", func(t *testing.T) { standDown(t, n.of(t)) })
 	t.Run("Chart", func(t *testing.T) { chart(t, n.of(t)) })
 }

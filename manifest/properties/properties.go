@@ -3,6 +3,7 @@ package properties
 
 import (
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -91,4 +92,13 @@ func Port(r manifest.Runtime, role manifest.Process, property string, standard i
 		return 0, fmt.Errorf("%s: %s: write a port from 1 to 65535, e.g. %d", property, text, standard)
 	}
 	return n, nil
+}
+
+// OfExpected is the property with which masters make callers wait until all mounts of a dataset are there.
+func OfExpected(mounts []manifest.Mount) map[string]string {
+	var paths []string
+	for _, m := range mounts {
+		paths = append(paths, strings.NewReplacer(",", "%2C", "$", "%24").Replace((&url.URL{Path: m.AlluxioPath()}).EscapedPath()))
+	}
+	return map[string]string{"goosefs.master.mount.table.expected": strings.Join(paths, ",")}
 }

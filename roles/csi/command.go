@@ -14,7 +14,7 @@ func Command(release string) *cli.Command {
 	return &cli.Command{
 		Name:      "csi",
 		Usage:     "show datasets to the pods of a Kubernetes node",
-		UsageText: "goosefs csi [--kubelet FOLDER] [--mounts FOLDER] [--node NAME] [--namespace NAME] [--no-images]",
+		UsageText: "goosefs csi [--kubelet FOLDER] [--mounts FOLDER] [--node NAME] [--namespace NAME] [--grants FILE] [--no-images]",
 		Description: "The driver " + Name + " mounts, and keeps the mounts while the processes that serve them are replaced: goosefs fuse --driver.\n" +
 			"It needs root, and sees the kubelet's folder and that for mounts with their mounts.\n\n" +
 			"Examples:\n  goosefs csi --node worker-7\n  goosefs csi end default/hbase",
@@ -23,6 +23,7 @@ func Command(release string) *cli.Command {
 			folder,
 			&cli.StringFlag{Name: "node", EnvVars: []string{"NODE_NAME"}, Usage: "the `NAME` of the node"},
 			&cli.StringFlag{Name: "namespace", Value: "goosefs-system", Usage: "the `NAME` of the operator's namespace"},
+			&cli.StringFlag{Name: "grants", Usage: "the `FILE` with the annotations of the driver's pod, by which the operator accepts volumes that name a bucket"},
 			&cli.BoolFlag{Name: "no-images", DisableDefaultText: true, Usage: "show snapshots through FUSE, so that the kernel reads no image that a dataset's owner has made"},
 		},
 		Action: func(c *cli.Context) error {
@@ -36,7 +37,7 @@ func Command(release string) *cli.Command {
 			defer stop()
 			return failed(Serve(ctx, Options{
 				Kubelet: c.String("kubelet"), Mounts: c.String("mounts"), Node: c.String("node"), Release: release, NoImages: c.Bool("no-images"),
-				Namespace: c.String("namespace"), Log: slog.New(slog.NewTextHandler(c.App.ErrWriter, nil)),
+				Namespace: c.String("namespace"), Grants: c.String("grants"), Log: slog.New(slog.NewTextHandler(c.App.ErrWriter, nil)),
 			}))
 		},
 		Subcommands: []*cli.Command{{

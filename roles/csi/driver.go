@@ -27,6 +27,7 @@ type Options struct {
 
 	NoImages  bool   // snapshots are always shown through FUSE
 	Namespace string // of the operator, which has the datasets of volumes that name a bucket
+	Grants    string // the file in which the operator says which of these a pod gets; empty: the one that the volume's fields name
 }
 
 // Driver serves the kubelet of a node.

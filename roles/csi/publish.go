@@ -9,6 +9,7 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/bucketvolume"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
@@ -21,6 +22,10 @@ const servedWithin = 10 * time.Second
 
 // NodePublishVolume shows a mount, or a part of it, to a pod.
 func (d *Driver) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolumeRequest) (*spec.NodePublishVolumeResponse, error) {
+	granted := d.Grants != "" && bucketvolume.Bucket(r.VolumeContext) != ""
+	if granted {
+		r = withoutSourceOptions(r)
+	}
 	v, err := volumeOf(r, d.Namespace)
 	if err != nil {
 		return nil, err
@@ -31,9 +36,17 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolum
 	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
+	if granted {
+		if d.isShown(r.TargetPath) {
+			return &spec.NodePublishVolumeResponse{}, nil
+		}
+		if v.mount, err = d.awaitGrant(ctx, r); err != nil {
+			return nil, err
+		}
+	}
 	point, err := d.mounts.await(ctx, v.mount)
 	if err != nil {
-		return nil, status.Errorf(codes.Unavailable, "nothing serves the dataset %s on this node yet: its pod with the label role=goosefs-fuse says why, or else the events of the Dataset", v.mount)
+		return nil, status.Errorf(codes.Unavailable, "nothing serves the dataset %s on this node yet: the events of this pod and its claim say why", v.mount)
 	}
 	if v.needsReadOnlyMount {
 		if err := requireReadOnly(point, v); err != nil {

@@ -28,7 +28,7 @@ spec:
       containers:
         - name: driver
           image: goosefs:0.7.0-dev
-          command: [goosefs, csi, --kubelet=/var/lib/kubelet, --mounts=/run/goosefs, "--namespace=$(POD_NAMESPACE)"]
+          command: [goosefs, csi, --kubelet=/var/lib/kubelet, --mounts=/run/goosefs, "--namespace=$(POD_NAMESPACE)", --grants=/etc/goosefs-grants/annotations]
           env:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -39,7 +39,10 @@ spec:
             - {name: pods, mountPath: /var/lib/kubelet/pods, mountPropagation: Bidirectional}
             - {name: mounts, mountPath: /run/goosefs, mountPropagation: Bidirectional}
             - {name: read-ahead, mountPath: /sys/devices/virtual/bdi}
+            - {name: grants, mountPath: /etc/goosefs-grants, readOnly: true}
       volumes:
+        # The operator says by annotations of this pod which pods get a volume that names a bucket.
+        - {name: grants, downwardAPI: {items: [{path: annotations, fieldRef: {fieldPath: metadata.annotations}}]}}
         - {name: registry, hostPath: {path: /var/lib/kubelet/plugins_registry, type: DirectoryOrCreate}}
         - {name: pods, hostPath: {path: /var/lib/kubelet/pods, type: DirectoryOrCreate}}
         - {name: mounts, hostPath: {path: /run/goosefs, type: DirectoryOrCreate}}

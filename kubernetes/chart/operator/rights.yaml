@@ -7,13 +7,13 @@ kind: ClusterRole
 metadata: {name: goosefs-operator}
 rules:
   - apiGroups: [data.fluid.io]
-    resources: [datasets, goosefsruntimes, dataloads]
+    resources: [datasets, goosefsruntimes, dataloads, databackups]
     verbs: [get, list, watch, update, patch]
   - apiGroups: [data.fluid.io]
-    resources: [dataloads] # whose ttlSecondsAfterFinished has passed
+    resources: [dataloads, databackups] # whose ttlSecondsAfterFinished has passed
     verbs: [delete]
   - apiGroups: [data.fluid.io]
-    resources: [datasets/status, goosefsruntimes/status, dataloads/status]
+    resources: [datasets/status, goosefsruntimes/status, dataloads/status, databackups/status]
     verbs: [patch]
   - apiGroups: [data.fluid.io]
     resources: [goosefsruntimes/finalizers]
@@ -52,7 +52,7 @@ rules:
     resources: [pods] # which nodes need a mount
     verbs: [get, list, watch]
   - apiGroups: [""]
-    resources: [pods] # cleaners; dry runs of the pods of a runtime; upgrades of pods that keep running
+    resources: [pods] # cleaners and backups; dry runs of the pods of a runtime; upgrades of pods that keep running; grants for the drivers
     verbs: [create, patch]
   # What the defaults of pods have to fit into.
   - apiGroups: [""]
@@ -72,7 +72,7 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]
-  # The certificates and keys of runtimes. And the masters are told what is in the Secrets that the encryptOptions of Datasets name.
+  # The certificates and keys of runtimes and sidecars. And the masters are told what is in the Secrets that the encryptOptions of Datasets name.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch]

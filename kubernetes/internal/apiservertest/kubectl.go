@@ -53,7 +53,7 @@ func (s *Server) Apply(t testing.TB, documents ...string) {
 // AwaitCRDs waits until the project's kinds are served.
 func (s *Server) AwaitCRDs(t testing.TB) {
 	t.Helper()
-	for _, kind := range []string{"DatasetList", "GooseFSRuntimeList", "DataLoadList"} {
+	for _, kind := range []string{"DatasetList", "GooseFSRuntimeList", "DataLoadList", "DataBackupList"} {
 		list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "data.fluid.io/v1alpha1", "kind": kind}}
 		Await(t, kind+" is served", func() error { return s.Client.List(t.Context(), list) })
 	}

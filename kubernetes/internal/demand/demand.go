@@ -83,7 +83,11 @@ func ClaimOf(pod *corev1.Pod, v corev1.Volume) string {
 	return ""
 }
 
-// Slim is the transform of the operator's cache of pods, which has all pods of the cluster. It keeps only what decides the demand.
+// DriverApp is the label app of the driver's pods.
+const DriverApp = "goosefs-csi"
+
+// Slim is the transform of the operator's cache of pods, which has all pods of the cluster. It keeps only what says who uses a
+// dataset, and what the drivers have been granted.
 func Slim(object any) (any, error) {
 	pod, ok := object.(*corev1.Pod)
 	if !ok {
@@ -92,6 +96,10 @@ func Slim(object any) (any, error) {
 	slim := &corev1.Pod{}
 	slim.Namespace, slim.Name, slim.UID, slim.ResourceVersion, slim.CreationTimestamp = pod.Namespace, pod.Name, pod.UID, pod.ResourceVersion, pod.CreationTimestamp
 	slim.Spec.NodeName, slim.Status.Phase = pod.Spec.NodeName, pod.Status.Phase
+	slim.Spec.HostUsers = pod.Spec.HostUsers
+	if pod.Labels["app"] == DriverApp {
+		slim.Labels, slim.Annotations = pod.Labels, pod.Annotations
+	}
 	for _, v := range pod.Spec.Volumes {
 		if ClaimOf(pod, v) != "" || v.CSI != nil {
 			slim.Spec.Volumes = append(slim.Spec.Volumes, v)

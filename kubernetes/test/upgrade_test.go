@@ -75,7 +75,7 @@ func TestUpgrade(t *testing.T) {
 		t.Errorf("the workers' nodes and the mounts were %s, and are %s", before, now)
 	}
 	const spared = `jsonpath={.items[*].metadata.annotations.cluster-autoscaler\.kubernetes\.io/enable-ds-eviction}`
-	if said := n.kubectl("get", "pods", "-A", "-l", "role=goosefs-fuse", "-o", spared); said != "false false false false" {
+	if said := n.kubectl("get", "pods", "-A", "-l", "role=goosefs-fuse", "-o", spared); said != "false false false" { // one is on demand
 		t.Errorf("the autoscaler may evict the running mounts: %q", said)
 	}
 }

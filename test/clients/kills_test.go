@@ -95,12 +95,13 @@ func (c *cluster) awaitWrites(clients []*busyClient) {
 	})
 }
 
-// kill kills a process without a warning, of which its clients are told by a line.
+// kill kills a process. The clients' programs accept no error until they have read that one will be killed.
 func (c *cluster) kill(p *program.Process, clients []*busyClient) {
 	c.t.Helper()
 	for _, b := range clients {
 		_, err := fmt.Fprintln(b.stdin, "killed")
 		must(c.t, err)
+		b.Await(c.t, "warned")
 	}
 	must(c.t, p.Signal(syscall.SIGKILL))
 	p.Wait(c.t)

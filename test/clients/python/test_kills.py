@@ -1,7 +1,8 @@
 """Files are written and read while masters or workers are killed: what was acknowledged is there afterwards, whole.
 
-The program goes on until its standard input ends. Who runs it says in a line when it kills something for the first time, and has all
-run again before the end. Each file has a name that only one writer uses, and is begun anew until the client says that it is there.
+The program goes on until its standard input ends. Who runs it says in a line that it is about to kill something, waits for the answer
+"warned", and has all run again before the end. Each file has a name that only one writer uses, and is begun anew until the client says
+that it is there.
 
 What the client does not survive by itself, it tells as an error:
 
@@ -12,7 +13,8 @@ What the client does not survive by itself, it tells as an error:
 - A read that has begun is not repeated on another worker.
 
 Nothing worse may happen. A write that failed leaves nothing, or a file that is not complete, which nobody can read, and which can be
-removed and made anew; or, if only the last answer was lost, the file, whole."""
+removed and made anew; or, if only the last answer was lost, the file, whole. A file that is written through becomes complete
+only when the under file system has it, so the next leader may complete it after the client has seen the error."""
 
 import collections
 import concurrent.futures
@@ -89,6 +91,7 @@ class Kills(ClusterTest):
 
     def is_whole(self, fs, path, data):
         """Whether a write that failed has left all of the file. If it has left anything else, that is removed."""
+        existed = patiently(lambda: fs.exists(path))  # first, since the file may become complete between two calls
         try:
             status = patiently(lambda: fs.get_status(path))
         except NotFound:
@@ -97,7 +100,7 @@ class Kills(ClusterTest):
             self.assertSame(read_anew(path), data, f"{path}, whose write failed and which is complete")
             return True
         self.assertEqual(status.length, 0, f"{path}, which is not complete")
-        self.assertFalse(patiently(lambda: fs.exists(path)), f"{path}, which is not complete")
+        self.assertFalse(existed, f"{path}, which is not complete")
         try:
             patiently(lambda: fs.delete(path))
         except NotFound:  # it was removed the first time
@@ -162,6 +165,7 @@ class Kills(ClusterTest):
             print("begun", flush=True)
             for _ in sys.stdin:
                 self.killed.set()
+                print("warned", flush=True)
             self.over.set()
             turns = sum(r.result() for r in reads)
             acknowledged = {path: how for w in writes for path, how in w.result().items()}

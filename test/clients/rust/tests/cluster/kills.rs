@@ -39,6 +39,7 @@ impl Story {
         std::thread::spawn(move || {
             for _ in std::io::stdin().lock().lines() {
                 told.killed.store(true, SeqCst);
+                println!("warned");
             }
             told.over.store(true, SeqCst);
         });

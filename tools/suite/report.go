@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -47,7 +48,7 @@ func report(w io.Writer, stages []*stage, expected []expectation, o reportOption
 
 // writeExcerpts repeats how each failure begins. The logs of a cluster would otherwise push all causes out of the last screen.
 func writeExcerpts(w io.Writer, stages []*stage) {
-	const lines, screen = 6, 40
+	const screen = 40
 	var failures []string
 	for _, s := range stages {
 		failures = append(failures, s.failures...)
@@ -57,11 +58,24 @@ func writeExcerpts(w io.Writer, stages []*stage) {
 	}
 	fmt.Fprintln(w, "\n== first lines of the failures")
 	for _, failure := range failures {
-		all := strings.Split(strings.TrimSpace(failure), "\n")
-		for _, line := range all[:min(lines, len(all))] {
+		for _, line := range excerptOf(failure) {
 			fmt.Fprintf(w, "%.240s\n", line)
 		}
 	}
+}
+
+// excerptOf returns the first lines of a failure, and its last exception: Python names the cause at the end of a traceback.
+func excerptOf(failure string) []string {
+	const lines = 6
+	all := strings.Split(strings.TrimSpace(failure), "\n")
+	first := min(lines, len(all))
+	exception := regexp.MustCompile(`^\s*[\w.]+(Error|Exception): `)
+	for _, line := range slices.Backward(all[first:]) {
+		if exception.MatchString(line) {
+			return append(all[:first], line)
+		}
+	}
+	return all[:first]
 }
 
 func writeStages(w io.Writer, stages []*stage) {

@@ -212,10 +212,12 @@ func TestAnExpectedSkipNeedsAReason(t *testing.T) {
 
 func TestLongFailuresEndWithTheirCauses(t *testing.T) {
 	s := newStage("long")
-	s.failures = []string{"--- FAIL: TestA\n    the cause\n" + strings.Repeat("    a line of a log\n", 500)}
+	log := strings.Repeat("    a line of a log\n", 500)
+	s.failures = []string{"--- FAIL: TestA\n    the cause\n" + log + "    AssertionError: of a script\n" + log}
 	var out strings.Builder
 	report(&out, []*stage{s}, nil, reportOptions{})
 	want(t, out.String()[out.Len()-500:], "the cause")
+	want(t, out.String()[out.Len()-500:], "AssertionError: of a script")
 }
 
 func TestStressStopsAtTheFirstFailure(t *testing.T) {

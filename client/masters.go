@@ -136,6 +136,7 @@ func callLeader[T any](ctx context.Context, f *FS, op, path string, call func(co
 	if err != nil {
 		return none, err
 	}
+	var before error // of the previous round: a call may end in the middle of one
 	for p := newRetry(f.cfg); ; {
 		var last error
 		refused, barred, hinted := true, true, ""
@@ -153,8 +154,8 @@ func callLeader[T any](ctx context.Context, f *FS, op, path string, call func(co
 				return reply, nil
 			case f.ctx.Err() != nil:
 				return none, m.closedError(op)
-			case ctx.Err() != nil:
-				return none, m.callError(ctx, op, path, last)
+			case ctx.Err() != nil, before != nil && timedOut(ctx, err):
+				return none, m.callError(ctx, op, path, cmp.Or(last, before))
 			case !tryNextMaster(err):
 				m.setLeader(addr)
 				return none, cmp.Or(f.endedBy(op, path, err), wire.FromStatus(op, path, err))
@@ -168,7 +169,14 @@ func callLeader[T any](ctx context.Context, f *FS, op, path string, call func(co
 		if barred && time.Since(p.began) > barredFor || !p.wait(ctx, refused) {
 			return none, m.callError(ctx, op, path, last)
 		}
+		before = last
 	}
+}
+
+// timedOut reports whether an attempt has failed for the deadline of ctx. gRPC can notice that before ctx has ended.
+func timedOut(ctx context.Context, err error) bool {
+	deadline, limited := ctx.Deadline()
+	return limited && !time.Now().Before(deadline) && status.Code(err) == codes.DeadlineExceeded
 }
 
 // callWithFailover is an attempt at a master that may fall silent. While it does, the others are asked who leads; if one knows

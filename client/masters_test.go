@@ -18,6 +18,8 @@ import (
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -385,5 +387,35 @@ func TestUnreachedMastersAreExplained(t *testing.T) {
 			t.Errorf("%v\nwant %s", err, c.want)
 		}
 		f.Close()
+	}
+}
+
+// lateContext has a deadline, and has not ended at it yet.
+type lateContext struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c lateContext) Deadline() (time.Time, bool) { return c.deadline, true }
+
+// A call that ends during an attempt still says what it has waited for.
+func TestTimeoutKeepsTheReasonOfEarlierAttempts(t *testing.T) {
+	f := newPlay(t, 1, 0).client()
+	ended, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	for _, ctx := range []context.Context{ended, lateContext{t.Context(), time.Now()}} {
+		attempts := 0
+		_, err := callLeader(ctx, f, "stat", "/a", func(attempt context.Context, _ *grpc.ClientConn) (none struct{}, err error) {
+			if attempts++; attempts == 1 {
+				return none, wire.NotReady("the source is not attached")
+			}
+			if ctx == ended {
+				<-attempt.Done()
+			}
+			return none, status.FromContextError(context.DeadlineExceeded).Err()
+		})
+		if !errors.Is(err, syscall.ETIMEDOUT) || !strings.Contains(err.Error(), "the source is not attached") {
+			t.Errorf("after %d attempts: %v", attempts, err)
+		}
 	}
 }

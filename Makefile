@@ -195,11 +195,15 @@ pattern = '^Test($(subst $() ,|,$(strip $1)))$$'
 # Under the detector sync.Pool drops buffers. Without the threshold it maps new shadow memory for each, which is slow.
 RACE_TEST = CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608 $$GORACE" $(TEST) -race -timeout 20m
 RACE_SHORT = $(RACE_TEST) -short -skip $(call pattern,$(RACE_SKIPPED))
+# The timers of one simulated clock share a context of the detector, and Go 1.26 crashes if two threads fire them at once. These packages have
+# whole clusters on such a clock, so they get one thread. The detector goes by the order of events, and finds their races all the same.
+RACE_ONE_THREAD := ./roles/rolestest
 race:
 ifdef RACE
 	$(RACE_TEST) -short $(RACE)
 else
-	$(RACE_SHORT) $(call others_of,$(RACE_PACKAGES)) || failed=1; \
+	$(RACE_SHORT) $(call others_of,$(filter-out $(RACE_ONE_THREAD),$(RACE_PACKAGES))) || failed=1; \
+	$(RACE_SHORT) -cpu 1 -parallel 4 $(RACE_ONE_THREAD) || failed=1; \
 	$(RACE_TEST) -parallel 4 -run $(call pattern,$(RACE_MASTER)) ./roles/master && exit $${failed:-0}
 endif
 

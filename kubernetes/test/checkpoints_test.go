@@ -52,13 +52,7 @@ func TestCheckpoints(t *testing.T) {
 		w.awaitCluster()
 	})
 	step("delete two masters", func() {
-		// kubectl itself may wait for the pod that has taken the name.
-		before := strings.Fields(n.kubectl("get", "pod", "d-master-0", "d-master-2", "-o", "jsonpath={.items[*].metadata.uid}"))
-		n.kubectl("delete", "pod", "d-master-0", "d-master-2", "--wait=false")
-		n.await(3*time.Minute, "both pods are gone", func() (string, bool) {
-			said := n.kubectl("get", "pods", "-o", "jsonpath={.items[*].metadata.uid}")
-			return said, !strings.Contains(said, before[0]) && !strings.Contains(said, before[1])
-		})
+		n.deletePods("d-master-0", "d-master-2")
 		w.awaitCluster()
 	})
 	step("delete the runtime", func() {

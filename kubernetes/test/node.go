@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -111,6 +113,20 @@ func (n node) kubectl(args ...string) string {
 		n.t.Fatalf("%s: %v\n%s", what, err, out)
 	}
 	return string(out)
+}
+
+// deletePods deletes pods whose successors get their names, and waits until they are gone. kubectl itself may wait for such a successor.
+func (n node) deletePods(names ...string) {
+	n.t.Helper()
+	uids := func() string {
+		return n.kubectl("get", "pods", "-o", `jsonpath={range .items[*]}{.metadata.name}/{.metadata.uid} {end}`)
+	}
+	old := slices.DeleteFunc(strings.Fields(uids()), func(pod string) bool { return !slices.Contains(names, path.Dir(pod)) })
+	n.kubectl(append([]string{"delete", "pod", "--wait=false"}, names...)...)
+	n.await(5*time.Minute, "the deleted pods are gone", func() (string, bool) {
+		said := uids()
+		return said, !slices.ContainsFunc(old, func(pod string) bool { return strings.Contains(said, pod) })
+	})
 }
 
 // says is what kubectl prints, whether it succeeds or not.

@@ -84,7 +84,7 @@ func deleteRuntime(n node) {
 			p.t.Errorf("the eviction of the %s: %v: %s", role, err, said)
 		}
 	}
-	p.kubectl("delete", "pod", "d-master-0", "--timeout=300s")
+	p.deletePods("d-master-0")
 	p.kubectl("delete", "goosefsruntime/d", "dataset/d", "--wait=false")
 	p.awaitWait()
 	p.arrives()

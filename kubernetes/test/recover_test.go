@@ -28,7 +28,7 @@ func heal(t *testing.T, n node) {
 		return said, strings.HasPrefix(said, "Transferred")
 	})
 
-	n.kubectl("delete", "pod", "d-master-0", "d-master-2")
+	n.deletePods("d-master-0", "d-master-2")
 	n.await(3*time.Minute, "an event about the recovery", func() (string, bool) {
 		said := n.says("get", "events", "--field-selector", "reason=JournalsLost")
 		return said, strings.Contains(said, "recovered from one master")

@@ -54,7 +54,8 @@ func merge(table []mountinfo.Mount, folders []candidate) (all []Mount) {
 		all = append(all, m)
 	}
 	for _, t := range table {
-		if !listed[t.Dev] && !slices.ContainsFunc(folders, func(c candidate) bool { return c.busy && c.matches(t) }) {
+		ofContainer := func(c candidate) bool { return c.busy && !c.here && c.matches(t) } // whose point has another path
+		if !listed[t.Dev] && !slices.ContainsFunc(folders, ofContainer) {
 			listed[t.Dev] = true
 			all = append(all, Mount{Point: t.Point, Source: t.Source, ReadOnly: t.ReadOnly, Cluster: !ofSource(t.Source), Mounted: true})
 		}

@@ -51,17 +51,21 @@ func TestMergeIgnoresReusedDeviceNumbers(t *testing.T) {
 	table := []mountinfo.Mount{
 		{Dev: "0:1", Point: "/new", Type: fuse.Type, Source: "s3://new"},
 		{Dev: "0:2", Point: "/cluster", Type: fuse.Type, Source: "goosefs-fuse"},
+		{Dev: "0:3", Point: "/dead", Type: fuse.Type, Source: "s3://old"},
 	}
 	folders := []candidate{
+		{dir: "old3", busy: true, here: true, Record: Record{Source: "s3://old", Point: "/old3", Dev: "0:3", PID: 6}},
 		{dir: "old1", busy: true, Record: Record{Source: "s3://old", Point: "/old1", Dev: "0:1", PID: 7}},
 		{dir: "old2", busy: true, Record: Record{Source: "s3://old", Point: "/old2", Dev: "0:2", PID: 8}},
 		{dir: "new", busy: true, Record: Record{Source: "s3://new", Point: "/new", Dev: "0:1", PID: 9}},
 	}
 	want := []Mount{
 		{Point: "/cluster", Source: "goosefs-fuse", Cluster: true, Mounted: true},
+		{Point: "/dead", Source: "s3://old", Mounted: true},
 		{Point: "/new", Source: "s3://new", Mounted: true, Folder: "new", PID: 9},
 		{Point: "/old1", Source: "s3://old", Folder: "old1", PID: 7},
 		{Point: "/old2", Source: "s3://old", Folder: "old2", PID: 8},
+		{Point: "/old3", Source: "s3://old", Folder: "old3", PID: 6},
 	}
 	for range 2 {
 		if got := merge(table, folders); !slices.Equal(got, want) {

@@ -185,10 +185,7 @@ func (f *frameReader) next() error {
 		return cutShort(err)
 	}
 	n := binary.BigEndian.Uint32(head[:])
-	switch {
-	case n == 0:
-		return f.end()
-	case n > maxFrameBytes:
+	if n > maxFrameBytes {
 		return because(syscall.EIO, "invalid image: it has a frame of %d bytes", n)
 	}
 	if _, err := io.ReadFull(f.r, f.buffer[:n]); err != nil {
@@ -196,6 +193,9 @@ func (f *frameReader) next() error {
 	}
 	if crc32.Checksum(f.buffer[:n], castagnoli()) != binary.BigEndian.Uint32(head[4:]) {
 		return because(syscall.EIO, "the image was damaged in transit, near byte %d", f.total)
+	}
+	if n == 0 {
+		return f.end()
 	}
 	f.rest = f.buffer[:n]
 	f.total += uint64(n)

@@ -319,6 +319,26 @@ func TestImageFrames(t *testing.T) {
 	}
 }
 
+// No bit of an image can change, and no end can be cut off, without an error.
+func TestImageDetectsAnyDamage(t *testing.T) {
+	var framed bytes.Buffer
+	if err := writeImage(&framed, founded([]Member{{ID: 1, Address: "a"}}), strings.NewReader("goosefs"), 1<<40); err != nil {
+		t.Fatal(err)
+	}
+	for at := range framed.Len() {
+		if _, err := readImage(io.Discard, bytes.NewReader(framed.Bytes()[:at])); err == nil {
+			t.Errorf("the first %d of %d bytes were accepted", at, framed.Len())
+		}
+		for bit := range 8 {
+			damaged := bytes.Clone(framed.Bytes())
+			damaged[at] ^= 1 << bit
+			if _, err := readImage(io.Discard, bytes.NewReader(damaged)); err == nil {
+				t.Errorf("accepted with another bit %d in byte %d of %d", bit, at, framed.Len())
+			}
+		}
+	}
+}
+
 // A failing image, a failing transfer: raft is told, and tries again.
 func TestImageCannotBeSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

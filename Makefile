@@ -290,9 +290,9 @@ record:
 	$(GO) test -count=1 -run 'TestRecord$$' ./roles/wiretest -record $(CURDIR)/bin/clients
 
 # chaos has real masters killed, cut off, paused and robbed of their disks, for an hour, or DURATION=10m; needs root. It
-# writes its table to docs/internals/testing.md.
+# prints a table of the results.
 chaos:
-	$(GO) test -count=1 -timeout 0 -v -run 'TestChaos$$' ./test/chaos -for $(or $(DURATION),1h) -docs $(CURDIR)/docs
+	$(GO) test -count=1 -timeout 0 -v -run 'TestChaos$$' ./test/chaos -for $(or $(DURATION),1h)
 
 # half-dead has clients read and doctor look while disks hang or are slow, processes are stopped and links work one way, in about 5 minutes; needs root.
 half-dead:

@@ -52,11 +52,6 @@ func TestChaos(t *testing.T) {
 		t.Errorf("%s\n\tit is in %s; again with -args -faults '^%s$' -seed %d", r, keep(dir, f.name, r.seed), f.name, r.seed)
 	}
 	fmt.Print(all.String())
-	if said.docs != "" {
-		if err := all.publish(filepath.Join(said.docs, "internals", "testing.md")); err != nil {
-			t.Error(err)
-		}
-	}
 }
 
 // chosen are the faults that the flags name.

@@ -12,7 +12,7 @@
 //
 // Without flags a short share of the faults is told. For more:
 //
-//	make chaos DURATION=1h               all kinds of fault in turn; the result goes to docs/internals/testing.md
+//	make chaos DURATION=1h               all kinds of fault in turn, and a table of the results
 //	make write-chaos DURATION=15m        programs write through a mount, to a folder and a bucket, under kills, pauses and power cuts
 //	make half-dead                       reads and doctor under hung and slow disks, stopped processes and one-way partitions
 //	make failover KILLS=100              how long until the masters answer again when the leader was killed

@@ -56,8 +56,7 @@ type result struct {
 	refused     int
 	verdict     model.Verdict
 	gap         time.Duration // the longest without an answer
-	took        time.Duration
-	err         error // the first thing that was wrong, besides the verdict
+	err         error         // the first thing that was wrong, besides the verdict
 }
 
 func (r result) good() bool { return r.err == nil && r.verdict == model.Legal }
@@ -72,11 +71,10 @@ func (r result) String() string {
 
 // tell tells one story, in dir, which is to be empty. If it is red, dir holds what is left of it.
 func tell(n *network, program, dir string, f fault, seed uint64) result {
-	began := time.Now()
 	s := &story{fault: f, seed: seed, dir: dir, rng: rand.New(rand.NewPCG(seed, 1<<32))}
 	r := result{fault: f.name, seed: seed, verdict: model.Undecided}
 	r.err = s.tell(n, program, &r)
-	r.injected, r.took = s.injected, time.Since(began)
+	r.injected = s.injected
 	return r
 }
 

@@ -3,7 +3,6 @@ package chaos
 import (
 	"fmt"
 	"os"
-	"runtime"
 	"strings"
 	"time"
 
@@ -12,8 +11,7 @@ import (
 
 // table is what became of all stories, by fault.
 type table struct {
-	rows  []*row
-	began time.Time
+	rows []*row
 }
 
 type row struct {
@@ -25,9 +23,6 @@ type row struct {
 }
 
 func (t *table) add(f fault, r result) {
-	if t.began.IsZero() {
-		t.began = time.Now().Add(-r.took)
-	}
 	w := t.row(f)
 	w.histories++
 	w.injected += r.injected
@@ -73,34 +68,15 @@ func (t *table) total() (all row) {
 func (t *table) String() string {
 	var b strings.Builder
 	line := func(name string, w row) {
-		fmt.Fprintf(&b, "%-18s %8d %9d %10d %7d %9d %5d %7d %7d %6.1f s\n", name, w.injected, w.histories, w.operations, w.illegal, w.undecided, w.otherwise, w.open, w.refused, w.gap.Seconds())
+		fmt.Fprintf(&b, "%-18s %8d %9d %10d %7d %9d %5d %7d %7d %6.1f s  %s\n", name, w.injected, w.histories, w.operations, w.illegal, w.undecided, w.otherwise, w.open, w.refused, w.gap.Seconds(), w.fault.what)
 	}
-	fmt.Fprintf(&b, "%-18s %8s %9s %10s %7s %9s %5s %7s %7s %8s\n", "fault", "injected", "histories", "operations", "illegal", "undecided", "other", "unknown", "refused", "gap")
+	fmt.Fprintf(&b, "%-18s %8s %9s %10s %7s %9s %5s %7s %7s %8s  %s\n", "fault", "injected", "histories", "operations", "illegal", "undecided", "other", "unknown", "refused", "gap", "what happens")
 	for _, w := range t.rows {
 		line(w.fault.name, *w)
 	}
 	line("all", t.total())
 	return b.String()
 }
-
-// markdown is the table as a document has it.
-func (t *table) markdown() string {
-	var b strings.Builder
-	all := t.total()
-	fmt.Fprintf(&b, "%s, %d cores, %s: %d histories in %s, %d kinds of fault.\n\n", time.Now().Format("2006-01-02"), runtime.NumCPU(), runtime.Version(), all.histories, time.Since(t.began).Round(time.Minute), len(t.rows))
-	b.WriteString("| fault | what happens | injected | histories | operations | illegal | undecided | other failures | outcome unknown | longest gap |\n|---|---|--:|--:|--:|--:|--:|--:|--:|--:|\n")
-	line := func(name, what string, w row) {
-		fmt.Fprintf(&b, "| %s | %s | %d | %d | %d | %d | %d | %d | %d | %.1f s |\n", name, what, w.injected, w.histories, w.operations, w.illegal, w.undecided, w.otherwise, w.open, w.gap.Seconds())
-	}
-	for _, w := range t.rows {
-		line(w.fault.name, w.fault.what, *w)
-	}
-	line("**all**", "", all)
-	return b.String()
-}
-
-// publish writes the table into a document, between its marks.
-func (t *table) publish(path string) error { return publish(path, "chaos", t.markdown()) }
 
 // publish puts text into a document, between the marks of that name.
 func publish(path, name, text string) error {

@@ -3,6 +3,7 @@ package conf
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -29,7 +30,11 @@ func Markdown() []byte {
 			if p.Name == "goosefs.user.file.metadata.sync.interval" {
 				shown = "`1min` in effect" // the masters give each new source that interval unless the property is set
 			}
-			fmt.Fprintf(&b, "| `%s` | %v | %s | %v | %s |\n", p.Name, p.Type, shown, p.Scope, cell(p.describe()))
+			readers := p.Scope.String()
+			if strings.HasPrefix(p.Meaning, "No effect") {
+				readers = "none"
+			}
+			fmt.Fprintf(&b, "| `%s` | %v | %s | %s | %s |\n", p.Name, p.Type, shown, readers, cell(p.describe()))
 		}
 	}
 	return b.Bytes()
@@ -81,21 +86,27 @@ Alluxio's names are accepted: ` + "`alluxio.master.hostname` is `goosefs.master.
 
 The properties file is UTF-8 or UTF-16. To use another encoding, name it in one of the first two lines: ` + "`# coding: gbk`" + `. Comments may be in any encoding.
 
-In names, {x} stands for a number and any other {word} for any text.
+In names, {x} stands for a number and any other {word} for any text. Under "Read by", a client is a command, a mount or a proxy. An under file system is a source.
 `
 
 func writeIgnored(b *bytes.Buffer, rows []Property) {
 	b.WriteString("Properties of GooseFS that a configuration may contain, and why they have no effect here.\n\n| Property | Why |\n| --- | --- |\n")
-	for _, p := range rows {
-		fmt.Fprintf(b, "| `%s` | %s |\n", p.Name, cell(p.Ignored))
+	var names []string // of consecutive rows with one reason
+	for i, p := range rows {
+		names = append(names, code(p.Name))
+		if i+1 == len(rows) || rows[i+1].Ignored != p.Ignored {
+			fmt.Fprintf(b, "| %s | %s |\n", strings.Join(names, "<br>"), cell(p.Ignored))
+			names = nil
+		}
 	}
 }
 
 // describe is the meaning and all else that the columns do not say.
 func (p Property) describe() string {
 	text := p.Meaning
-	if len(p.Values) > 0 {
-		text += " One of " + strings.Join(quoteAll(p.Values), ", ") + "."
+	isClass := func(value string) bool { return strings.Contains(value, ".") } // the meaning says that these are accepted
+	if values := slices.DeleteFunc(slices.Clone(p.Values), isClass); len(values) > 0 {
+		text += " One of " + strings.Join(quoteAll(values), ", ") + "."
 	}
 	if p.Env != "" {
 		text += " Environment: `" + p.Env + "`."

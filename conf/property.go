@@ -66,14 +66,14 @@ const (
 	AnySign              // any
 )
 
-// Scope says which processes look at a property.
+// Scope says which processes look at a property. Its values are not bits: a property of several roles has All.
 type Scope uint8
 
 const (
 	All    Scope = iota // every process
 	Master              // goosefs master
 	Worker              // goosefs worker
-	Client              // the shell, the mount, and workers where they act as clients
+	Client              // the shell, the mount and the proxy
 )
 
 // String names the scope as docs/reference/properties.md does.

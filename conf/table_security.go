@@ -30,7 +30,7 @@ func securityProperties() []Property {
 		{Name: "goosefs.security.group.mapping.cache.timeout", Type: Duration, Default: "1min",
 			Meaning: "How long the groups of a user are cached."},
 		{Name: "goosefs.security.authorization.permission.enabled", Type: Bool, Default: "false",
-			Meaning: "Whether masters and workers enforce owner, group and mode of files, and reserve administration for superusers. Without it, only the callers that docs/operate/security.md limits to using files are refused administration. A new cluster with a token has true. Such a cluster keeps the value of its last leader that had it set, for the masters and workers that have not. Elsewhere all need the same value. It requires the authentication SIMPLE. `goosefs fs ls` shows owner, group and mode unless this is explicitly false."},
+			Meaning: "Whether masters and workers enforce owner, group and mode of files, and reserve administration for superusers. A new cluster with a token has true; docs/operate/security.md says where to set it. It requires the authentication SIMPLE. An explicit false also hides owner, group and mode in `goosefs fs ls`."},
 		{Name: "goosefs.security.authorization.permission.umask", Type: Octal, Default: "022", Scope: Client,
 			Meaning: "The permission bits that new files and folders do not get, in octal."},
 		{Name: "goosefs.security.authorization.permission.supergroup", Default: "supergroup",

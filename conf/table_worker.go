@@ -34,9 +34,9 @@ func workerProcess() []Property {
 		{Name: "goosefs.worker.block.heartbeat.interval", Type: Duration, Default: "1s", Scope: Worker,
 			Meaning: "How often a worker reports to every master."},
 		{Name: "goosefs.worker.ufs.timeout", Type: Duration, Default: "${goosefs.ufs.retry.timeout}", Scope: Worker,
-			Meaning: "Not in GooseFS. goosefs.ufs.retry.timeout for reads and uploads."},
+			Meaning: "Not in GooseFS. Overrides goosefs.ufs.retry.timeout for reads and uploads."},
 		{Name: "goosefs.worker.fill.concurrency", Type: Int, Default: "1024", Scope: Worker,
-			Meaning: "Not in GooseFS. The most requests that a worker has in flight to under file systems; one of them gets half. Below that, the number follows the throughput."},
+			Meaning: "Not in GooseFS. The most requests that a worker has in flight to under file systems, and at most half of that to any one. Below that, the number adapts to the throughput."},
 		{Name: "goosefs.worker.fill.range.bytes", Type: Size, Default: "8MB", Scope: Worker,
 			Meaning: "Not in GooseFS. The largest request to an under file system. A tight memory limit lowers the default."},
 		{Name: "goosefs.worker.data.server.domain.socket.address", Default: "${goosefs.worker.data.folder}/socket", Scope: Worker,
@@ -74,8 +74,6 @@ func workerTiers() []Property {
 				"goosefs.worker.block.annotator.LRUAnnotator", "goosefs.worker.block.annotator.LRFUAnnotator",
 				"alluxio.worker.block.annotator.LRUAnnotator", "alluxio.worker.block.annotator.LRFUAnnotator",
 			},
-			Meaning: "The eviction policy. ADAPTIVE keeps what is read again, also a part of a dataset that does not fit, and lets scans pass through. " +
-				"LRU, as in GooseFS: the least recently used data first. TINYLFU: the least frequently used data first, so a scan does not empty the cache. " +
-				"NONE: no eviction; data that does not fit is not cached. LRFU means TINYLFU. Class names of GooseFS and Alluxio are accepted."},
+			Meaning: "The eviction policy; docs/guides/cache.md compares them. LRFU means TINYLFU. Class names of GooseFS and Alluxio are accepted."},
 	}
 }

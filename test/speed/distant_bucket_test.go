@@ -22,9 +22,7 @@ const (
 	datasetBucket = "datasets"
 	// connectionPace is the bytes a second that one connection to the bucket brings.
 	connectionPace = 100e6
-	// slowerBy makes requests in flight decide, as on a host with so many times the processors.
-	slowerBy   = 10
-	gateOffset = 8 << 20
+	gateOffset     = 8 << 20
 )
 
 // distantBucket is an S3 server that is [bucketDistance] away and takes little processor time from what is measured. It keeps an object as
@@ -35,7 +33,6 @@ type distantBucket struct {
 	full, empty *s3test.Listed
 	near        atomic.Bool // it answers at once, and at any pace
 	objects     sync.Map    // storedObject by /bucket/key
-	slower      atomic.Bool // it is slowerBy times as far away, and as slow
 
 	gets, asked atomic.Int64 // requests for bytes, and their lengths
 	gate        sync.RWMutex // while it is locked, requests for bytes behind gateOffset wait
@@ -75,9 +72,6 @@ func exportBucket(t *testing.T, url string) {
 }
 
 func (b *distantBucket) sleep(from time.Time, d time.Duration) {
-	if b.slower.Load() {
-		d *= slowerBy
-	}
 	if !b.near.Load() {
 		time.Sleep(d - time.Since(from))
 	}

@@ -61,7 +61,8 @@ func TestMemory(t *testing.T) {
 		}))
 	}
 	t.Logf("%d MB when the files were open", open*1024/1e6)
-	s.reached(t, "memory of a mount while 1 million names are listed and 10,000 files are open, MB", fmt.Sprint(most*1024/1e6))
+	all := table{{"", "MB"}, {fmt.Sprintf("%s names listed, %s files open", whole(float64(names)), whole(float64(opened))), fmt.Sprint(most * 1024 / 1e6)}}
+	s.report(t, "memory", captioned("one round", all))
 }
 
 // mostMemory is the most that a mount's processes take while something is done, in kB.

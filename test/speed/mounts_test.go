@@ -86,12 +86,6 @@ func serve(t testing.TB, ready func() bool, name string, args ...string) (pid st
 func nginx(t testing.TB, root string) string {
 	t.Helper()
 	address := ports.Address(t)
-	return nginxAt(t, root, address, func(name string, args ...string) (string, []string) { return name, args })
-}
-
-// nginxAt serves a folder at an address of a host, on which commands run by on.
-func nginxAt(t testing.TB, root, address string, on func(name string, args ...string) (string, []string)) string {
-	t.Helper()
 	dir := publicDir(t)
 	config := fmt.Sprintf(`daemon off; master_process off; pid %[1]s/pid; error_log stderr;
 events { }
@@ -102,9 +96,7 @@ http {
 }`, dir, address, root)
 	file := filepath.Join(dir, "nginx.conf")
 	must(t, os.WriteFile(file, []byte(config), 0o644))
-	ready, readyArgs := on("curl", "-so", "/dev/null", "http://"+address+"/")
-	server, args := on("/usr/sbin/nginx", "-p", dir, "-e", "stderr", "-c", file)
-	serve(t, func() bool { return try(ready, readyArgs...) == nil }, server, args...)
+	serve(t, listens(address), "/usr/sbin/nginx", "-p", dir, "-e", "stderr", "-c", file)
 	return "http://" + address + "/"
 }
 

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // report prints the table of a part. In a full run it also puts the table between the markers of that name in docs/internals/performance.md, and
@@ -39,15 +38,6 @@ func publishPart(docs, name, text string) error {
 	return publishHeadline(docs)
 }
 
-// reached does the same with one figure of `make bench-long`, which has a row of that name.
-func (s settings) reached(t *testing.T, what, measured string) {
-	t.Helper()
-	t.Logf("%s: %s", what, measured)
-	if s.docs != "" && s.only == "" {
-		must(t, publishRow(filepath.Join(s.docs, "internals", "performance.md"), what, measured, time.Now()))
-	}
-}
-
 // section cuts a document at the markers of that name.
 func section(document, name string) (before, text, after string, err error) {
 	begin, end := fmt.Sprintf("<!-- %s -->\n", name), fmt.Sprintf("<!-- end of %s -->", name)
@@ -72,42 +62,10 @@ func publish(path, name, text string) error {
 	return os.WriteFile(path, []byte(before+text+after), 0o644)
 }
 
-// publishRow writes a figure and its date into a row of the form | part | what | measured | date |.
-func publishRow(path, what, measured string, day time.Time) error {
-	document, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	lines := strings.Split(string(document), "\n")
-	for i, line := range lines {
-		if row := parseTable(line); len(row) == 1 && len(row[0]) == 4 && row[0][1] == what {
-			lines[i] = fmt.Sprintf("| %s | %s | %s | %s |", row[0][0], what, measured, day.Format(time.DateOnly))
-			return os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o644)
-		}
-	}
-	return fmt.Errorf("%s has no row %q", path, what)
-}
-
-func TestPublishRow(t *testing.T) {
-	page := filepath.Join(t.TempDir(), "page.md")
-	const before = "# T\n\n| part | what | measured | date |\n|---|---|--:|---|\n| A | a b | 0.5 | 2020-01-01 |\n| A | a | 1 | 2020-01-01 |\n\nend\n"
-	day := time.Date(2026, 3, 4, 0, 0, 0, 0, time.UTC)
-	must(t, os.WriteFile(page, []byte(before), 0o644))
-	must(t, publishRow(page, "a", "0.9 / 1", day))
-	got, err := os.ReadFile(page)
-	must(t, err)
-	if want := strings.Replace(before, "| a | 1 | 2020-01-01 |", "| a | 0.9 / 1 | 2026-03-04 |", 1); string(got) != want {
-		t.Errorf("%s\nwant\n%s", got, want)
-	}
-	if publishRow(page, "b", "1", day) == nil {
-		t.Error("a row that is not there was written")
-	}
-}
-
 // A full run must not find out at its end that it has no place for a table.
 func TestPageHasPlaceForEachPart(t *testing.T) {
 	page := readText(t, "../../docs/internals/performance.md")
-	for _, name := range []string{"headline", "training", "slower", "cached", "first", "chores", "workday", "stored", "listing", "walkers", "huge folder", "writes", "secured", "proxy", "spark", "failover"} {
+	for _, name := range []string{"headline", "training", "cached", "first", "chores", "workday", "stored", "listing", "walkers", "huge folder", "writes", "secured", "proxy", "memory", "failover"} {
 		if _, _, _, err := section(page, name); err != nil {
 			t.Errorf("docs/internals/performance.md: %v", err)
 		}

@@ -140,7 +140,7 @@ func TestStored(t *testing.T) {
 	if len(sides) == 0 {
 		t.Fatalf("there is no side %q", s.only)
 	}
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU() + storedWriters)) // see runTraining
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU() + storedWriters)) // see TestTraining
 	run := &storing{pattern: newPattern(), sync: !s.quick}
 	for round := range rounds {
 		for _, j := range storedJobs(s.quick) {

@@ -147,17 +147,6 @@ func (t *table) addReport(mount string, r *bench.FilesReport) {
 	}
 }
 
-// parts are the ratios of an operation in one phase, for one reader and for several.
-func parts(r *bench.FilesReport, operation, phase string) string {
-	var all []string
-	for _, l := range r.Lines {
-		if l.Phase == phase && strings.Contains(l.Operation, operation) {
-			all = append(all, fmt.Sprintf("%.2f", l.Ratio.Median))
-		}
-	}
-	return strings.Join(all, " / ")
-}
-
 func TestTableOfMedians(t *testing.T) {
 	var s samples
 	for _, rate := range []float64{9e6, 1234567, 2} {

@@ -48,25 +48,7 @@ func datasets(quick bool) []dataset {
 
 // TestTraining is the part of `make bench` about what a training job reads from a distant bucket. In each round every side gets a new mount
 // with an empty cache for each dataset.
-func TestTraining(t *testing.T) { runTraining(t, "training", datasets(said(t).quick), false) }
-
-// TestSlower is the part about a bucket so slow that the requests in flight decide.
-func TestSlower(t *testing.T) {
-	sets := datasets(said(t).quick)
-	sets[0].files /= 5
-	sets[0].title = whole(float64(sets[0].files)) + " files of 100 KiB"
-	size := sets[1].size / 2
-	sets = append(sets, dataset{name: model, title: fmt.Sprintf("a mapped model of %.2g GiB", float64(size)/(1<<30)), files: 1, size: size})
-	for i := range sets {
-		sets[i].jobs = []string{firstRead}
-	}
-	runTraining(t, "slower", sets, true)
-}
-
-// model is the dataset that is mapped, and read in shuffled pieces.
-const model = "model"
-
-func runTraining(t *testing.T, section string, sets []dataset, slower bool) {
+func TestTraining(t *testing.T) {
 	s := said(t)
 	if s.program == "" {
 		t.Skip("make bench runs it")
@@ -81,6 +63,7 @@ func runTraining(t *testing.T, section string, sets []dataset, slower bool) {
 	// The bucket is in this process, and must not wait for the runtime to notice that the readers are blocked in the kernel.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU() + trainingReaders))
 
+	sets := datasets(s.quick)
 	run := &training{pattern: newPattern(), files: make(map[string]span), dropCaches: !s.quick}
 	for _, d := range sets {
 		for i := range d.files {
@@ -88,8 +71,7 @@ func runTraining(t *testing.T, section string, sets []dataset, slower bool) {
 		}
 	}
 	bucket := startDistantBucket(t, run.pattern, run.files)
-	bucket.slower.Store(slower)
-	sides := slices.DeleteFunc(s.trainingSides(t, bucket, run.files), func(d side) bool { return slower && (d.name == localDisk || d.name == goosefsWritable) })
+	sides := s.trainingSides(t, bucket, run.files)
 	if len(sides) == 0 {
 		t.Fatalf("there is no side %q", s.only)
 	}
@@ -103,9 +85,6 @@ func runTraining(t *testing.T, section string, sets []dataset, slower bool) {
 				if t.Failed() {
 					return
 				}
-				if slower && side.name == "JuiceFS" && (d.size < maxPiece || d.name == model) {
-					continue // a round takes it minutes
-				}
 				t.Run(fmt.Sprintf("round %d, %s, %s", round+1, d.name, side.name), func(t *testing.T) { run.measure(t, side.name, open[i](t), d) })
 			}
 		}
@@ -115,7 +94,7 @@ func runTraining(t *testing.T, section string, sets []dataset, slower bool) {
 		method += "; JuiceFS has its metadata in " + juicefsDatabase()
 	}
 	if !t.Failed() {
-		s.report(t, section, captioned(method, run.table(sets)))
+		s.report(t, "training", captioned(method, run.table(sets)))
 	}
 }
 
@@ -152,9 +131,6 @@ func (r *training) measure(t *testing.T, side string, at served, d dataset) {
 	epoch := func() {
 		random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 		perSecond(t, len(names), trainingReaders, func(i int) error {
-			if d.name == model {
-				return (&patternFile{span: r.files[names[i]], pattern: r.pattern, random: random}).open(at.dir+"/"+names[i], shuffledTensors)
-			}
 			return r.pattern.check(at.dir+"/"+names[i], r.files[names[i]], buffers[i%trainingReaders])
 		})
 	}

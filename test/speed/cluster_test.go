@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"goosefs/internal/ports"
-	"goosefs/roles/bench"
 
 	"golang.org/x/sys/unix"
 )
@@ -73,50 +72,6 @@ func (c *cluster) mount(t *testing.T, host string, properties ...string) (dir st
 	args := append([]string{"fuse", "-Dgoosefs.locality.node=" + host, "-Dgoosefs.fuse.web.port=" + port(t), "-Dgoosefs.work.dir=" + dir + "-work"}, properties...)
 	pid = serve(t, shows(dir), c.program, append(append(args, c.shared...), dir)...)
 	return dir, pid
-}
-
-// TestHosts is the part of `make bench-long` about files that are larger than a worker's stripe, and about readers on hosts whose
-// worker does not own the file.
-func TestHosts(t *testing.T) {
-	s := said(t)
-	if s.program == "" {
-		t.Skip("make bench runs it")
-	}
-	size := "3GiB"
-	if s.quick {
-		size = "256MiB"
-	}
-	source := publicDir(t)
-	command(t, s.program, "bench", "files", "--lay", filepath.Join(source, "bench"), "--size", size, "--files", "100")
-	measure := func(t *testing.T, c *cluster, host string) *bench.FilesReport {
-		dir, _ := c.mount(t, host)
-		readTwice(t, dir)
-		return s.compare(t, dir, source, "--only", "sequential,random", "--duration", "500ms", s.dropCaches())
-	}
-	var three, another *bench.FilesReport
-	t.Run("three workers", func(t *testing.T) {
-		c := startCluster(t, s.program, source)
-		for i := range 3 {
-			c.worker(t, fmt.Sprint("worker", i), "host")
-		}
-		three = measure(t, c, "host")
-	})
-	t.Run("another host", func(t *testing.T) {
-		c := startCluster(t, s.program, source)
-		c.worker(t, "owner", "owner")
-		command(t, s.program, append([]string{"fs", "load", "/"}, c.shared...)...)
-		c.worker(t, "near", "reader") // it owns nothing, for all is cached
-		another = measure(t, c, "reader")
-	})
-	if three == nil || another == nil {
-		return
-	}
-	for _, operation := range []string{"sequential", "random"} {
-		for _, phase := range []string{"warm", "cold"} {
-			s.reached(t, fmt.Sprintf("file of 3 GiB, %s, %s", operation, phase),
-				fmt.Sprintf("three workers %s; another host %s", parts(three, operation, phase), parts(another, operation, phase)))
-		}
-	}
 }
 
 // readTwice reads the large file, so that the worker on the host has it, until it is read directly.

@@ -22,7 +22,7 @@ func TestCached(t *testing.T) {
 	command(t, s.program, "bench", "files", "--lay", filepath.Join(source, "bench"), "--size", fmt.Sprint(mib, "MiB"), "--files", fmt.Sprint(files))
 	url := nginx(t, source)
 	rates := table{{""}}
-	for _, m := range s.mounts(t, source) {
+	for _, m := range s.mounts(source) {
 		t.Run(m.name, func(t *testing.T) {
 			dir := m.mount(t, url)
 			readTwice(t, dir)
@@ -32,6 +32,6 @@ func TestCached(t *testing.T) {
 		})
 	}
 	if len(rates) > 1 {
-		s.report(t, "cached", captioned(fmt.Sprintf("medians of %d runs; a file of %d MiB, and %s files of 100 KiB", runs, mib, whole(float64(files))), rates))
+		s.report(t, "cached", captioned(fmt.Sprintf("medians of %d runs; a file of %d MiB, and %s files of 100 KiB", runs, mib, whole(float64(files)))+onRedis, rates))
 	}
 }

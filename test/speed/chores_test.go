@@ -23,9 +23,9 @@ func TestChores(t *testing.T) {
 	if s.program == "" {
 		t.Skip("make bench runs it")
 	}
-	files, folders, rounds := 3000, 1000, 3
+	files, folders := 3000, 1000
 	if s.quick {
-		files, folders, rounds = 30, 10, 1
+		files, folders = 30, 10
 	}
 	all := smallChores(t, files, folders)
 	g := s3test.Start(t, false)
@@ -34,9 +34,9 @@ func TestChores(t *testing.T) {
 		mountWorkplace(t, "goosefs", s.program, g, "rw"),
 		mountWorkplace(t, "goosefs, `lazy_sync`", s.program, g, "rw,lazy_sync"),
 		clusterWorkplace(t, "goosefs, cluster", s.program, g),
+		juicefsWorkplace(t, juicefsWriteBack, g),
 	}
-	peers, names := juicefsWorkplaces(t, g, juicefsWriteBack)
-	s.report(t, "chores", s.work(t, all, append(places, peers...), cmp.Or(s.rounds, rounds), names))
+	s.report(t, "chores", s.work(t, all, places, cmp.Or(s.rounds, 1))) // a round takes some six minutes
 }
 
 // mountWorkplace is a `goosefs mount` of a new bucket.

@@ -55,7 +55,7 @@ func TestFirst(t *testing.T) {
 			inOrder[round] = linkFiles(t, small, source, fmt.Sprint("ordered-", i, "-", round), ordered)
 		}
 		t.Run("nginx"+p.name, func(t *testing.T) {
-			all := slices.DeleteFunc(s.mounts(t, source), func(m mountable) bool { return m.copies })
+			all := slices.DeleteFunc(s.mounts(source), func(m mountable) bool { return m.copies })
 			dirs := make([]string, len(all))
 			for j, m := range all {
 				dirs[j] = m.mount(t, url)

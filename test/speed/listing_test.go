@@ -1,6 +1,7 @@
 package speed
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"fmt"
@@ -62,6 +63,21 @@ func countNames(t *testing.T, dir string, want int) (first time.Duration) {
 	}
 }
 
+// firstLine returns the first line that a program prints, as soon as it is there. The program is killed at the end of the test.
+func firstLine(t testing.TB, name string, args ...string) []byte {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), name, args...)
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	t.Cleanup(func() { cmd.Wait() })
+	line, err := bufio.NewReader(out).ReadBytes('\n')
+	if err != nil {
+		t.Fatalf("%s printed no line: %v", cmd, err)
+	}
+	return line
+}
+
 func flatFolder(names int) s3test.Generated {
 	return s3test.Generated{Count: names, Key: func(i int) string { return fmt.Sprintf("in/%08d.bin", i) }}
 }
@@ -81,6 +97,7 @@ func TestListing(t *testing.T) {
 	}
 	folders, names, rounds := s.scaled(4000), s.scaled(100_000), cmp.Or(s.rounds, 3)
 	tree := s3test.Generated{Count: 2 * folders, Key: func(i int) string { return fmt.Sprintf("in/p%03d/c%05d/%07d.bin", i/200, i/2, i) }}
+	s5cmd := installed(t, s5cmdProgram)
 	var seconds, requests samples
 	measure := func(row, side string, objects s3test.Generated, prepare func(t *testing.T, url string) (run func())) {
 		t.Run(row+", "+side, func(t *testing.T) {
@@ -99,29 +116,30 @@ func TestListing(t *testing.T) {
 			return func() { run(t, dir+"/in") }
 		}
 	}
+	unmounted := func(run func(t testing.TB, name string, args ...string) []byte) func(*testing.T, string) func() {
+		return func(t *testing.T, url string) func() {
+			return func() { run(t, s5cmd, "--endpoint-url", url, "ls", "s3://bucket/in/*") }
+		}
+	}
 	treeRow, flatRow := "a walk of "+whole(float64(folders))+" small folders", "a folder of "+whole(float64(names))+" files"
+	firstRow := "the first name of " + flatRow
 	for range rounds {
 		measure(treeRow, "goosefs", tree, mounted(func(t *testing.T, dir string) {
 			if found := bytes.Count(command(t, "find", dir, "-type", "f"), []byte("\n")); found != tree.Count {
 				t.Errorf("find has %d files", found)
 			}
 		}))
-		measure("the first name of "+flatRow, "goosefs", flatFolder(names), mounted(func(t *testing.T, dir string) { command(t, "sh", "-c", `ls -U "$0" | head -n 1`, dir) }))
+		measure(treeRow, "s5cmd", tree, unmounted(command))
+		measure(firstRow, "goosefs", flatFolder(names), mounted(func(t *testing.T, dir string) { firstLine(t, "ls", "-U", dir) }))
+		measure(firstRow, "s5cmd", flatFolder(names), unmounted(firstLine))
 		measure(flatRow, "goosefs", flatFolder(names), mounted(func(t *testing.T, dir string) { countNames(t, dir, names) }))
-		if _, err := exec.LookPath("s5cmd"); err != nil {
-			continue
-		}
-		for row, objects := range map[string]s3test.Generated{treeRow: tree, flatRow: flatFolder(names)} {
-			measure(row, "s5cmd", objects, func(t *testing.T, url string) func() {
-				return func() { command(t, "s5cmd", "--endpoint-url", url, "ls", "s3://bucket/in/*") }
-			})
-		}
+		measure(flatRow, "s5cmd", flatFolder(names), unmounted(command))
 	}
 	all := table{{"seconds (requests)"}}
 	for _, cell := range seconds.cells {
 		all.set(cell[0], cell[1], fmt.Sprintf("%.1f (%.0f)", middle(seconds.values[cell]), middle(requests.values[cell])))
 	}
-	s.report(t, "listing", captioned(fmt.Sprintf("medians of %d rounds", rounds), all))
+	s.report(t, "listing", captioned(mediansOf(rounds), all))
 }
 
 // TestHugeFolder is the part of `make bench-long` that reads folders of one and ten million names through a new mount, from a near bucket.
@@ -152,27 +170,26 @@ func TestHugeFolder(t *testing.T) {
 	s.report(t, "huge folder", captioned("one round", all))
 }
 
-// walkers are programs that go through a table of 10 years, 12 months and 10 days, with two files a day. $0 is its folder.
+// walkers are programs that go through a table of 10 years, 12 months and 10 days, with two files a day. $0 is its folder, and $1 is Python.
 func walkers() []walker {
 	const hive = `import pyarrow.dataset as d; print(d.dataset(sys.argv[1], partitioning="hive").count_rows(filter=(d.field("y") == 3) & (d.field("m") == 11)))`
 	const duck = `import duckdb; print(duckdb.read_parquet(sys.argv[1] + "/*/*/*/*", hive_partitioning=True).filter("y=3 and m=11").count("*").fetchone()[0])`
-	python := func(code string) string { return `python3 -c 'import sys; ` + code + `' "$0"` }
+	python := func(code string) string { return `"$1" -c 'import sys; ` + code + `' "$0"` }
 	return []walker{
-		{"`find`", `find "$0" -type f | wc -l`, "2400", "", 20},
-		{"`du`", `du -a "$0" | wc -l`, "3731", "", 20},
-		{"Python's `glob`", python(`import glob; print(len(glob.glob(sys.argv[1] + "/*/*/*/*.parquet")))`), "2400", "glob", 20},
-		{"`find -maxdepth 2`", `find "$0" -maxdepth 2 | wc -l`, "131", "", 20},
-		{"`ls \\| head`", `ls "$0" | head -n 1`, "y=0", "", 4},
-		{"pyarrow, one month", python(hive), "20", "pyarrow", 80},
-		{"DuckDB, one month", python(duck), "20", "duckdb", 80},
-		{"`rm -r` of half the table", `rm -r "$0" && echo removed`, "removed", "", 0},
+		{"`find`", `find "$0" -type f | wc -l`, "2400", 20},
+		{"`du`", `du -a "$0" | wc -l`, "3731", 20},
+		{"Python's `glob`", python(`import glob; print(len(glob.glob(sys.argv[1] + "/*/*/*/*.parquet")))`), "2400", 20},
+		{"`find -maxdepth 2`", `find "$0" -maxdepth 2 | wc -l`, "131", 20},
+		{"`ls \\| head`", `ls "$0" | head -n 1`, "y=0", 4},
+		{"pyarrow, one month", python(hive), "20", 80},
+		{"DuckDB, one month", python(duck), "20", 80},
+		{"`rm -r` of half the table", `rm -r "$0" && echo removed`, "removed", 0},
 	}
 }
 
 type walker struct {
 	name, script, prints string
-	module               string // of Python, that it needs
-	most                 int    // listings; 0: those of the removals count, too
+	most                 int // listings; 0: those of the removals count, too
 }
 
 // TestWalkers is the part of `make bench` that counts the listings of programs: in a new mount, and after a remount.
@@ -181,16 +198,13 @@ func TestWalkers(t *testing.T) {
 	if s.program == "" {
 		t.Skip("make bench runs it")
 	}
-	parquet := []byte("no table")
-	if try("python3", "-c", "import pyarrow") == nil {
-		parquet = command(t, "python3", "-c", `import sys, io, pyarrow as a, pyarrow.parquet as p; p.write_table(a.table({"v": [1]}), b := io.BytesIO()); sys.stdout.buffer.write(b.getvalue())`)
+	python := installed(t, pythonProgram)
+	if try(python, "-c", "import pyarrow, duckdb") != nil {
+		t.Fatalf("this part needs pyarrow and duckdb, which %s lacks: run test/speed/peers, or install them", python)
 	}
+	parquet := command(t, python, "-c", `import sys, io, pyarrow as a, pyarrow.parquet as p; p.write_table(a.table({"v": [1]}), b := io.BytesIO()); sys.stdout.buffer.write(b.getvalue())`)
 	all := table{{"LIST requests"}}
 	for _, w := range walkers() {
-		if w.module != "" && try("python3", "-c", "import pyarrow, "+w.module) != nil {
-			t.Logf("left out: python3 lacks %s or pyarrow", w.module)
-			continue
-		}
 		bucket := standin.New(standin.Store("amazon"))
 		for i := range 2400 {
 			bucket.Put(fmt.Sprintf("table/y=%d/m=%d/d=%d/part-%d.parquet", i/240, i/20%12+1, i/2%10+1, i%2), parquet)
@@ -206,7 +220,7 @@ func TestWalkers(t *testing.T) {
 					script = strings.Replace(script, `"$0"`, `"$0"/y=[0-4]`, 1)
 				}
 				before := bucket.Asked(standin.List)
-				if got := strings.TrimSpace(string(command(t, "sh", "-c", script, dir+"/table"))); got != w.prints {
+				if got := strings.TrimSpace(string(command(t, "sh", "-c", script, dir+"/table", python))); got != w.prints {
 					t.Errorf("it prints %q", got)
 				}
 				requests := bucket.Asked(standin.List) - before

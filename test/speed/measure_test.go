@@ -20,7 +20,7 @@ type settings struct {
 	earlier string // a goosefs to compare with, in [TestFullDisk]
 	quick   bool
 	only    string // the mount to measure; "": all
-	rounds  int    // of [TestTraining], [TestChores] and [TestStored]; 0: their default
+	rounds  int    // of [TestTraining], [TestChores], [TestStored] and [TestListing]; 0: their default
 	objects int    // in the bucket of [TestBucket]
 }
 

@@ -8,17 +8,21 @@ import (
 	"testing"
 )
 
-// report prints the table of a part. In a full run it also puts the table between the markers of that name in docs/internals/performance.md, and
-// updates what is derived from the page.
+// report prints the table of a part, and fails if it is incomplete. In a full run without a failure it also puts the table between the markers
+// of that name in docs/internals/performance.md, and updates what is derived from the page.
 func (s settings) report(t *testing.T, name, text string) {
 	t.Helper()
 	t.Log("\n" + text)
-	if s.docs != "" && s.only == "" {
+	if s.only != "" || t.Failed() {
+		return
+	}
+	must(t, complete(text))
+	if s.docs != "" {
 		must(t, publishPart(s.docs, name, text))
 	}
 }
 
-// publishPart keeps the old table if the new one lacks a figure of the headline, as after a failure halfway.
+// publishPart keeps the old table if the new one lacks a figure of the headline.
 func publishPart(docs, name, text string) error {
 	path := filepath.Join(docs, "internals", "performance.md")
 	page, err := os.ReadFile(path)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -101,7 +100,7 @@ type storer struct {
 	prepare func(t *testing.T, b *outputBucket, j storedJob) (run func())
 }
 
-func (s settings) storers(t *testing.T) []storer {
+func (s settings) storers() []storer {
 	const bucket = "s3://" + datasetBucket + "/"
 	all := []storer{{"goosefs", func(t *testing.T, b *outputBucket, j storedJob) func() {
 		dir, cache := mountPoint(t)
@@ -109,21 +108,17 @@ func (s settings) storers(t *testing.T) []storer {
 		served{dir, []string{pid}}.settle(t)
 		return func() { j.run(t, b.pattern, dir) }
 	}}}
-	if s5cmd, err := exec.LookPath("s5cmd"); err == nil {
-		all = append(all, storer{"s5cmd", func(t *testing.T, b *outputBucket, j storedJob) func() {
-			args := []string{"mv", bucket + "in/*"}
-			if !j.moved {
-				dir := publicDir(t)
-				j.run(t, b.pattern, dir)
-				args = []string{"cp", "--concurrency", "64", "--part-size", "16", filepath.Join(dir, "out") + "/"}
-			}
-			return func() {
-				command(t, s5cmd, slices.Concat([]string{"--endpoint-url", b.url}, args, []string{bucket + "out/"})...)
-			}
-		}})
-	} else {
-		t.Log("left out: s5cmd is not installed; conda-forge has it")
-	}
+	all = append(all, storer{"s5cmd", func(t *testing.T, b *outputBucket, j storedJob) func() {
+		s5cmd, args := installed(t, s5cmdProgram), []string{"mv", bucket + "in/*"}
+		if !j.moved {
+			dir := publicDir(t)
+			j.run(t, b.pattern, dir)
+			args = []string{"cp", "--concurrency", "64", "--part-size", "16", filepath.Join(dir, "out") + "/"}
+		}
+		return func() {
+			command(t, s5cmd, slices.Concat([]string{"--endpoint-url", b.url}, args, []string{bucket + "out/"})...)
+		}
+	}})
 	return slices.DeleteFunc(all, func(d storer) bool { return s.only != "" && d.name != s.only })
 }
 
@@ -133,7 +128,7 @@ func TestStored(t *testing.T) {
 	if s.program == "" {
 		t.Skip("make bench runs it")
 	}
-	rounds, sides := cmp.Or(s.rounds, 3), s.storers(t)
+	rounds, sides := cmp.Or(s.rounds, 3), s.storers()
 	if s.quick {
 		rounds = cmp.Or(s.rounds, 1)
 	}
@@ -151,7 +146,7 @@ func TestStored(t *testing.T) {
 			}
 		}
 	}
-	s.report(t, "stored", captioned(fmt.Sprintf("medians of %d rounds", rounds), run.table()))
+	s.report(t, "stored", captioned(mediansOf(rounds), run.table()))
 }
 
 // storing is a run of [TestStored].

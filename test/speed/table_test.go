@@ -1,8 +1,10 @@
 package speed
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -16,7 +18,7 @@ import (
 // table is a Markdown table. The first row is its heading, and the first cell of each row is the row's label.
 type table [][]string
 
-// unmeasured is the cell of something that was not measured.
+// unmeasured fills a cell that has no figure yet. [complete] keeps it off the page.
 const unmeasured = "–"
 
 func (t table) String() string {
@@ -36,13 +38,33 @@ func parseTable(text string) (t table) {
 		if !strings.HasPrefix(line, "|") || strings.HasPrefix(line, "|---") {
 			continue
 		}
-		cells := strings.Split(line, "|")
+		cells := strings.Split(strings.ReplaceAll(line, `\|`, "\x00"), "|")
 		for i := range cells {
-			cells[i] = strings.TrimSpace(cells[i])
+			cells[i] = strings.ReplaceAll(strings.TrimSpace(cells[i]), "\x00", `\|`)
 		}
 		t = append(t, cells[1:len(cells)-1])
 	}
 	return t
+}
+
+// complete wants each table in a text to have rows, and something in each of their cells.
+func complete(text string) error {
+	var faults []error
+	for paragraph := range strings.SplitSeq(text, "\n\n") {
+		t := parseTable(paragraph)
+		if len(t) == 1 {
+			faults = append(faults, fmt.Errorf("the table %q has no rows", t[0]))
+		}
+		for i, row := range t {
+			if i > 0 && (len(row) != len(t[0]) || slices.ContainsFunc(row, func(cell string) bool { return strings.Trim(cell, "-–—") == "" })) {
+				faults = append(faults, fmt.Errorf("the row %q lacks a figure", row))
+			}
+		}
+	}
+	if strings.Contains(strings.ToLower(text), "not measured") {
+		faults = append(faults, errors.New(`something is "not measured": measure or delete it`))
+	}
+	return errors.Join(faults...)
 }
 
 // set writes a cell, and adds its row and column if they are new.
@@ -114,7 +136,20 @@ func whole(rate float64) string {
 
 // machine is when and on what something was measured.
 func machine() string {
-	return fmt.Sprintf("%s, %d processors", time.Now().Format(time.DateOnly), runtime.NumCPU())
+	model := runtime.GOARCH
+	info, _ := os.ReadFile("/proc/cpuinfo")
+	if found := regexp.MustCompile(`(?m)^model name\s*: (.+)`).FindSubmatch(info); found != nil {
+		model = string(found[1])
+	}
+	release, _ := os.ReadFile("/proc/sys/kernel/osrelease")
+	return fmt.Sprintf("%s, %d processors (%s), Linux %s", time.Now().Format(time.DateOnly), runtime.NumCPU(), model, regexp.MustCompile(`^\d+\.\d+`).Find(release))
+}
+
+func mediansOf(rounds int) string {
+	if rounds == 1 {
+		return "one round"
+	}
+	return fmt.Sprintf("medians of %d rounds", rounds)
 }
 
 func load() string {
@@ -159,6 +194,16 @@ func TestTableOfMedians(t *testing.T) {
 	}
 	if got := parseTable("A caption.\n\n" + want).String(); got != want {
 		t.Errorf("read back as\n%s", got)
+	}
+}
+
+func TestComplete(t *testing.T) {
+	const heading = "A caption.\n\n|  | a |\n|---|--:|\n"
+	must(t, complete(heading+"| `ls \\| head` | 1 (0.5 – 2) |\n| b | no bucket |\n\n| c | d | e |\n|---|---|---|\n| f | 1 | 2 |\n"))
+	for _, rows := range []string{"", "| b | – |\n", "| b | - |\n", "| b | |\n", "| b |\n", "| b | 1 |\n\nNot measured in this release.\n"} {
+		if complete(heading+rows) == nil {
+			t.Errorf("this counts as complete:\n%s", heading+rows)
+		}
 	}
 }
 

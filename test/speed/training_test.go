@@ -89,13 +89,7 @@ func TestTraining(t *testing.T) {
 			}
 		}
 	}
-	method := fmt.Sprintf("medians of %d rounds", rounds)
-	if slices.ContainsFunc(sides, func(d side) bool { return d.name == "JuiceFS" }) {
-		method += "; JuiceFS has its metadata in " + juicefsDatabase()
-	}
-	if !t.Failed() {
-		s.report(t, "training", captioned(method, run.table(sets)))
-	}
+	s.report(t, "training", captioned(mediansOf(rounds)+onRedis, run.table(sets)))
 }
 
 // training is a run of [TestTraining].

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -66,12 +68,27 @@ func publish(path, name, text string) error {
 	return os.WriteFile(path, []byte(before+text+after), 0o644)
 }
 
-// A full run must not find out at its end that it has no place for a table.
+// Each part has its place on the page, with a complete and dated table. Each table that has a peer counts for the worst row.
 func TestPageHasPlaceForEachPart(t *testing.T) {
 	page := readText(t, "../../docs/internals/performance.md")
-	for _, name := range []string{"headline", "training", "cached", "first", "chores", "workday", "stored", "listing", "walkers", "huge folder", "writes", "secured", "proxy", "memory", "failover"} {
-		if _, _, _, err := section(page, name); err != nil {
+	if err := complete(page); err != nil {
+		t.Errorf("docs/internals/performance.md: %v", err)
+	}
+	names := []string{"headline", "walkers", "huge folder", "memory", "secured", "failover", "official clients", "traces"} // these compare no peer
+	for _, s := range subjects {
+		names = append(names, s.section)
+	}
+	for _, marker := range regexp.MustCompile(`<!-- end of (.+) -->`).FindAllStringSubmatch(page, -1) {
+		if !slices.Contains(names, marker[1]) {
+			t.Errorf("the table %q is unknown: add it to subjects if it has a peer, or else to this test", marker[1])
+		}
+	}
+	dated := regexp.MustCompile(`^(Measured )?\d{4}-\d\d-\d\d`)
+	for _, name := range names {
+		if _, text, _, err := section(page, name); err != nil {
 			t.Errorf("docs/internals/performance.md: %v", err)
+		} else if !dated.MatchString(text) || len(parseTable(text)) == 0 {
+			t.Errorf("docs/internals/performance.md has no date or no table for %q:\n%s", name, text)
 		}
 	}
 	if _, _, _, err := section(page, "nothing"); err == nil {

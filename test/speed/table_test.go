@@ -157,12 +157,12 @@ func load() string {
 	if err != nil {
 		return ""
 	}
-	return fmt.Sprintf(" Load average at the end: %s.", strings.Fields(string(load))[0])
+	return fmt.Sprintf("; load %s", strings.Fields(string(load))[0])
 }
 
 // captioned puts a line above a table that says when, on what and how it was measured.
 func captioned(how string, t table) string {
-	return fmt.Sprintf("%s; %s.%s\n\n%s", machine(), how, load(), t)
+	return fmt.Sprintf("%s; %s%s.\n\n%s", machine(), how, load(), t)
 }
 
 // label names a line of `goosefs bench files`.

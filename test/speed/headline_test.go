@@ -143,7 +143,7 @@ func headlineText(rows []comparison) string {
 	return fmt.Sprintf("Measured %s.\n\n%s", strings.Join(slices.Compact([]string{slices.Min(dates), slices.Max(dates)}), " to "), all)
 }
 
-// chart draws the headline: a panel for each row, with bars in proportion to the time taken.
+// chart draws the headline: a panel for each row, with bars in proportion to its figures.
 func chart(headline []comparison) string {
 	const panel, names, longest, bar, title, gap = 560, 125, 340, 17, 22, 16
 	var body strings.Builder
@@ -153,11 +153,15 @@ func chart(headline []comparison) string {
 		for i, row := range rows {
 			x, y := gap+i*panel, top+title
 			fmt.Fprintf(&body, `<text x="%d" y="%d" font-weight="bold">%s</text>`+"\n", x, top+12, html.EscapeString(row.title))
+			ratio := row.ratio
+			if !strings.HasSuffix(row.own, " s") { // rates
+				ratio = 1 / ratio
+			}
 			for _, c := range []struct {
 				name, colour, figure string
-				took                 float64
-			}{{"goosefs", ownColour, row.own, row.ratio}, {row.peer, peerColour, row.best, 1}} {
-				width := max(1, longest*c.took/max(row.ratio, 1))
+				length               float64
+			}{{"goosefs", ownColour, row.own, ratio}, {row.peer, peerColour, row.best, 1}} {
+				width := max(1, longest*c.length/max(ratio, 1))
 				fmt.Fprintf(&body, `<text x="%d" y="%d">%s</text><rect x="%d" y="%d" width="%.0f" height="%d" fill="%s"/><text x="%.0f" y="%d">%s</text>`+"\n",
 					x, y+11, c.name, x+names, y, width, bar-4, c.colour, float64(x+names+5)+width, y+11, c.figure)
 				y += bar

@@ -238,7 +238,7 @@ test-clients: prepare clients
 	$(TEST) -timeout 20m -skip '^Test(Hadoop|EveryTestRuns)' ./test/clients
 
 # test-stores runs the suites of sources and of write-back, and an undelete, on Debian's Ceph and conda-forge's MinIO. It runs goosefs check on
-# those and three more stores, and writes the results to docs/reference/buckets.md. It installs the servers, for which it needs root.
+# those and three more stores, and prints the findings. It installs the servers, for which it needs root.
 test-stores: build
 	tools/prepare --stores
 	$(GO) test -count=1 -timeout 30m -v -run 'TestRealStores$$' ./test/snapshots -stores $(CURDIR)/goosefs

@@ -17,6 +17,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/shorthand"
 	"goosefs/roles/internal/job"
 	"goosefs/roles/internal/processes"
 	"goosefs/roles/internal/s3env"
@@ -43,6 +44,9 @@ func s3Path(r standalone.Request) (string, error) {
 		at = filepath.Base(folder)
 	} else {
 		_, rest, _ := strings.Cut(r.Source, "://")
+		if shorthand.IsHubBucket(r.Source) { // clients name it without its owner
+			_, rest, _ = strings.Cut(strings.TrimPrefix(rest, "buckets/"), "/")
+		}
 		authority, prefix, _ := strings.Cut(rest, "/")
 		host := url.URL{Host: authority[strings.LastIndex(authority, "@")+1:]}
 		at = host.Hostname() + "/" + prefix

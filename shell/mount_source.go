@@ -39,7 +39,7 @@ func (s *session) sourceOptions(ctx context.Context, uri string) (map[string]str
 	if !s.flags.Bool("store-credentials") {
 		return all, nil
 	}
-	if scheme, _, _ := strings.Cut(strings.ToLower(uri), "://"); shorthand.Scheme(scheme) != "s3" || s.env.withCredentials == nil {
+	if shorthand.SchemeOf(uri) != "s3" || s.env.withCredentials == nil {
 		return nil, usagef("--store-credentials is for s3:// sources; give the credentials of others by --option")
 	}
 	all, temporary, err := s.env.withCredentials(ctx, all)

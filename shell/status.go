@@ -13,6 +13,7 @@ import (
 	"goosefs/fuse/mountinfo"
 	"goosefs/internal/dropped"
 	"goosefs/internal/hits"
+	"goosefs/internal/proof"
 )
 
 // statusWait is how long a mount may take to answer.
@@ -272,12 +273,16 @@ func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
 	t := b.Total()
 	st.Pending = &mountWrites{Changes: t.Changes, Bytes: t.Bytes, OldestMs: t.Oldest.Milliseconds(), Parked: t.Parked, Failing: t.Failing}
 	refusedOnly := true
+	var grants []string
 	for _, c := range b.Changes {
 		if c.Parked == "" && c.Reason == "" {
 			continue
 		}
 		refusedOnly = refusedOnly && (c.Parked == "refused" || c.Parked == "")
 		c.Reason, _, _ = strings.Cut(c.Reason, ": to choose one, run ") // that command has the path within the mount
+		if _, advice := proof.CutAdvice(c.Reason); advice != "" && !slices.Contains(grants, advice) {
+			grants = append(grants, advice)
+		}
 		if c.Path = path.Join(m.Point, c.Path); c.From != "" {
 			c.From = path.Join(m.Point, c.From)
 		}
@@ -287,7 +292,11 @@ func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
 	switch {
 	case t.Parked > 0 && refusedOnly:
 		st.Problem = "the source refuses changes"
-		st.Remedy = []string{"correct the keys or their rights, and then run:", resolve("goosefs", "tries the changes again")}
+		then := "and then run:"
+		if len(grants) == 0 {
+			then = "correct the keys or their rights, " + then
+		}
+		st.Remedy = append(grants, then, resolve("goosefs", "tries the changes again"))
 	case t.Parked > 0:
 		st.Problem = "parked changes wait for your decision"
 		st.Remedy = []string{resolve("goosefs", "carries them out; the source's versions are lost"), resolve("store", "drops them; your versions are lost")}

@@ -3,13 +3,8 @@ package ufs
 import (
 	"context"
 	"crypto/rand"
-	"errors"
-	"fmt"
-	"io/fs"
 	"syscall"
 	"time"
-
-	"goosefs/internal/proof"
 )
 
 // checkLimit is how long a bucket may take for each request of [CheckWritable].
@@ -30,7 +25,7 @@ func CheckWritable(ctx context.Context, u UFS, name string) error {
 		ProbeWrite(context.Context, string) error
 	}); able {
 		if err := p.ProbeWrite(beginning, name); denied(err) {
-			return withRemedy(u, err)
+			return err
 		}
 	}
 	changer := ChangerOf(u)
@@ -40,7 +35,7 @@ func CheckWritable(ctx context.Context, u UFS, name string) error {
 	draft := Draft{Name: name, Token: "check-" + rand.Text(), Size: -1}
 	upload, err := changer.Begin(beginning, draft)
 	if denied(err) {
-		return withRemedy(u, err)
+		return err
 	}
 	cancelCheck(ctx, changer, draft, upload) // also after a failure, which may be a lost answer
 	return nil
@@ -49,16 +44,6 @@ func CheckWritable(ctx context.Context, u UFS, name string) error {
 func denied(err error) bool {
 	errno := Errno(err)
 	return !Retryable(err) && (errno == syscall.EACCES || errno == syscall.EPERM || errno == syscall.EROFS)
-}
-
-// withRemedy adds to the refusal of a bucket what its maker calls the right to write.
-func withRemedy(u UFS, err error) error {
-	bucket, is := u.(interface{ Prober(dir string) proof.Prober })
-	at, known := errors.AsType[*fs.PathError](err)
-	if reason, _ := errors.AsType[*Reason](err); !is || !known || reason != nil && reason.Source { // wrong keys lack no right
-		return err
-	}
-	return &fs.PathError{Op: at.Op, Path: at.Path, Err: fmt.Errorf("%w; %s", at.Err, bucket.Prober("").Grant(proof.Write))}
 }
 
 // cancelTries is how often the upload of a check is canceled before it is left. It has no bytes.

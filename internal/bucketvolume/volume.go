@@ -119,7 +119,4 @@ func datasetName(handle, source, endpoint string) string {
 	return fmt.Sprintf("%s-%x", readable, sum[:5])
 }
 
-func (v *Volume) scheme() string {
-	scheme, _, _ := strings.Cut(strings.ToLower(v.Source), "://")
-	return shorthand.Scheme(scheme)
-}
+func (v *Volume) scheme() string { return shorthand.SchemeOf(v.Source) }

@@ -22,6 +22,7 @@ type call struct {
 	since    time.Time     // when the first of them was last heard from
 	stalls   int           // in all
 	silence  time.Duration // that ended the latest attempt
+	paging   bool          // the present attempt has got a page, so it is not the source that keeps it
 	refused  *throttle     // of the latest attempt, if that was demand and was throttled
 	gaveUp   *Link         // over which a part has used up its attempts, so that the whole gets no more
 }
@@ -89,6 +90,7 @@ func (c *call) conclude(err error) (pause, stuck time.Duration, again bool) {
 	defer l.mu.Unlock()
 	now := time.Now()
 	heard := now.Add(-c.silence)
+	c.paging = false
 	if c.gaveUp != l {
 		l.noteLocked(now, heard, err)
 	}

@@ -41,12 +41,12 @@ func WithPriority(ctx context.Context, p Priority) context.Context {
 	return c.into(ctx)
 }
 
-// WithDefaultTimeout is [context.WithTimeout], unless the caller's [Patience] has a deadline, or its requests wait behind all others.
+// WithDefaultTimeout is [WithPagedTimeout], unless the caller's [Patience] has a deadline, or its requests wait behind all others.
 func WithDefaultTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if c := callerOf(ctx); c.Deadline > 0 || c.priority == Bulk {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, d)
+	return WithPagedTimeout(ctx, d)
 }
 
 // PriorityOf returns what [WithPriority] has set.

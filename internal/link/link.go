@@ -66,7 +66,7 @@ type Link struct {
 
 // New returns a link that knows nothing of its source yet.
 func New(o Options) *Link {
-	o.Silence = cmp.Or(max(o.Silence, 0), 20*time.Second)
+	o.Silence = cmp.Or(max(o.Silence, 0), defaultSilence)
 	l := &Link{options: o, meter: &Meter{}, running: make(map[*Transfer]struct{})}
 	for d := range directions {
 		if l.windows[d].capacity.limit = float64(o.Bandwidth); o.Bandwidth > 0 {

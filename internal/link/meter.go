@@ -55,9 +55,14 @@ func (m *Meter) CountAnswer(r *http.Request, answer *http.Response) {
 	switch {
 	case answer != nil && isBusy(answer.StatusCode):
 		m.throttled.Add(1)
-	case answer != nil && isError(answer.StatusCode), answer == nil && r.Context().Err() != context.Canceled:
+	case answer != nil && isError(answer.StatusCode), answer == nil && !abandoned(r.Context()):
 		m.errors.Add(1)
 	}
+}
+
+// abandoned reports whether a context was canceled, and not for a timeout.
+func abandoned(ctx context.Context) bool {
+	return ctx.Err() == context.Canceled && context.Cause(ctx) != context.DeadlineExceeded
 }
 
 // Limits returns those of the link that counts here now.

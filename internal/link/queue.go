@@ -68,7 +68,9 @@ func (l *Link) startLocked(now time.Time, t *Transfer) {
 	}
 	t.limitSilenceLocked(now)
 	if t.probes() && l.health.down(now) {
-		t.stalls = l.health.probe(now)
+		if stalls := l.health.probe(now); t.kind != Page || stalls > t.stalls { // slow pages alone make a source seem down
+			t.stalls = stalls
+		}
 	}
 	t.began, t.crowd, t.deliveredBefore = now, l.windows[t.direction].requests()+1, l.windows[t.direction].delivered
 	l.occupyLocked(t)

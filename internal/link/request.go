@@ -45,6 +45,7 @@ type Kind int
 const (
 	Read     Kind = iota // gets bytes that another request can continue
 	Lookup               // gets metadata, which the source may have to search for
+	Page                 // is a lookup in a listing, on which the source may work for long
 	Stream               // gets something that is costly to ask for again, or has no other way to take
 	Change               // may take effect even after it was given up
 	Assemble             // is a change for which the source copies many bytes before it answers

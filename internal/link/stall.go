@@ -3,9 +3,12 @@ package link
 import "time"
 
 const (
+	defaultSilence = 20 * time.Second
+
 	readSilence    = time.Second     // the least after which a read has stalled
 	lookupSilence  = 5 * time.Second // the same for a lookup, and for a read that cannot be compared with others
 	unusualGaps    = 3               // times the longest recent silence
+	pageFactor     = 2               // times the longest silence, for a page of a listing
 	assembleFactor = 30              // times the longest silence, while the source copies
 	maxDoublings   = 8               // of the limit, which is then beyond any longest silence
 	trickle        = 1 << 10         // fewer bytes are no sign of life
@@ -33,7 +36,7 @@ func (g gaps) limit(k Kind, stalls int, isolated bool, longest time.Duration) ti
 	switch {
 	case k == Assemble:
 		return assembleFactor * longest
-	case k >= Stream:
+	case k >= Stream, k == Page && stalls > 0: // the source would begin each attempt at a page anew, so the second gets all the time
 		return longest
 	case k == Read && g.known && isolated:
 		least = readSilence

@@ -108,10 +108,15 @@ func (t *Transfer) limitSilenceLocked(now time.Time) {
 		return
 	}
 	left := who.Deadline
-	if t.patient && t.repeated {
+	if t.patient && t.repeated && !who.call.paging {
 		left = max(readSilence, left-max(now.Sub(who.call.since), t.link.health.outage(now)))
 	}
-	t.longest = min(t.longest, positiveOr(who.Silence, t.longest), positiveOr(left, t.longest))
+	if t.kind == Page {
+		t.longest *= pageFactor
+	} else {
+		t.longest = min(t.longest, positiveOr(who.Silence, t.longest))
+	}
+	t.longest = min(t.longest, positiveOr(left, t.longest))
 	if !t.patient && (t.repeated || t.kind != Read) {
 		t.stalls = maxDoublings
 	}
@@ -127,6 +132,10 @@ func (t *Transfer) Answered(err error) {
 		return
 	}
 	t.state, t.silence, t.accepted = idle, 0, verdictOf(err) == answered
+	if t.kind == Page && err == nil {
+		t.who.call.paging = true
+		l.recoverLocked(now)
+	}
 	if reason, ok := errors.AsType[*ufs.Reason](err); ok && reason.Busy {
 		w.throttle.refused(now, t.began, w.requests())
 		if t.class.demand() {
@@ -241,7 +250,7 @@ func (t *Transfer) setState(s state) {
 // stallLocked cancels the request. It keeps its place until it has ended: a call into a hung file system may never return.
 func (t *Transfer) stallLocked(cause error) {
 	if c := t.who.call; !t.stalled {
-		if t.stalled, c.stalls, c.silence = true, c.stalls+1, t.silence; t.link.health.down(time.Now()) {
+		if t.stalled, c.stalls, c.silence = true, c.stalls+1, t.silence; t.kind != Page && t.link.health.down(time.Now()) {
 			c.stalls = 0 // an outage says nothing of how slow the source is
 		}
 		t.cancel(cause)

@@ -22,6 +22,7 @@ type Transport struct {
 	Listing func(*http.Request) bool // reports whether a GET lists a directory
 	// Assembles reports whether a change is of the kind [Assemble]. It may be nil.
 	Assembles func(*http.Request) bool
+	Paged     bool // its listings are of the kind [Page]
 }
 
 // CloseIdleConnections closes the connections that no request uses.
@@ -55,6 +56,9 @@ func (p *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, t.explainStall(err)
 	}
 	x.note(answer.StatusCode < http.StatusInternalServerError || answer.StatusCode == http.StatusNotImplemented)
+	if e.kind == Page && answer.StatusCode == http.StatusOK {
+		Prolong(ctx)
+	}
 	if t.Answered(refusal(answer)); answer.Body == nil || answer.Body == http.NoBody {
 		t.End()
 	} else {
@@ -68,6 +72,8 @@ func (p *Transport) expect(r *http.Request) expected {
 	switch {
 	case r.Method == http.MethodGet && known:
 		return e
+	case r.Method == http.MethodGet && p.Paged && p.Listing(r):
+		return expected{kind: Page}
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:
 		return expected{kind: Lookup}
 	case p.Assembles != nil && p.Assembles(r):

@@ -33,22 +33,9 @@ type Check struct {
 	Run    func(context.Context) Finding
 }
 
-// Right is a kind of access to a source.
-type Right int
-
-// The rights that every writable source needs.
-const (
-	List Right = iota
-	Read
-	Write
-	Delete
-)
-
 // Prober examines the requests of a bucket, below one directory.
 type Prober interface {
 	Checks() []Check
-	// Grant says how to give credentials a right, in the words of the store's maker.
-	Grant(Right) string
 	// Cleanup removes the directory with its uploads, and with its old versions as far as the credentials may. kept says why some of those stay.
 	Cleanup(ctx context.Context) (kept string, err error)
 }

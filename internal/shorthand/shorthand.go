@@ -9,12 +9,12 @@ import (
 
 // Expand translates a short option, such as endpoint, to the options of a source. ok is false if name is no short option.
 func Expand(source, name, value string) (options map[string]string, ok bool, err error) {
-	scheme, _, _ := strings.Cut(strings.ToLower(source), "://")
+	scheme := SchemeOf(source)
 	names, ok := Names()[name]
 	if !ok {
 		return nil, false, nil
 	}
-	full := names[Scheme(scheme)]
+	full := names[scheme]
 	switch {
 	case full == "":
 		return nil, true, errors.New("this kind of source has no such setting; goosefs fs mount --help lists its options")
@@ -23,12 +23,12 @@ func Expand(source, name, value string) (options map[string]string, ok bool, err
 			return nil, true, errors.New("takes no value")
 		}
 		value = map[string]string{"no_sign_request": "AnonymousCredentialsProvider", "force_path_style": "true"}[name]
-		if Scheme(scheme) == "az" {
+		if scheme == "az" {
 			value = "Anonymous"
 		}
 	case value == "":
 		return nil, true, errors.New("needs a value")
-	case name == "endpoint" && Scheme(scheme) == "cosn": // COS takes the host, and the protocol apart
+	case name == "endpoint" && scheme == "cosn": // COS takes the host, and the protocol apart
 		if protocol, host, isURL := strings.Cut(value, "://"); isURL {
 			return map[string]string{full: host, "fs.cosn.useHttps": fmt.Sprint(protocol != "http")}, true, nil
 		}
@@ -50,8 +50,18 @@ func Names() map[string]map[string]string {
 	}
 }
 
-// Scheme returns the usual spelling of a scheme in lower case.
-func Scheme(scheme string) string {
+// IsHubBucket reports whether a source is a bucket of the Hugging Face hub, which speaks S3, and no repository.
+func IsHubBucket(source string) bool {
+	scheme, rest, _ := strings.Cut(source, "://")
+	return strings.EqualFold(scheme, "hf") && strings.HasPrefix(rest+"/", "buckets/")
+}
+
+// SchemeOf returns the scheme whose options a source takes, in its usual spelling.
+func SchemeOf(source string) string {
+	if IsHubBucket(source) {
+		return "s3"
+	}
+	scheme, _, _ := strings.Cut(strings.ToLower(source), "://")
 	switch scheme {
 	case "s3a":
 		return "s3"

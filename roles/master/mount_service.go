@@ -15,6 +15,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/hidden"
+	"goosefs/internal/ping"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/fserr"
@@ -107,7 +108,7 @@ func (s *fileService) probe(ctx context.Context, mount metastore.AddMount) (kind
 	}
 	if err == nil {
 		err = src.Call(ctx, func(ctx context.Context, u ufs.UFS) error {
-			info, err := u.Stat(ctx, "")
+			info, err := ping.Top(ctx, u)
 			if err == nil && !info.Dir {
 				return fserr.Path("mount", secrets.MaskURI(mount.UFS), syscall.ENOTDIR)
 			}

@@ -136,3 +136,23 @@ func TestTagsInAFolder(t *testing.T) {
 	s.do("PUT /bkt/x", "", "X-Amz-Copy-Source: bkt/k", "X-Amz-Tagging-Directive: OTHER").fails(s3err.InvalidArgument)
 	s.do("DELETE /bkt/none?tagging", "").fails(s3err.NoSuchKey)
 }
+
+// A bucket whose keys may not tag gets nothing that it would refuse, and the client hears why.
+func TestTagsThatTheBucketRefuses(t *testing.T) {
+	s := start(t, rolestest.Options{})
+	b := s.faultyBucket(func(w http.ResponseWriter, r *http.Request) bool {
+		tagged := r.Header.Get("X-Amz-Tagging")+r.Header.Get("X-Cos-Tagging") != ""
+		if tagged {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		return tagged
+	})
+	s.do("PUT /cos/plain", "x").ok()
+	for _, request := range [][]string{{"PUT /cos/k"}, {"POST /cos/k?uploads"}, {"PUT /cos/k", "X-Amz-Copy-Source: cos/plain", "X-Amz-Tagging-Directive: REPLACE"}} {
+		a := s.do(request[0], "", append(request[1:], "X-Amz-Tagging: team=a")...)
+		if a.fails(s3err.AccessDenied); !strings.Contains(a.text("Message"), "cos:PutObjectTagging") {
+			t.Errorf("%s: %s", request, a.text("Message"))
+		}
+	}
+	s.wantKeys(b, "[plain]")
+}

@@ -12,12 +12,18 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/link"
+	"goosefs/internal/ping"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 )
 
-// probeLimit is how long a source may take to show that it can be read.
-const probeLimit = 20 * time.Second
+const (
+	// probeLimit is how long a source may take to show that it can be read.
+	probeLimit = 20 * time.Second
+	// firstEntryLimit is how long a bucket is given to show that it is empty.
+	firstEntryLimit = 3 * time.Second
+)
 
 var errIsFile = errors.New("it is a file; name the folder that it is in")
 
@@ -37,7 +43,7 @@ func (r Request) Probe(ctx context.Context, options map[string]string, say func(
 		return Identity{}, err
 	}
 	defer release(u)
-	ctx, cancel := context.WithTimeout(ctx, probeLimit)
+	ctx, cancel := link.WithPagedTimeout(ctx, probeLimit)
 	defer cancel()
 	var pins map[string]string
 	if pinner, able := u.(ufs.Pinner); able {
@@ -91,16 +97,24 @@ func (r Request) mountedBefore(u ufs.UFS, options map[string]string) (last Ident
 	return last, found
 }
 
-// readTop reads the first entry of a source.
+// readTop reads the first entry of a source. That only tells whether a bucket is empty, so one that has shown its top is not waited for.
 func readTop(ctx context.Context, u ufs.UFS) (empty bool, err error) {
-	info, err := u.Stat(ctx, "")
+	info, err := ping.Top(ctx, u)
 	if err != nil {
 		return false, err
 	}
 	if !info.Dir {
 		return false, errIsFile
 	}
-	for _, err := range u.List(ctx, "") {
+	listing, cancel := ctx, func() {}
+	if _, bucket := u.(ufs.KeyReader); bucket {
+		listing, cancel = context.WithTimeout(ctx, firstEntryLimit)
+	}
+	defer cancel()
+	for _, err := range u.List(listing, "") {
+		if listing.Err() != nil && ctx.Err() == nil {
+			err = nil
+		}
 		return false, err
 	}
 	return true, nil

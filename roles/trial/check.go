@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/internal/proof"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
@@ -59,7 +60,7 @@ func (e *examination) checks() []proof.Check {
 		if err == nil && !found {
 			return proof.Finding{Status: proof.Skipped, Detail: "there is no file near the top"}
 		}
-		return e.judge(err, proof.Read, "files cannot be read")
+		return judge(err, "files cannot be read")
 	}}}
 	for _, t := range tests() {
 		all = append(all, e.inDirectory(t.name, "such changes do not reach the source as they should", func(ctx context.Context, dir string) error { return t.run(ctx, e.u, dir) }))
@@ -111,7 +112,7 @@ func (e *examination) inDirectory(name, meaning string, test func(ctx context.Co
 		if err == errors.ErrUnsupported {
 			return proof.Finding{Status: proof.Skipped, Detail: "it does not apply to this kind of source"}
 		}
-		found := e.judge(err, proof.Read, meaning) // writing and deleting have been allowed
+		found := judge(err, meaning)
 		if err != nil && found.Remedy == "" && !ufs.Retryable(err) {
 			found.Remedy = "if no other finding explains it, mount the source read-only"
 		}
@@ -119,23 +120,30 @@ func (e *examination) inDirectory(name, meaning string, test func(ctx context.Co
 	}}
 }
 
-// judge turns the error of something that needs a right into a finding.
-func (e *examination) judge(err error, right proof.Right, meaning string) proof.Finding {
+// judge turns an error into a finding.
+func judge(err error, meaning string) proof.Finding {
 	if err == nil {
 		return proof.Finding{Status: proof.Passed}
 	}
-	found := proof.Finding{Status: proof.Failed, Detail: err.Error(), Meaning: meaning}
+	found := proof.Finding{Status: proof.Failed, Meaning: meaning}
+	found.Detail, found.Remedy = proof.CutAdvice(err.Error())
 	reason, _ := errors.AsType[*ufs.Reason](err)
 	switch {
+	case found.Remedy != "":
 	case reason != nil && reason.Source:
 		found.Remedy = "correct the source's name, endpoint or credentials"
 	case ufs.Retryable(err):
 		found.Remedy = "check the endpoint and the network, and try again"
-	case denied(err) && e.prober != nil:
-		found.Remedy = e.prober.Grant(right)
 	case denied(err):
-		found.Remedy = "give the user of masters and workers that right"
-	case right == proof.List && e.prober != nil && ufs.Refused(err):
+		found.Remedy = "give masters and workers credentials, or a user, with that right"
+	}
+	return found
+}
+
+func (e *examination) tryList(ctx context.Context) proof.Finding {
+	err := listSome(ctx, e.u)
+	found := judge(err, "the source cannot be mounted")
+	if found.Remedy == "" && e.prober != nil && ufs.Refused(err) {
 		found.Remedy = "check the region; for an S3 store without ListObjectsV2, set goosefs.underfs.s3.list.objects.v1=true"
 	}
 	return found
@@ -152,11 +160,11 @@ func (e *examination) run(ctx context.Context, checks []proof.Check) (findings [
 		findings = append(findings, interrupted(ctx, found))
 		return found.Status == proof.Passed
 	}
-	if !step("list", e.judge(listSome(ctx, e.u), proof.List, "the source cannot be mounted")) {
+	if !step("list", e.tryList(ctx)) {
 		return findings
 	}
 	err := e.u.Mkdir(ctx, e.dir, 0o755)
-	writing, readOnly := e.judge(err, proof.Write, "the source can only be mounted read-only"), denied(err) || ufs.Errno(err) == syscall.EROFS
+	writing, readOnly := judge(err, "the source can only be mounted read-only"), denied(err) || ufs.Errno(err) == syscall.EROFS
 	if readOnly {
 		writing.Status, writing.Detail = proof.Warning, "the source is read-only"
 	}
@@ -178,7 +186,7 @@ func (e *examination) tryDelete(ctx context.Context) proof.Finding {
 	if ufs.Errno(err) == syscall.ENOENT {
 		return proof.Finding{Status: proof.Failed, Detail: "a new directory is not found", Meaning: "listings lag behind writes, or the store keeps no markers of directories", Remedy: "mount the source read-only"}
 	}
-	return e.judge(err, proof.Delete, "files cannot be removed or renamed")
+	return judge(err, "files cannot be removed or renamed")
 }
 
 func runAll(ctx context.Context, checks []proof.Check) []proof.Finding {
@@ -187,7 +195,7 @@ func runAll(ctx context.Context, checks []proof.Check) []proof.Finding {
 	group.SetLimit(checksAtOnce)
 	for i, c := range checks {
 		group.Go(func() error {
-			limited, cancel := context.WithTimeout(ctx, checkTimeout)
+			limited, cancel := link.WithPagedTimeout(ctx, checkTimeout)
 			defer cancel()
 			if ctx.Err() == nil {
 				findings[i] = c.Run(limited)
@@ -212,7 +220,7 @@ func interrupted(ctx context.Context, found proof.Finding) proof.Finding {
 // cleanUp removes the directory. Each source that was opened in it cleans up first, since it knows the keys that a late listing hides.
 func (e *examination) cleanUp(ctx context.Context) proof.Finding {
 	cut := ctx.Err() != nil
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+	ctx, cancel := link.WithPagedTimeout(context.WithoutCancel(ctx), checkTimeout)
 	defer cancel()
 	if cut {
 		ufs.Sleep(ctx, lateRequests)

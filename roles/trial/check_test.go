@@ -87,7 +87,7 @@ func TestCheckNamesTheFix(t *testing.T) {
 		{standin.Rules{NoBatchDelete: true, LongestKey: 700}, "", "batchDelete: FAILED|at most 700 bytes", 0},
 		{standin.Rules{ListingLag: 1e9}, "", "a new directory is not found", 0},
 		{amazon, standin.List, "list: FAILED|grant s3:ListBucket", 0},
-		{amazon, standin.Put, "write: warning: the source is read-only: grant s3:PutObject", 0},
+		{amazon, standin.Put, "write: warning: the source is read-only: PutObject was refused: grant s3:PutObject", 0},
 		{amazon, standin.Delete, "grant s3:DeleteObject|cleanup: FAILED", 2},
 		{amazon, standin.Get, "readFile: FAILED|grant s3:GetObject", 0},
 		{amazon, standin.Abort, "grant s3:AbortMultipartUpload|cleanup: warning", 0},
@@ -105,7 +105,7 @@ func TestCheckNamesTheFix(t *testing.T) {
 				}
 				found := examine(t, t.Context(), b, "amazon")
 				for want := range strings.SplitSeq(c.want, "|") {
-					if !strings.Contains(found, want) || len(b.Keys()) != 1+c.keys {
+					if !strings.Contains(found, want) || len(b.Keys()) != 1+c.keys || c.denied == standin.Abort && strings.Contains(found, "FAILED") {
 						t.Errorf("the bucket has %q, and the findings are:\n%s", b.Keys(), found)
 					}
 				}

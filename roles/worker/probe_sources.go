@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/internal/ping"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
@@ -18,16 +19,11 @@ const sourceProbeWithin = 8 * time.Second
 func (w *Worker) probeSources(order *clusterpb.ProbeOrder) {
 	var all sync.WaitGroup
 	for _, m := range order.GetMounts() {
-		all.Go(func() { w.sources.health.noteProbe(m.GetMountId(), w.sources.probe(m, sourceProbeWithin, statTop)) })
+		all.Go(func() { w.sources.health.noteProbe(m.GetMountId(), w.sources.probe(m, sourceProbeWithin, ping.Check)) })
 	}
 	all.Wait()
 	w.sources.health.endRound(order.GetRound())
 	w.reports.reportNow()
-}
-
-func statTop(ctx context.Context, u ufs.UFS) error {
-	_, err := u.Stat(ctx, "")
-	return err
 }
 
 // probe sends a request to a source. It opens the source anew, so no cache answers and no counter moves.

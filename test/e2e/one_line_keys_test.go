@@ -95,7 +95,7 @@ func TestOneLineWithKeysThatAreRevoked(t *testing.T) {
 	}
 	_, err = both.WriteString("both")
 	must(t, errors.Join(err, both.Close())) // or the bucket would get the truncation alone
-	o.expect(o.command("status", "a"), 1, "the source refuses changes")
+	o.expect(o.command("status", "a"), 1, "the source refuses changes\n  remedy     PutObject was refused: grant s3:PutObject\n")
 
 	revoked.Store(false)
 	wait.Until(t, "writes work again", func() bool { return write("third") == nil })

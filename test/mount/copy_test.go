@@ -84,7 +84,7 @@ func TestCopiesStayInTheBucket(t *testing.T) {
 			}
 		}
 	}
-	if mode := b.Objects()["new"].Header.Get("X-Amz-Meta-Mode"); mode != "33152" {
+	if mode := b.Objects()["new"].Header.Get("X-Amz-Meta-Mode"); mode != "0100600" {
 		t.Errorf("the copy has the mode %s", mode)
 	}
 }

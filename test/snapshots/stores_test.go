@@ -98,12 +98,7 @@ func TestRealStores(t *testing.T) {
 		}
 		table += fmt.Sprintf("| %s | %s | %s |\n", store.name, strings.Join(by[proof.Warning], "<br>"), cmp.Or(strings.Join(by[proof.Failed], ", "), "none"))
 	}
-	const page, begin, end = "../../docs/reference/buckets.md", "<!-- stores -->\n", "<!-- end of stores -->"
-	text, err := os.ReadFile(page)
-	must(t, err)
-	before, rest, _ := strings.Cut(string(text), begin)
-	_, after, _ := strings.Cut(rest, end)
-	must(t, os.WriteFile(page, []byte(before+begin+table+end+after), 0o644))
+	t.Logf("docs/reference/buckets.md sums up these findings:\n%s", table)
 }
 
 func check(t *testing.T, uri string, options map[string]string, flags ...string) []proof.Finding {

@@ -13,6 +13,7 @@ import (
 const (
 	copySource   = "X-Amz-Copy-Source"
 	storageClass = "X-Amz-Storage-Class"
+	contentHost  = "content.invalid"
 )
 
 // shown reports whether a HEAD repeats a header of the request that made the object.
@@ -29,12 +30,17 @@ func (b *Bucket) get(w http.ResponseWriter, r Request) *Refusal {
 	switch {
 	case o == nil:
 		return &Refusal{http.StatusNotFound, "NoSuchKey"}
+	case b.rules.Redirects && r.Op == Get && r.URL.Host != contentHost:
+		http.Redirect(w, r.Request, "http://"+contentHost+r.URL.EscapedPath(), http.StatusFound)
+		return nil
+	case r.URL.Host == contentHost && r.Header.Get("Authorization")+r.Header.Get("If-Match") != "":
+		return &Refusal{http.StatusBadRequest, "InvalidArgument"}
 	case !matches(o, r.Header.Get("If-Match")):
 		return &Refusal{http.StatusPreconditionFailed, "PreconditionFailed"}
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	for name, values := range o.Header {
-		if shown(name) {
+		if shown(name) && !(b.rules.NoMetadata && strings.HasPrefix(name, "X-Amz-Meta-")) {
 			w.Header()[name] = values
 		}
 	}

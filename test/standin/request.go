@@ -114,6 +114,9 @@ func (b *Bucket) refusal(r Request) *Refusal {
 	if r.Op != List && b.rules.LongestKey > 0 && len(r.Key) > b.rules.LongestKey {
 		return &Refusal{http.StatusBadRequest, "KeyTooLongError"}
 	}
+	if r.Op != List && b.rules.NoMarkers && strings.HasSuffix(r.Key, "/") {
+		return &Refusal{http.StatusBadRequest, "InvalidArgument"}
+	}
 	if b.Refuse != nil {
 		return b.Refuse(r)
 	}

@@ -24,6 +24,10 @@ type Rules struct {
 	NoBatchDelete   bool
 	NoListV2        bool
 	LongestKey      int
+
+	NoMetadata bool // and an ETag depends on the bytes alone
+	NoMarkers  bool // a key that ends in a slash is refused
+	Redirects  bool // a read is sent to another host, which takes no credentials and no conditions
 }
 
 // Stores returns the rules for each profile. The sources are those that object.Profiles names.
@@ -34,6 +38,7 @@ func Stores() []Rules {
 		{Name: "oss", Forbid: true, LongestKey: 1023},
 		{Name: "google", WriteInterval: time.Second, NoPartCopies: true, NoBatchDelete: true, LongestKey: 1024},
 		{Name: "r2", Conditions: true, WriteInterval: time.Second, EqualParts: true, PlainPartCopies: true, LongestKey: 1024},
+		{Name: "hub", Conditions: true, NoPartCopies: true, NoMetadata: true, NoMarkers: true, Redirects: true, LongestKey: 1024},
 		{Name: "generic", LongestKey: 1024},
 	}
 }

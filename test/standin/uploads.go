@@ -119,7 +119,9 @@ func (b *Bucket) complete(w http.ResponseWriter, r Request, u *upload, body []by
 		data = append(data, part.Data...)
 	}
 	o := newObject(data, u.header)
-	o.ETag = fmt.Sprintf("%s-%d", o.ETag, len(wanted.Part))
+	if !b.rules.NoMetadata {
+		o.ETag = fmt.Sprintf("%s-%d", o.ETag, len(wanted.Part))
+	}
 	b.write(u.key, o)
 	writeXML(w, "CompleteMultipartUploadResult", struct{ Bucket, ETag string }{"bucket", quoted(o.ETag)})
 	return nil

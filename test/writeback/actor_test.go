@@ -68,7 +68,7 @@ func (a *actor) pause() {
 func (a *actor) step(in *area) {
 	file, dir := a.existing(in, content.isFile), a.existing(in, isDir)
 	kinds := 100
-	if a.w.plan.Profile != "" { // whose stores keep links and attributes
+	if a.w.plan.keepsAttributes() {
 		kinds += 35
 	}
 	switch n := a.r.IntN(kinds); {

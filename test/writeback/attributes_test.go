@@ -8,6 +8,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/standin"
 	"goosefs/ufs"
 )
 
@@ -20,6 +21,9 @@ type attributes struct {
 }
 
 const labelName = "label"
+
+// keepsAttributes reports whether the store keeps links and attributes.
+func (p plan) keepsAttributes() bool { return p.Profile != "" && !standin.Store(p.Profile).NoMetadata }
 
 // link makes a symbolic link: under a free name, or in the place of a file, as ln -sf does.
 func (a *actor) link(in *area, over string) {
@@ -84,7 +88,7 @@ func (w *world) compareNewCluster() {
 	time.Sleep(time.Minute) // for listings that lag
 	first := w.actors[0]
 	unstored, err := first.fs.Unstored(first.ctx, "/")
-	if err != nil || unstored.Links > 0 || unstored.Attributes > 0 && !w.refused && !w.plan.Outsider {
+	if err != nil || unstored.Links > 0 || unstored.Attributes > 0 && w.plan.keepsAttributes() && !w.refused && !w.plan.Outsider {
 		w.fail("the store lacks %v: %v", unstored, err)
 	}
 	cluster := rolestest.Start(w.t, rolestest.Options{
@@ -102,7 +106,7 @@ func (w *world) compareNewCluster() {
 		if err := second.compare(in, client.StatOptions{}); err != nil {
 			w.fail("in the new cluster %v", err)
 		}
-		if in.exact && !w.refused {
+		if in.exact && !w.refused && w.plan.keepsAttributes() {
 			w.compareAttributes(in, first, second)
 		}
 	}

@@ -54,13 +54,29 @@ func (v *vendor) Put(name string, data []byte) {
 	v.bucket.Put(name, data)
 }
 
-func (v *vendor) MakeDir(name string) { v.bucket.Put(name+"/", nil) }
+func (v *vendor) MakeDir(name string) { v.bucket.Put(name+v.markerSuffix(), nil) }
 func (v *vendor) Delete(name string)  { v.bucket.Delete(name) }
 func (v *vendor) Uploads() int        { return v.bucket.Uploads() }
 
+// markerSuffix follows the name of a directory in the key of its marker.
+func (v *vendor) markerSuffix() string {
+	if standin.Store(v.w.plan.Profile).NoMarkers {
+		return "_$folder$"
+	}
+	return "/"
+}
+
+// usualKey gives a marker the key that it has in other stores.
+func (v *vendor) usualKey(key string) string {
+	if dir, marker := strings.CutSuffix(key, v.markerSuffix()); marker {
+		return dir + "/"
+	}
+	return key
+}
+
 // isLink reports whether s3fs would take an object for a symbolic link.
 func isLink(o *standin.Object) bool {
-	mode, err := strconv.Atoi(o.Header.Get("X-Amz-Meta-Mode"))
+	mode, err := strconv.ParseInt(o.Header.Get("X-Amz-Meta-Mode"), 0, 32)
 	return err == nil && mode&syscall.S_IFMT == syscall.S_IFLNK
 }
 
@@ -68,14 +84,14 @@ func isLink(o *standin.Object) bool {
 func (v *vendor) look() tree {
 	w, t, objects := v.w, tree{}, v.bucket.Objects()
 	for key := range objects {
-		for dir := ufs.Parent(key); dir != ""; dir = ufs.Parent(dir) {
+		for dir := ufs.Parent(v.usualKey(key)); dir != ""; dir = ufs.Parent(dir) {
 			if !strings.HasPrefix(ufs.Base(dir), ".goosefs-attrs-") {
 				t[dir] = directory
 			}
 		}
 	}
 	for key, o := range objects {
-		if strings.HasSuffix(key, "/") {
+		if strings.HasSuffix(v.usualKey(key), "/") {
 			continue
 		}
 		if _, known := v.contents[o]; !known {
@@ -99,7 +115,7 @@ func (v *vendor) look() tree {
 }
 
 func (v *vendor) refuse(r standin.Request) *standin.Refusal {
-	needs, name := toWrite, strings.TrimSuffix(r.Key, "/")
+	needs, name := toWrite, strings.TrimSuffix(v.usualKey(r.Key), "/")
 	switch r.Op {
 	case standin.List, standin.Get, standin.Head:
 		return nil

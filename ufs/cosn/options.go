@@ -45,7 +45,7 @@ func Options() options.Table {
 		{Name: encryption, Meaning: "SSE-COS for new files; without it the bucket decides"},
 		{Name: storageClass, Meaning: "storage class of new files"},
 		{Name: partSize, Default: "8MB", Meaning: "length of an upload's parts, from 1MB"},
-		{Name: uploads, Meaning: "the most parts of one file that are uploaded in parallel; by default the link decides"},
+		{Name: uploads, Meaning: "the most parts of one file that are uploaded in parallel; by default as many as the network carries"},
 		{Name: cleanAge, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
 	}, limit.Options("", connections), object.AttributeOptions(), foreign(), refused())
 }

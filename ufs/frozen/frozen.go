@@ -118,7 +118,7 @@ func (u *UFS) info() ufs.Info {
 func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 	switch {
 	case ctx.Err() != nil:
-		return ufs.Info{}, ufs.Ended("stat", u.uri+"/"+name, ctx.Err())
+		return ufs.Info{}, ufs.Ended("stat", u.uri+"/"+name, context.Cause(ctx))
 	case name == "":
 		return ufs.Info{Dir: true, Mode: 0o555}, nil
 	case u.state == "":

@@ -58,7 +58,7 @@ func (u *UFS) explain(ctx context.Context, op, name string, err error) error {
 		return nil
 	}
 	if ctx.Err() != nil {
-		return ufs.Ended(op, u.uri(name), ctx.Err())
+		return ufs.Ended(op, u.uri(name), context.Cause(ctx))
 	}
 	var known *ufs.Reason
 	if errors.As(err, &known) {

@@ -32,7 +32,7 @@ func parsePlace(uri string) (place, error) {
 	case owner == "models" || owner == "datasets" || owner == "spaces":
 		return place{}, invalid("the repository lacks its owner; " + form)
 	case owner == "buckets":
-		return place{}, invalid("buckets of the hub are not supported, since they have no commits; " + form)
+		return place{}, invalid("a bucket of the hub is no repository; " + form)
 	default:
 		p.kind = "models"
 	}

@@ -109,21 +109,22 @@ func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, 
 
 // listMarks asks the store for the marker and the marks of a directory.
 func (u *UFS) listMarks(ctx context.Context, dir string) (marking, error) {
-	_, _, err := u.firstPage(ctx, dir, marksPage)
+	_, _, err := u.firstPage(ctx, dir, query{most: marksPage})
 	return u.markings.update(u.folder(dir), nil), err
 }
 
 // firstPage returns the first entries of a directory, and learns its marks. That takes a second request if they come later.
-func (u *UFS) firstPage(ctx context.Context, dir string, most int) (keys []store.Object, more bool, err error) {
+func (u *UFS) firstPage(ctx context.Context, dir string, q query) (keys []store.Object, more bool, err error) {
 	const op = "stat"
 	folder, scan := u.folder(dir), &markScan{u: u, began: time.Now()}
-	if keys, _, more, err = u.page(ctx, op, dir, query{prefix: folder, most: most}); err != nil {
-		return nil, false, err
+	q.prefix = folder
+	if keys, _, more, err = u.page(ctx, op, dir, q); err != nil || more && len(keys) == 0 {
+		return nil, more, err
 	}
 	u.broken.Or(uint32(new(sequence).add(keys)))
 	var marks []store.Object
 	passed := slices.ContainsFunc(keys, func(o store.Object) bool { return o.Key > folder+markPrefix+"~" })
-	if more && (!passed || u.keeps(byKey|byTree) == 0) {
+	if _, unmarked := u.store.(store.MetadataLister); more && !unmarked && (!passed || u.keeps(byKey|byTree) == 0) {
 		if marks, _, _, err = u.page(ctx, op, dir, query{prefix: folder + markPrefix}); err != nil {
 			return nil, false, err
 		}

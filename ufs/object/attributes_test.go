@@ -76,7 +76,7 @@ func linkTo(target string) ufs.Attributes {
 
 func TestAnotherMountReadsAttributes(t *testing.T) {
 	t.Parallel()
-	for _, profile := range Profiles() {
+	for _, profile := range slices.DeleteFunc(Profiles(), func(p Profile) bool { return p.Hub }) {
 		t.Run(profile.Name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

@@ -41,6 +41,8 @@ func (o *Options) ReadAttributeOptions(v options.Values) error {
 	return err
 }
 
+func (u *UFS) notation() s3fs.Notation { return s3fs.Notation{RFC3339: u.opt.RFC3339Times} }
+
 // KeepsAttributes implements [ufs.AttributeKeeper].
 func (u *UFS) KeepsAttributes() bool { return !u.opt.NoAttributes }
 
@@ -113,17 +115,17 @@ func (u *UFS) PutDirWith(ctx context.Context, name string, a ufs.Attributes) (uf
 	if err != nil {
 		return ufs.Info{}, err
 	}
-	metadata := s3fs.Encode(a, true)
+	metadata := u.notation().Encode(a, true)
 	metadata[madeKey] = "true"
-	return u.putMarkerWith(ctx, name, metadata)
+	return u.putMarkerWith(ctx, name, store.Object{Metadata: metadata})
 }
 
 // putMarkerWith puts a marker that has attributes.
-func (u *UFS) putMarkerWith(ctx context.Context, name string, metadata map[string]string) (ufs.Info, error) {
+func (u *UFS) putMarkerWith(ctx context.Context, name string, like store.Object) (ufs.Info, error) {
 	if err := u.markParent(ctx, name, u.clock.now(), false); err != nil {
 		return ufs.Info{}, err
 	}
-	made, err := u.putMarker(ctx, name, metadata)
+	made, err := u.putMarker(ctx, name, like)
 	if err == nil && !u.markerMetadata.seen.Load() {
 		var o store.Object
 		if o, _, err = u.readMarker(ctx, name); o.Key != "" {
@@ -148,9 +150,9 @@ func (u *UFS) copyMarker(ctx context.Context, from, to string, taken bool) error
 	}
 	var err error
 	if s3fs.Decode(source.Metadata) != nil {
-		_, err = u.putMarkerWith(ctx, to, source.Metadata)
+		_, err = u.putMarkerWith(ctx, to, source)
 	} else if !taken {
-		_, err = u.putMarker(ctx, to, source.Metadata)
+		_, err = u.putMarker(ctx, to, source)
 	}
 	return err
 }
@@ -159,7 +161,8 @@ func (u *UFS) copyMarker(ctx context.Context, from, to string, taken bool) error
 func (u *UFS) dropAttributes(ctx context.Context, dir string) error {
 	marker, _, err := u.readMarker(ctx, dir)
 	if err == nil && s3fs.Decode(marker.Metadata) != nil {
-		_, err = u.putMarker(ctx, dir, s3fs.Update(marker.Metadata, ufs.Attributes{}, true))
+		marker.Metadata = u.notation().Update(marker.Metadata, ufs.Attributes{}, true)
+		_, err = u.putMarker(ctx, dir, marker)
 	}
 	return err
 }
@@ -197,7 +200,7 @@ func (u *UFS) UpdateAttributes(ctx context.Context, file ufs.Object, update func
 		return info, u.failed(op, file.Name, syscall.ESTALE, "the object changed")
 	}
 	wanted, now := old, old
-	if wanted.Metadata = s3fs.Update(old.Metadata, a, false); sizeOf(wanted.Metadata)-len(old.Metadata[wasKey]) > mostMetadata-roomForWas {
+	if wanted.Metadata = u.notation().Update(old.Metadata, a, false); sizeOf(wanted.Metadata)-len(old.Metadata[wasKey]) > mostMetadata-roomForWas {
 		return info, u.failed(op, file.Name, syscall.EINVAL, "the object's metadata has no room for the attributes")
 	}
 	if !sameAttributes(old.Metadata, wanted.Metadata) {
@@ -244,7 +247,7 @@ func (u *UFS) replaceMarker(ctx context.Context, op, name string, update func(uf
 	if err == nil && !there {
 		there, err = u.holdsKeys(ctx, op, name, u.folder(name))
 	}
-	metadata := s3fs.Update(old.Metadata, update(storedAttributes(old)), true)
+	metadata := u.notation().Update(old.Metadata, update(storedAttributes(old)), true)
 	switch {
 	case err != nil:
 		return ufs.Info{}, err
@@ -255,7 +258,7 @@ func (u *UFS) replaceMarker(ctx context.Context, op, name string, update func(uf
 	case old.Key != "" && sameAttributes(old.Metadata, metadata):
 		return ufs.Info{Name: ufs.Base(name), Dir: true, Described: old.LastModified}, nil
 	}
-	info, err := u.putMarkerWith(ctx, name, metadata)
+	info, err := u.putMarkerWith(ctx, name, store.Object{Key: old.Key, Metadata: metadata})
 	if err == nil && info.Described.IsZero() {
 		err = u.failed(op, name, syscall.EOPNOTSUPP, "the store keeps no metadata of directories")
 	}

@@ -2,7 +2,10 @@ package object
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,34 +17,60 @@ import (
 )
 
 // Amazon dates an object of several parts by the start of its upload, so the past would show it too early. Its metadata is fixed at that
-// start, too. So where a version has got such a time, the time of its completion goes into a tag, which costs no key and expires with it.
-// A copy inherits the tag, which is then older than the copy, and says nothing.
+// start, too. So where a version has got such a time, the time of its completion goes into the name of a hidden empty key beside it, which
+// is deleted at once. That completion note stays among the old versions for as long as the bucket keeps a past, needs no further right, and
+// leaves the object alone.
+//
+// Release 0.6 put the time into a tag, for which every later copy of the object needs two more rights. Such tags are still read.
+const (
+	completionPrefix = ".goosefs-done-"
+	completedTag     = "goosefs-completed" // seconds since 1970, by the store's clock
+)
 
-// completedTag holds seconds since 1970, by the store's clock.
-const completedTag = "goosefs-completed"
+// completionsOf returns what the names of the completion notes of a file begin with. A note goes on with its version and its time.
+func completionsOf(name string) string {
+	return path.Join(ufs.Parent(name), completionPrefix+shortHash(ufs.Base(name)))
+}
 
-// noteCompletion tags a version that an upload has just made, if it needs that. A failure only costs the past its precision.
+func shortHash(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
+
+// completionOf returns what the key of a version's note begins with.
+func completionOf(key, versionID string) string {
+	return strings.TrimSuffix(key, ufs.Base(key)) + completionsOf(ufs.Base(key)) + "-" + shortHash(versionID)
+}
+
+// parseCompletion splits the key of a note into its [completionOf] and its time.
+func parseCompletion(key string) (of string, at time.Time, ok bool) {
+	if base := ufs.Base(key); !strings.HasPrefix(base, completionPrefix) || !ufs.IsStaged(base) {
+		return "", at, false
+	}
+	cut := strings.LastIndexByte(key, '-')
+	seconds, err := strconv.ParseInt(strings.TrimSuffix(key[cut+1:], path.Ext(key)), 10, 64)
+	return key[:cut], time.Unix(seconds, 0), err == nil
+}
+
+// noteCompletion notes the end of the upload that has just made a version, if that needs it. A failure only costs the past its precision.
 func (u *UFS) noteCompletion(ctx context.Context, op, name string, made store.Object) {
-	tagger, able := u.store.(store.Tagger)
-	if !able || made.VersionID == "" || made.VersionID == nullID || !madeOfParts(made.ETag) {
+	if made.VersionID == "" || made.VersionID == nullID || !madeOfParts(made.ETag) || u.notesStay.Load() {
 		return
 	}
-	err := u.do(ctx, op, name, func(ctx context.Context) error {
-		o, err := u.store.Head(ctx, u.key(name), made.VersionID)
-		if err != nil || made.LastModified.Sub(o.LastModified) <= time.Second {
-			return err
-		}
-		tags := map[string]string{}
-		if o.Tagged {
-			if tags, err = tagger.Tags(ctx, u.key(name), made.VersionID); err != nil {
-				return err
-			}
-		}
-		tags[completedTag] = strconv.FormatInt(made.LastModified.Unix(), 10)
-		return tagger.SetTags(ctx, u.key(name), made.VersionID, tags)
+	o, err := u.head(ctx, op, name)
+	if err != nil || o.VersionID != made.VersionID || made.LastModified.Sub(o.LastModified) <= time.Second {
+		return
+	}
+	note := fmt.Sprintf("%s-%d%s", completionOf(name, made.VersionID), made.LastModified.Unix(), path.Ext(ufs.Staged(name, 0)))
+	err = u.do(ctx, op, note, func(ctx context.Context) error {
+		_, err := u.store.Put(ctx, u.key(note), withMD5(nil), store.Properties{}, store.Condition{})
+		return err
 	})
+	if !ufs.Refused(err) { // also after an answer that was lost
+		removal := u.remove(context.WithoutCancel(ctx), op, note)
+		if u.notesStay.Store(ufs.Refused(removal)); err == nil {
+			err = removal
+		}
+	}
 	if err != nil {
-		u.warn("cannot tag a large file with the end of its upload: --at may show it too early; that needs the right s3:PutObjectVersionTagging", "bucket", u.opt.Bucket, "err", err)
+		u.warn("cannot note the end of a large file's upload: --at may show such files too early", "bucket", u.opt.Bucket, "err", err)
 	}
 }
 
@@ -58,7 +87,18 @@ func userTags(tags map[string]string) map[string]string {
 	return tags
 }
 
-// dropUnfinished replaces each version of the past whose upload was completed after the instant with the one before it.
+// hasOnlyOwnTag reports whether a version is known to have the tag of release 0.6, and no other.
+func (u *UFS) hasOnlyOwnTag(ctx context.Context, key, versionID string) bool {
+	tagger, able := u.store.(store.Tagger)
+	if !able || versionID == "" {
+		return false
+	}
+	tags, err := tagger.Tags(ctx, key, versionID)
+	return err == nil && len(tags) == 1 && tags[completedTag] != ""
+}
+
+// dropUnfinished replaces each version of the past whose upload was completed after the instant with the one before it. The past must
+// have been given the completion notes.
 func (u *UFS) dropUnfinished(ctx context.Context, then past) error {
 	var mu sync.Mutex
 	doubtful := maps.Clone(then.keys)
@@ -66,7 +106,7 @@ func (u *UFS) dropUnfinished(ctx context.Context, then past) error {
 	return inParallel(ctx, u, slices.Collect(maps.Keys(doubtful)), func(ctx context.Context, key string) error {
 		name, k, unfinished := strings.TrimPrefix(key, u.prefix), doubtful[key], map[string]bool{}
 		for k.exists() && madeOfParts(k.etag) {
-			if completed, err := u.completedAt(ctx, name, k.id); err != nil {
+			if completed, err := u.completedAt(ctx, then, name, k.id); err != nil {
 				return err
 			} else if !completed.After(then.at) {
 				break
@@ -91,11 +131,11 @@ func (u *UFS) dropUnfinished(ctx context.Context, then past) error {
 	})
 }
 
-// completedAt returns the time in the tag of a version; zero if it has none, or the store does not show it.
-func (u *UFS) completedAt(ctx context.Context, name, versionID string) (time.Time, error) {
+// completedAt returns the time in the note or the tag of a version; zero if it has none, or the store does not show it.
+func (u *UFS) completedAt(ctx context.Context, then past, name, versionID string) (time.Time, error) {
 	tagger, able := u.store.(store.Tagger)
-	if !able {
-		return time.Time{}, nil
+	if at, noted := then.completed[completionOf(u.key(name), versionID)]; noted || !able {
+		return at, nil
 	}
 	var tags map[string]string
 	err := u.do(ctx, "stat", name, func(ctx context.Context) (err error) {

@@ -20,9 +20,15 @@ func was(o store.Object, v ufs.Version) bool {
 	return v != "" && slices.Contains(strings.Split(o.Metadata[wasKey], "|"), string(v))
 }
 
-// copyWhole is the one request that copies an object: a version of it, or with an empty id the current one.
+// copyWhole copies an object in one step: a version of it, or with an empty id the current one.
 func (u *UFS) copyWhole(ctx context.Context, from, versionID, to string, o store.Object, cond store.Condition) (store.Object, error) {
-	made, err := u.store.Copy(ctx, store.Ref{Key: u.key(from), VersionID: versionID, ETag: o.ETag}, u.key(to), u.copyOf(o, to), cond)
+	source, p := store.Ref{Key: u.key(from), VersionID: versionID, ETag: o.ETag}, u.copyOf(o, to)
+	p.Origin.VersionID = versionID
+	made, err := u.store.Copy(ctx, source, u.key(to), p, cond)
+	if len(store.Details(err).Denied.Tagged) > 0 && u.hasOnlyOwnTag(ctx, source.Key, o.VersionID) {
+		p.Tags = map[string]string{}
+		made, err = u.store.Copy(ctx, source, u.key(to), p, cond)
+	}
 	made.Size = o.Size
 	return made, err
 }

@@ -47,7 +47,7 @@ func typeOf(name string) string {
 // like describes an object as another one is described, but for the metadata.
 func (u *UFS) like(o store.Object, name, token string) store.Properties {
 	options := u.put(token)
-	options.Content, options.Encryption = o.Content, o.Encryption
+	options.Content, options.Encryption, options.Origin.Key = o.Content, o.Encryption, o.Key
 	options.Content.Encoding = ""                                                 // it depends on the bytes
 	if cmp.Or(o.Content.Type, untyped) == untyped && o.Metadata[tokenKey] != "" { // ours, such as a temporary file that gets its real name
 		options.Content.Type = typeOf(name)
@@ -65,10 +65,10 @@ func (u *UFS) nextVersion(old *store.Object, name string, d ufs.Draft, start []b
 		options = u.like(*old, name, d.Token)
 	}
 	if d.Attributes != nil {
-		maps.Copy(options.Metadata, s3fs.Encode(*d.Attributes, false))
+		maps.Copy(options.Metadata, u.notation().Encode(*d.Attributes, false))
 	}
 	if d.Headers != nil {
-		return withHeaders(options, *d.Headers)
+		return u.withHeaders(options, *d.Headers)
 	}
 	if old == nil {
 		return options
@@ -104,6 +104,9 @@ func ofOneVersion(key string) bool {
 func (u *UFS) copyOf(o store.Object, name string) store.Properties {
 	options := u.like(o, name, "")
 	options.Content.Encoding = o.Content.Encoding
+	if o.Metadata[tokenKey] != "" { // release 0.6 had one notation for all stores
+		o.Metadata = u.timeInOwnNotation(o.Metadata)
+	}
 	room := mostMetadata - len(wasKey)
 	for key, value := range o.Metadata {
 		if key != wasKey {
@@ -122,6 +125,14 @@ func (u *UFS) copyOf(o store.Object, name string) store.Properties {
 		options.Metadata[wasKey] = strings.Join(versions, "|")
 	}
 	return options
+}
+
+// timeInOwnNotation converts a time in seconds if the store's programs want a date. Any other metadata stays as it is.
+func (u *UFS) timeInOwnNotation(metadata map[string]string) map[string]string {
+	if !u.opt.RFC3339Times {
+		return metadata
+	}
+	return u.notation().Convert(metadata)
 }
 
 func sizeOf(metadata map[string]string) (n int) {

@@ -68,6 +68,9 @@ func (u *UFS) existedDuring(ctx context.Context, name string, from, to time.Time
 		then.add(o)
 		deleted = deleted || o.IsDeleteMarker && o.LastModified.After(from) && !o.LastModified.After(to)
 	})
+	if err == nil && madeOfParts(then.keys[key].etag) {
+		err = u.eachVersion(ctx, name, u.key(completionsOf(name)), then.add)
+	}
 	if err == nil {
 		err = u.dropUnfinished(ctx, then)
 	}

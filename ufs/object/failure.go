@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"strings"
 
 	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/internal/rights"
 	"goosefs/ufs/internal/store"
 )
 
@@ -42,7 +44,17 @@ func (u *UFS) explain(ctx context.Context, op, name string, err error) error {
 	}
 	var reason *ufs.Reason
 	if errors.As(err, &reason) {
+		if denied := store.Details(err).Denied; denied.Name != "" {
+			reason = new(*reason)
+			reason.Text = u.rights().Advice(denied).AppendTo(reason.Text)
+		}
 		return &fs.PathError{Op: op, Path: path, Err: reason}
 	}
 	return &fs.PathError{Op: op, Path: path, Err: store.Unanswered(err)}
+}
+
+// rights returns what the store's maker calls them.
+func (u *UFS) rights() rights.Names {
+	scheme, _, _ := strings.Cut(strings.ToLower(u.opt.URI), "://")
+	return rights.Of(scheme)
 }

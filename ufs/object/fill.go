@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -153,7 +154,9 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 		info, err = u.Landed(ctx, d, receipt)
 	default:
 		var o store.Object
-		o, err = u.completeOver(ctx, op, ufs.Object{Name: name, Version: d.Over}, n.Upload, n.parts(), n.Length, func(o store.Object) bool { return made(o, d, n) })
+		o, err = u.completeOver(ctx, op, ufs.Object{Name: name, Version: d.Over}, n.Upload, n.parts(), n.Length, func(ctx context.Context, o store.Object) (bool, error) {
+			return u.uploaded(ctx, op, o, d, n)
+		})
 		info = u.written(name, o, d)
 		if n.Uneven && errors.Is(err, errPartsRefused) {
 			u.equalParts.Store(true)
@@ -173,7 +176,7 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 //
 // A store that was interrupted during a completion may answer its repetition with success although it has made no object (MinIO). So such an
 // answer is not believed before the object has been seen. [ufs.Changer.Landed] does that for a caller that repeats the whole call.
-func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id string, parts []store.Part, size int64, ours func(store.Object) bool) (o store.Object, err error) {
+func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id string, parts []store.Part, size int64, ours func(context.Context, store.Object) (bool, error)) (o store.Object, err error) {
 	used, spoiled, requests := false, false, 0
 	o, err = u.apply(ctx, change{
 		op: op, name: to.Name, over: to.Version, request: completing,
@@ -185,7 +188,7 @@ func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id str
 			}
 			return made, err
 		},
-		ours: func(_ context.Context, o store.Object) (bool, error) { return ours(o), nil },
+		ours: ours,
 	})
 	if err == nil && used && requests > 1 {
 		err = u.wantCompleted(ctx, op, to.Name, ours)
@@ -201,9 +204,13 @@ func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id str
 }
 
 // wantCompleted is ENOENT unless a name has the object of a completion.
-func (u *UFS) wantCompleted(ctx context.Context, op, name string, ours func(store.Object) bool) error {
+func (u *UFS) wantCompleted(ctx context.Context, op, name string, ours func(context.Context, store.Object) (bool, error)) error {
 	o, err := u.head(ctx, op, name)
-	if err == nil && !ours(o) || ufs.Errno(err) == syscall.ENOENT {
+	found := false
+	if err == nil {
+		found, err = ours(ctx, o)
+	}
+	if err == nil && !found || ufs.Errno(err) == syscall.ENOENT {
 		err = u.failed(op, name, syscall.ENOENT, "the store has confirmed the upload, and does not have its object")
 		u.noteWrite(name, "", syscall.ECANCELED) // what was noted of the answer is not known
 	}
@@ -228,6 +235,19 @@ func made(o store.Object, d ufs.Draft, n note) bool {
 	return (hasToken(o, d.Token) || hasToken(o, n.Token)) && (n.Length < 0 || o.Size == n.Length)
 }
 
+// uploaded is [made], also for a store that keeps no token.
+func (u *UFS) uploaded(ctx context.Context, op string, o store.Object, d ufs.Draft, n note) (is bool, err error) {
+	matcher, tokenless := u.store.(store.PartMatcher)
+	if !tokenless || o.Size != n.Length || u.is(o, d.Over) {
+		return made(o, d, n), nil
+	}
+	err = u.doLong(ctx, op, d.Name, func(ctx context.Context) (err error) {
+		is, err = matcher.IsMadeOf(ctx, o, n.parts())
+		return err
+	})
+	return is, err
+}
+
 // Landed implements [ufs.Changer].
 func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info, error) {
 	const op = "stat"
@@ -243,8 +263,8 @@ func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info
 	if err != nil {
 		return ufs.Info{}, err
 	}
-	if !made(o, d, n) {
-		return ufs.Info{}, u.failed(op, name, syscall.ENOENT, "the object is of another write")
+	if is, err := u.uploaded(ctx, op, o, d, n); !is || err != nil {
+		return ufs.Info{}, cmp.Or(err, u.failed(op, name, syscall.ENOENT, "the object is of another write"))
 	}
 	if d.Attributes != nil && u.ListsLate() {
 		err = u.markParent(ctx, name, o.LastModified.Unix(), false)

@@ -2,11 +2,9 @@ package object
 
 import (
 	"context"
-	"errors"
 	"io"
 	"slices"
 	"strings"
-	"syscall"
 
 	"goosefs/internal/link"
 	"goosefs/ufs"
@@ -118,16 +116,7 @@ func (u *UFS) CheckReadByID(ctx context.Context, o ufs.Object) error {
 	case strings.Contains(err.Error(), store.Archived): // so the id was understood
 		return nil
 	}
-	return u.explainVersionDenied(o.Name, err)
-}
-
-// explainVersionDenied names the right that a read by id needs, if the store has denied it. Usual read-only policies lack that right.
-func (u *UFS) explainVersionDenied(name string, err error) error {
-	reason, ok := errors.AsType[*ufs.Reason](err)
-	if !ok || reason.Errno != syscall.EACCES || reason.Source || reason.Text == store.Archived {
-		return err
-	}
-	return u.failed("open", name, syscall.EACCES, reason.Text+"; reading a version needs the right s3:GetObjectVersion")
+	return err
 }
 
 // matcher compares a listing with files, which are sorted by name.

@@ -9,9 +9,9 @@ import (
 )
 
 // Hadoop's older clients and Amazon's EMR mark a directory "d" by an empty object "d_$folder$" beside it. Such a folder marker is shown
-// as its directory, and goes with it. None is ever made, but as a copy within a directory that is moved.
+// as its directory, and goes with it. goosefs makes one only where a store takes no other marker.
 
-const folderSuffix = "_$folder$"
+const folderSuffix = store.FolderSuffix
 
 // folderOf is the key of the directory that an object marks, without a slash; ok says whether it is a folder marker.
 func folderOf(o store.Object) (key string, ok bool) {

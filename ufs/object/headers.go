@@ -17,6 +17,8 @@ var _ ufs.HeaderKeeper = (*UFS)(nil)
 // keptKey is in the metadata of a marker that only keeps a directory from going with its last key.
 const keptKey = "Goosefs-Kept"
 
+const noTags = "the store has no tags"
+
 // metaPrefix begins the names of metadata in [ufs.Headers].
 const metaPrefix = "x-amz-meta-"
 
@@ -32,8 +34,8 @@ func contentFields(c *store.Content) map[string]*string {
 func isOwnKey(key string) bool { return strings.HasPrefix(strings.ToLower(key), "goosefs-") }
 
 // withHeaders describes an object as a client has put it. The token is left out if the client's metadata takes its room.
-func withHeaders(options store.Properties, h ufs.Headers) store.Properties {
-	options.Content, options.Tags = store.Content{}, h.Tags
+func (u *UFS) withHeaders(options store.Properties, h ufs.Headers) store.Properties {
+	options.Content, options.Tags, options.Origin = store.Content{}, h.Tags, store.Ref{}
 	for name, field := range contentFields(&options.Content) {
 		*field = h.Fields[name]
 	}
@@ -48,6 +50,7 @@ func withHeaders(options store.Properties, h ufs.Headers) store.Properties {
 	if size > mostMetadata {
 		delete(options.Metadata, tokenKey)
 	}
+	options.Metadata = u.timeInOwnNotation(options.Metadata)
 	return options
 }
 
@@ -62,6 +65,9 @@ func (u *UFS) Headers(ctx context.Context, file ufs.Object) (h ufs.Headers, err 
 		if *field != "" {
 			h.Fields[name] = *field
 		}
+	}
+	if u.opt.RFC3339Times {
+		o.Metadata = s3fs.Notation{}.Convert(o.Metadata) // clients of S3 expect seconds
 	}
 	for key, value := range o.Metadata {
 		if !isOwnKey(key) {
@@ -101,7 +107,7 @@ func (u *UFS) allTags(ctx context.Context, name string) (found map[string]string
 	}
 	tagger, ok := u.store.(store.Tagger)
 	if !ok {
-		return nil, u.failed(op, name, syscall.EOPNOTSUPP, "the store has no tags")
+		return nil, u.failed(op, name, syscall.EOPNOTSUPP, noTags)
 	}
 	err = u.do(ctx, op, name, func(ctx context.Context) (err error) {
 		found, err = tagger.Tags(ctx, u.key(name), "")
@@ -119,7 +125,7 @@ func (u *UFS) SetTags(ctx context.Context, file ufs.Object, wanted map[string]st
 	}
 	tagger, ok := u.store.(store.Tagger)
 	if !ok {
-		return u.failed(op, file.Name, syscall.EOPNOTSUPP, "the store has no tags")
+		return u.failed(op, file.Name, syscall.EOPNOTSUPP, noTags)
 	}
 	if err := tagger.CheckTags(wanted); err != nil {
 		return u.failed(op, file.Name, syscall.EINVAL, err.Error())
@@ -142,7 +148,7 @@ func (u *UFS) SetTags(ctx context.Context, file ufs.Object, wanted map[string]st
 
 // keepMarker puts a marker that [UFS.MarkerOf] does not count.
 func (u *UFS) keepMarker(ctx context.Context, dir string) error {
-	_, err := u.putMarker(ctx, dir, map[string]string{keptKey: "true"})
+	_, err := u.putMarker(ctx, dir, store.Object{Metadata: map[string]string{keptKey: "true"}})
 	return err
 }
 

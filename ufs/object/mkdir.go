@@ -27,19 +27,20 @@ func (u *UFS) Mkdir(ctx context.Context, name string, _ fs.FileMode) error {
 
 // mark puts the marker of a directory, or puts it again.
 func (u *UFS) mark(ctx context.Context, name string) error {
-	_, err := u.putMarker(ctx, name, nil)
+	_, err := u.putMarker(ctx, name, store.Object{})
 	return err
 }
 
 // directoryType is the content type by which s3fs knows the marker of a directory.
 const directoryType = "application/x-directory"
 
-// putMarker is mark with metadata. It returns the store's time.
-func (u *UFS) putMarker(ctx context.Context, name string, metadata map[string]string) (made time.Time, err error) {
+// putMarker is mark with the metadata of like, whose Key is that of the marker that it comes from, if any. It returns the store's time.
+func (u *UFS) putMarker(ctx context.Context, name string, like store.Object) (made time.Time, err error) {
 	if err := u.CheckName("mkdir", name+"/"); err != nil {
 		return made, err
 	}
-	options := u.put("")
+	options, metadata := u.put(""), like.Metadata
+	options.Origin.Key = like.Key
 	for key, value := range metadata {
 		options.Metadata[key], options.Content.Type = value, directoryType
 	}

@@ -72,19 +72,19 @@ func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, sour
 func (u *UFS) copyUnless(ctx context.Context, op, from string, to ufs.Object, source store.Object, copied func(store.Object) bool) (o store.Object, err error) {
 	inPlace := from == to.Name // which changes the attributes
 	inParts := inPlace && u.copyRenewsTime.lacked.Load()
-	ours := func(o store.Object) bool {
+	ours := func(_ context.Context, o store.Object) (bool, error) {
 		if inParts && o.ETag == source.ETag && !o.LastModified.After(source.LastModified) {
-			return false
+			return false, nil
 		}
 		link := s3fs.IsLink(source.Metadata)
-		return copied(o) && s3fs.IsLink(o.Metadata) == link && (!inPlace || sameAttributes(source.Metadata, o.Metadata))
+		return copied(o) && s3fs.IsLink(o.Metadata) == link && (!inPlace || sameAttributes(source.Metadata, o.Metadata)), nil
 	}
 	ch := change{
 		op: op, name: to.Name, over: to.Version, request: copying, testable: source.Size <= mostTested && !inPlace,
 		send: func(ctx context.Context, cond store.Condition, _ *store.Object) (store.Object, error) {
 			return u.copyWhole(ctx, from, "", to.Name, source, cond)
 		},
-		ours: func(_ context.Context, o store.Object) (bool, error) { return ours(o), nil },
+		ours: ours,
 		possible: func(ctx context.Context) error {
 			now, err := u.head(ctx, op, from)
 			if err == nil && now.ETag != source.ETag {

@@ -36,6 +36,9 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 	if err != nil {
 		return err
 	}
+	if err := u.checkObstacles(ctx, op, from, to); err != nil {
+		return err
+	}
 	check := func(ctx context.Context, p pair) error { return u.checkPair(ctx, op, from, to, p) }
 	pairs := &heldPairs{list: u.pairs(ctx, op, from, to, targetSide)}
 	count, err := u.eachPair(ctx, pairs.all, check, func(int) error { return step.Report(0) })
@@ -80,11 +83,39 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 	return err
 }
 
+// checkObstacles is nil unless the store shows that an object of a directory could not be removed, or its copy could not get its tags.
+func (u *UFS) checkObstacles(ctx context.Context, op, from, to string) error {
+	lister, able := u.store.(store.ObstacleLister)
+	if !able {
+		return nil
+	}
+	tested := false
+	for o, err := range u.entries(ctx, op, from, func(ctx context.Context, token string) (store.Page, error) {
+		return lister.ListObstacles(ctx, u.folder(from), token)
+	}) {
+		name := strings.TrimPrefix(o.Key, u.prefix)
+		if err == nil && o.Held != "" {
+			err = u.failed(op, name, syscall.EPERM, "it has "+o.Held+", so the store would not remove it")
+		}
+		if err == nil && !tested {
+			var tags map[string]string
+			if tags, err = u.allTags(ctx, name); err == nil {
+				tested, err = true, u.checkTags(ctx, op, to, tags)
+			}
+		}
+		if err != nil && ufs.Errno(err) != syscall.ENOENT {
+			return err
+		}
+	}
+	return nil
+}
+
 // checkPair is nil if the source of a pair can be copied, or has been.
 func (u *UFS) checkPair(ctx context.Context, op, from, to string, p pair) error {
+	if err := u.CheckName(op, to+"/"+p.rest); err != nil {
+		return err
+	}
 	switch {
-	case len(u.folder(to))+len(p.rest) > u.opt.LongestKey:
-		return u.CheckName(op, to+"/"+p.rest)
 	case p.marker() || ufs.IsStaged(ufs.Base(p.rest)):
 	case p.taken:
 		twins, err := u.proveTwins(ctx, op, from, to, p)

@@ -31,6 +31,7 @@ type UFS struct {
 	plainRemovals atomic.Bool // the store refused ETags in a removal
 	equalParts    atomic.Bool // the store refused parts of different sizes
 	unsummed      atomic.Bool // the store gave a copied part no CRC32C
+	notesStay     atomic.Bool // the store refused to delete a completion note
 	redates       atomic.Bool // the store changes the time of a version that is replaced
 
 	markerMetadata trait // the store keeps the metadata of a directory's marker
@@ -48,6 +49,7 @@ type UFS struct {
 	markings markings
 	marking  nameLocks // of directories that are getting a mark
 
+	tagging    acceptance // of tags with a new file
 	copies     ownCopies
 	partCopies chan struct{} // one for each goroutine that copies a part, of whichever object: a window holds no more
 
@@ -159,7 +161,7 @@ func (u *UFS) warn(kind string, args ...any) {
 	u.log.Log(context.Background(), level, kind, args...)
 }
 
-// Endpoint is the host, or host:port, of the store, wherever it was configured.
+// Endpoint is the host[:port][/path] of the store, wherever it was configured.
 func (u *UFS) Endpoint() string { return u.opt.Endpoint }
 
 // noteServer records what a response has revealed about the store.

@@ -59,7 +59,6 @@ func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n 
 		if current := r.open(); current == nil || ufs.Retryable(current) {
 			err = current
 		}
-		err = u.explainVersionDenied(name, err)
 	}
 	if errno := ufs.Errno(err); errno == syscall.ESTALE || want.id != "" && err != nil && !ufs.Retryable(err) {
 		// It may have been moved here, and have another version since.

@@ -5,9 +5,11 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"strings"
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/hubstore"
 	"goosefs/ufs/internal/s3store"
 	"goosefs/ufs/internal/store"
 	"goosefs/ufs/limit"
@@ -20,7 +22,7 @@ import (
 // Options are the settings of one mount. Zero values mean the defaults.
 type Options struct {
 	URI      string // what errors call the mount: scheme://bucket/prefix, without secrets
-	Endpoint string // host or host:port of the store, without the bucket
+	Endpoint string // host[:port][/path] of the store, without the bucket
 	Plain    bool   // http instead of https
 	Bucket   string
 	Prefix   string // of all keys, without slashes at its ends
@@ -49,7 +51,10 @@ type Options struct {
 	OpaqueMarkers    bool          // a listing cannot begin after a key, but only where a page has ended
 	UndatedDeletions bool          // the store keeps versions, but not when an object was deleted
 
-	NoAttributes bool // neither store nor read links, modes, times and extended attributes
+	NoAttributes  bool // neither store nor read links, modes, times and extended attributes
+	RFC3339Times  bool // write times as dates, which the programs of the store expect
+	ASCIIMetadata bool // the store refuses other bytes in headers
+	Hub           bool // the store is the gateway of the Hugging Face hub, which keeps no metadata
 
 	RequesterPays bool
 	Versioned     bool // pin reads by version id, and list versions to know them
@@ -113,9 +118,14 @@ func (o Options) backend() store.Backend {
 	if o.Backend != nil {
 		return o.Backend
 	}
-	return s3store.Config{
-		Endpoint: o.Endpoint, Bucket: o.Bucket, Region: o.Region, Plain: o.Plain, DualStack: o.DualStack, Lookup: o.Lookup,
+	host, base, _ := strings.Cut(o.Endpoint, "/")
+	s3 := s3store.Config{
+		Endpoint: host, Base: base, Bucket: o.Bucket, Region: o.Region, Plain: o.Plain, DualStack: o.DualStack, Lookup: o.Lookup,
 		Credentials: o.Credentials, Encryption: o.Encryption, ACL: o.ACL, NoKeys: o.NoKeys, RequesterPays: o.RequesterPays,
 		Dialect: o.Dialect, VersionHeader: o.VersionHeader, Generations: o.Generations, ListV1: o.ListV1, Forbids: o.Forbids,
 	}
+	if o.Hub {
+		return hubstore.Config{Config: s3}
+	}
+	return s3
 }

@@ -20,6 +20,7 @@ type query struct {
 	most   int    // in one page; 0: mostKeys
 
 	ahead      bool        // pages may be requested before they are wanted, and in several ranges
+	mayBeEmpty bool        // a page without keys is returned, too
 	confirm    bool        // a HEAD has to confirm each entry
 	correction *correction // nil: the listing has not begun
 
@@ -61,7 +62,7 @@ func (u *UFS) page(ctx context.Context, op, name string, q query) (found []store
 		} else if q.token == "" || repeated || q.seen.repeats(position{key: q.token}) {
 			return nil, q, false, u.failed(op, name, syscall.EIO, repeatedPage)
 		}
-		if len(found) > 0 {
+		if len(found) > 0 || q.mayBeEmpty {
 			return found, q, true, nil
 		}
 	}

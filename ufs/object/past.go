@@ -20,9 +20,13 @@ type past struct {
 	at   time.Time
 	keys map[string]pastKey
 	next map[string]listed // the first version after the instant, of tombstones and of markers without versions
+
+	completed map[string]time.Time // what completion notes say, by [completionOf]
 }
 
-func newPast(at time.Time) past { return past{at, map[string]pastKey{}, map[string]listed{}} }
+func newPast(at time.Time) past {
+	return past{at, map[string]pastKey{}, map[string]listed{}, map[string]time.Time{}}
+}
 
 func (p past) noteNext(key string, version listed) {
 	if other, known := p.next[key]; !known || version.modified.Before(other.modified) {
@@ -40,6 +44,10 @@ type pastKey struct {
 func (k pastKey) exists() bool { return k.key != "" && !k.deleted }
 
 func (p past) add(o store.Object) {
+	if of, at, is := parseCompletion(o.Key); is {
+		p.completed[of] = at
+		return
+	}
 	k := p.keys[o.Key]
 	later := o.LastModified.After(p.at)
 	if later && !o.IsDeleteMarker && (isTombstone(o.Key) || strings.HasSuffix(o.Key, "/") && o.VersionID == nullID) {
@@ -213,7 +221,7 @@ func (u *UFS) describeVersion(ctx context.Context, name string, version listed, 
 		o, _, err = u.readMarker(ctx, name)
 	}
 	if err != nil {
-		return false, u.explainVersionDenied(name, err)
+		return false, err
 	}
 	if e.Attributes = s3fs.Decode(o.Metadata); !e.Dir && s3fs.IsLink(o.Metadata) {
 		e.Attributes, err = u.readLink(ctx, name, *e)

@@ -67,42 +67,63 @@ func TestPastWithDatedDeletions(t *testing.T) {
 }
 
 // The store is like Amazon: the upload of the version "new" begins at second 10, which becomes its time, and is completed at second 20.
+// Release 0.6 has put that into a tag.
 func TestPastKnowsWhenOurUploadEnded(t *testing.T) {
-	var tags []byte
-	at := func(second int64) time.Time { return time.Unix(second, 0).UTC() }
-	u := mountStandIn(t, roundTripper(func(r *http.Request) (*http.Response, error) {
-		w, q := httptest.NewRecorder(), r.URL.Query()
-		w.Header().Set("X-Amz-Request-Id", "1")
-		w.Header().Set("Date", at(20).Format(http.TimeFormat))
-		switch {
-		case q.Has("uploadId"):
-			w.Header().Set("X-Amz-Version-Id", "new")
-			io.WriteString(w, "<CompleteMultipartUploadResult><Bucket>b</Bucket><ETag>e-2</ETag></CompleteMultipartUploadResult>")
-		case q.Has("tagging") && r.Method == http.MethodPut && q.Get("versionId") == "new":
-			tags, _ = io.ReadAll(r.Body)
-		case q.Has("tagging"):
-			w.Write(tags)
-		case q.Has("versioning"):
-			io.WriteString(w, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
-		case q.Has("versions"):
-			version := "<Version><Key>f</Key><VersionId>%s</VersionId><ETag>%s</ETag><IsLatest>%t</IsLatest><LastModified>%s</LastModified></Version>"
-			fmt.Fprintf(w, "<ListVersionsResult>"+version+version+"</ListVersionsResult>", "new", "e-2", true, at(10).Format(time.RFC3339), "old", "e", false, at(1).Format(time.RFC3339))
-		case q.Has("versionId"):
-			w.Header().Set("Last-Modified", at(10).Format(http.TimeFormat))
-		default:
-			w.WriteHeader(http.StatusNotFound)
+	for _, tagged := range []bool{false, true} {
+		at := func(second int64) time.Time { return time.Unix(second, 0).UTC() }
+		version := func(key, id, etag string, latest bool, second int64) string {
+			return fmt.Sprintf("<Version><Key>%s</Key><VersionId>%s</VersionId><ETag>%s</ETag><IsLatest>%t</IsLatest><LastModified>%s</LastModified></Version>",
+				key, id, etag, latest, at(second).Format(time.RFC3339))
 		}
-		return w.Result(), nil
-	}), "amazon")
-	_, err := u.completeOver(t.Context(), "complete", ufs.Object{Name: "f"}, "id", []store.Part{{Number: 1}}, 0, func(store.Object) bool { return false })
-	noError(t, err)
-	for second, want := range map[int64]string{9: "old", 15: "old", 20: "new"} {
-		entries, undated, err := u.ListAt(t.Context(), "", at(second))
-		if err != nil || len(undated) > 0 || len(entries) != 2 || !strings.Contains(string(entries[1].Version), want) {
-			t.Errorf("at second %d: %+v, %v, %v", second, entries, undated, err)
+		notes, current, completed := "", 0, tagged
+		u := mountStandIn(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+			w, q := httptest.NewRecorder(), r.URL.Query()
+			w.Header().Set("X-Amz-Request-Id", "1")
+			w.Header().Set("Date", at(20).Format(http.TimeFormat))
+			switch key := strings.TrimPrefix(r.URL.Path, "/bucket/"); {
+			case q.Has("uploadId"):
+				completed = true
+				w.Header().Set("X-Amz-Version-Id", "new")
+				io.WriteString(w, "<CompleteMultipartUploadResult><Bucket>b</Bucket><ETag>e-2</ETag></CompleteMultipartUploadResult>")
+			case q.Has("tagging") && r.Method == http.MethodGet && tagged:
+				io.WriteString(w, "<Tagging><TagSet><Tag><Key>goosefs-completed</Key><Value>20</Value></Tag></TagSet></Tagging>")
+			case q.Has("tagging") && r.Method == http.MethodGet:
+				w.WriteHeader(http.StatusForbidden)
+			case r.Method != http.MethodGet && r.Method != http.MethodHead && !ufs.IsStaged(ufs.Base(key)):
+				t.Errorf("the object gets %s %s", r.Method, r.URL)
+			case r.Method == http.MethodPut:
+				notes, current = notes+version(key, "note", "e", false, 21), current+1
+			case r.Method == http.MethodDelete:
+				current--
+				w.WriteHeader(http.StatusNoContent)
+			case q.Has("versioning"):
+				io.WriteString(w, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+			case q.Has("versions") && strings.Contains(q.Get("prefix"), completionPrefix):
+				io.WriteString(w, "<ListVersionsResult>"+notes+"</ListVersionsResult>")
+			case q.Has("versions"):
+				io.WriteString(w, "<ListVersionsResult>"+notes+version("d/f", "new", "e-2", true, 10)+version("d/f", "old", "e", false, 1)+"</ListVersionsResult>")
+			case completed && key == "d/f":
+				w.Header().Set("X-Amz-Version-Id", "new")
+				w.Header().Set("Last-Modified", at(10).Format(http.TimeFormat))
+			default:
+				w.WriteHeader(http.StatusNotFound)
+			}
+			return w.Result(), nil
+		}), "amazon")
+		if !tagged {
+			_, err := u.completeOver(t.Context(), "complete", ufs.Object{Name: "d/f"}, "id", []store.Part{{Number: 1}}, 0, nil)
+			if noError(t, err); notes == "" || current != 0 {
+				t.Errorf("%d of these notes stay: %s", current, notes)
+			}
 		}
-	}
-	if shown, err := u.Tags(t.Context(), "f"); len(shown) > 0 || err != nil {
-		t.Errorf("clients see the tags %v: %v", shown, err)
+		for second, want := range map[int64]string{9: "old", 15: "old", 20: "new", 30: "new"} {
+			entries, undated, err := u.ListAt(t.Context(), "d", at(second))
+			if err != nil || len(undated) > 0 || len(entries) != 2 || !strings.Contains(string(entries[1].Version), want) {
+				t.Errorf("at second %d: %+v, %v, %v", second, entries, undated, err)
+			}
+		}
+		if shown, _ := u.Tags(t.Context(), "d/f"); len(shown) > 0 {
+			t.Errorf("clients see the tags %v", shown)
+		}
 	}
 }

@@ -3,7 +3,6 @@ package object
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"goosefs/internal/proof"
 	"goosefs/ufs/internal/probe"
@@ -13,13 +12,12 @@ import (
 // Prober returns the checks of the store, which write only into a directory. That, or the mount itself, must be in a directory of goosefs check.
 func (u *UFS) Prober(dir string) proof.Prober {
 	const op = "check"
-	scheme, _, _ := strings.Cut(strings.ToLower(u.opt.URI), "://")
 	return probe.New(probe.Bucket{
-		Store: u.store, Scheme: scheme, Prefix: u.prefix, Dir: u.folder(dir),
+		Store: u.store, Rights: u.rights(), Prefix: u.prefix, Dir: u.folder(dir),
 		Expected: probe.Expected{
 			Absent: u.opt.Conditional || u.opt.Forbids, AbsentLapses: u.opt.Forbids && u.opt.ForbidLapses, ETags: u.opt.Conditional,
 			SingleRemovals: u.opt.SingleRemovals, ListV1: u.opt.ListV1, OpaqueMarkers: u.opt.OpaqueMarkers, UndatedDeletions: u.opt.UndatedDeletions,
-			CurrentListings: u.opt.Listings == CurrentListings, WriteInterval: u.opt.WriteInterval, LongestKey: u.opt.LongestKey,
+			CurrentListings: u.opt.Listings == CurrentListings, WriteInterval: u.opt.WriteInterval, LongestKey: u.opt.LongestKey, NoMetadata: u.opt.Hub,
 		},
 		Do: func(ctx context.Context, request func(context.Context) error) error {
 			return u.doLong(ctx, op, dir, request)
@@ -34,6 +32,9 @@ func (u *UFS) Prober(dir string) proof.Prober {
 			}
 			for _, key := range unlisted {
 				keys = append(keys, store.Object{Key: key})
+			}
+			if u.opt.Hub && dir != "" {
+				keys = append(keys, store.Object{Key: u.folderKey(dir)})
 			}
 			return cmp.Or(u.removeEach(ctx, op, keys)...)
 		},

@@ -28,6 +28,7 @@ type Profile struct {
 	SingleRemovals       bool
 	VersionHeader        string
 	Generations          bool
+	Hub                  bool
 }
 
 // Profiles is the table of stores. The last entry is for any other store with S3's protocol.
@@ -75,6 +76,11 @@ func Profiles() []Profile {
 			WriteInterval: time.Second,
 		},
 		{
+			Name: "hub", Domains: []string{"s3.hf.co"},
+			Sources:     []string{"https://huggingface.co/docs/hub/storage-buckets-s3"},
+			Conditional: true, LongestKey: 1024, MostCopy: 5 << 30, WholeCopies: true, Hub: true,
+		},
+		{
 			Name:        "generic",
 			Sources:     []string{"Amazon's protocol and limits, without its guarantees"},
 			Conditional: true, CRC32C: true, Listings: UnknownListings, LongestKey: 1024, MostCopy: 5 << 30,
@@ -87,8 +93,9 @@ func ProfileNamed(name string) Profile {
 	return findProfile(func(p Profile) bool { return p.Name == name })
 }
 
-// ProfileAt returns the profile of the store at host[:port].
+// ProfileAt returns the profile of the store at host[:port][/path].
 func ProfileAt(endpoint string) Profile {
+	endpoint, _, _ = strings.Cut(endpoint, "/")
 	host := "." + strings.TrimSuffix(strings.ToLower((&url.URL{Host: endpoint}).Hostname()), ".")
 	return findProfile(func(p Profile) bool {
 		return slices.ContainsFunc(p.Domains, func(domain string) bool { return strings.HasSuffix(host, "."+domain) })
@@ -111,5 +118,6 @@ func (p Profile) Apply(o Options) Options {
 	o.WholeCopies, o.SingleRemovals = p.WholeCopies, p.SingleRemovals
 	o.PlainPartCopies, o.EqualParts = p.PlainPartCopies, p.EqualParts
 	o.VersionHeader, o.Generations = p.VersionHeader, p.Generations
+	o.Hub, o.NoAttributes = p.Hub, o.NoAttributes || p.Hub
 	return o
 }

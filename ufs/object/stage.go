@@ -78,6 +78,9 @@ func (u *UFS) Stage(ctx context.Context, staged, name string, _ fs.FileMode) (uf
 	if name, err = u.enterTarget(ctx, op, name); err != nil {
 		return nil, err
 	}
+	if u.opt.Hub {
+		return nil, u.failed(op, name, syscall.EOPNOTSUPP, "a file cannot wait for its name in a store without metadata")
+	}
 	keep := func(ctx context.Context, f create.File) (ufs.Info, error) { return u.keepStaged(ctx, staged, f) }
 	return u.creator().NewWriter(ctx, ufs.Draft{Name: name, Token: rand.Text(), Size: -1}, keep)
 }

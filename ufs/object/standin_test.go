@@ -65,7 +65,11 @@ func TestEachProfileHasSourcesAndAStandIn(t *testing.T) {
 		}
 		b := standin.New(standin.Store(p.Name))
 		u, longest := mountStandIn(t, b, p.Name), strings.Repeat("directory/", 200)[:p.LongestKey-1]+"f"
-		noError(t, u.PutDir(t.Context(), longest[:len(longest)-2]+"d", 0o755))
+		marker := "/"
+		if standin.Store(p.Name).NoMarkers {
+			marker = folderSuffix
+		}
+		noError(t, u.PutDir(t.Context(), longest[:len(longest)-len(marker)-1]+"d", 0o755))
 		if u.CheckName("put", longest+"f") == nil || p.LongestKey != standin.Store(p.Name).LongestKey {
 			t.Errorf("%s: the profile takes keys of %d bytes", p.Name, p.LongestKey)
 		}

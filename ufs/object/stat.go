@@ -19,7 +19,7 @@ func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 		return ufs.Info{}, err
 	}
 	if name == "" {
-		_, err := u.listMarks(ctx, name) // which lookups in it will need
+		err := u.checkTop(ctx)
 		return ufs.Info{Dir: err == nil}, err
 	}
 	if ufs.IsStaged(ufs.Base(name)) {
@@ -32,13 +32,20 @@ func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 	return found, err
 }
 
+// checkTop proves by one page that the mount can be listed, and learns from it the marks that lookups in the top will need. After an empty
+// page it leaves that to them: many more may follow.
+func (u *UFS) checkTop(ctx context.Context) error {
+	_, _, err := u.firstPage(ctx, "", query{most: marksPage, mayBeEmpty: true})
+	return err
+}
+
 // findWithMarks is find that also learns the marks of the directory, if it was never listed. Its first page mostly shows both.
 func (u *UFS) findWithMarks(ctx context.Context, op, name string) (ufs.Info, bool, error) {
 	dir, key := ufs.Parent(name), u.key(name)
 	if !u.KeepsAttributes() || !u.markings.update(u.folder(dir), nil).listed.IsZero() {
 		return u.find(ctx, op, name)
 	}
-	keys, more, err := u.firstPage(ctx, dir, mostKeys)
+	keys, more, err := u.firstPage(ctx, dir, query{})
 	if err != nil && !ufs.Refused(err) { // a policy may allow only longer prefixes
 		return ufs.Info{}, false, err
 	}

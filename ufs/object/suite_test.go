@@ -13,7 +13,7 @@ import (
 // TestSuiteOfEachProfile runs the common suites against the stand-in of each profile. They run in real time, so the interval between
 // writes is short, and a listing that lags never catches up.
 func TestSuiteOfEachProfile(t *testing.T) {
-	need.Long(t, "runs both suites six times")
+	need.Long(t, "runs both suites for each profile")
 	t.Parallel()
 	const shorter = 200
 	for _, profile := range Profiles() {
@@ -21,6 +21,14 @@ func TestSuiteOfEachProfile(t *testing.T) {
 		rules.WriteInterval /= shorter
 		if profile.Listings != CurrentListings {
 			rules.ListingLag = 24 * time.Hour
+		}
+		marker, cannot := "/", map[string]string{}
+		if rules.NoMetadata {
+			const why = "only workers of journal format 7 stage files, which needs metadata"
+			cannot = map[string]string{"Publish": why, "Staged": why, "Adopt": why}
+		}
+		if rules.NoMarkers {
+			marker = folderSuffix
 		}
 		open := func(t *testing.T) ufstest.Fixture {
 			b := standin.New(rules)
@@ -30,12 +38,13 @@ func TestSuiteOfEachProfile(t *testing.T) {
 				}
 			})
 			return ufstest.Fixture{
-				UFS: mountStandIn(t, b, profile.Name, func(o *Options) { o.Prefix, o.WriteInterval = "a set", o.WriteInterval/shorter }), Modeless: true,
+				Cannot: cannot,
+				UFS:    mountStandIn(t, b, profile.Name, func(o *Options) { o.Prefix, o.WriteInterval = "a set", o.WriteInterval/shorter }), Modeless: true,
 				Put:   func(_ testing.TB, name string, data []byte) { b.Put("a set/"+name, data) },
-				Mkdir: func(_ testing.TB, name string) { b.Put("a set/"+name+"/", nil) },
+				Mkdir: func(_ testing.TB, name string) { b.Put("a set/"+name+marker, nil) },
 				Remove: func(_ testing.TB, name string) {
 					for _, key := range b.Keys() {
-						if strings.HasPrefix(key+"/", "a set/"+name+"/") {
+						if strings.HasPrefix(key+"/", "a set/"+name+"/") || key == "a set/"+name+marker {
 							b.Delete(key)
 						}
 					}

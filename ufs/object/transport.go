@@ -41,5 +41,7 @@ func newTransport(opt Options) *link.Transport {
 		base.RegisterProtocol("http", opt.Transport)
 	}
 	l := link.New(link.Options{Limits: link.Limits(opt.Limits), Silence: opt.IdleTimeout, Retry: opt.Retry})
-	return &link.Transport{Link: l, Base: base, Dialer: addresses, Listing: s3store.IsListing, Assembles: opt.backend().IsSlow}
+	return &link.Transport{
+		Link: l, Base: base, Dialer: addresses, Listing: s3store.IsListing, Paged: true, Assembles: opt.backend().IsSlow,
+	}
 }

@@ -50,7 +50,7 @@ const (
 // Options are all the options of an S3 mount, as GooseFS's, Alluxio's and Hadoop's users write them.
 func Options() options.Table {
 	return slices.Concat(options.Table{
-		{Name: endpoint, Aliases: []string{"alluxio.underfs.s3.endpoint", "fs.s3a.endpoint"}, Default: "$AWS_ENDPOINT_URL_S3, $AWS_ENDPOINT_URL, the profile's, or s3.amazonaws.com", Meaning: "host[:port] or URL of the store, without the bucket"},
+		{Name: endpoint, Aliases: []string{"alluxio.underfs.s3.endpoint", "fs.s3a.endpoint"}, Default: "$AWS_ENDPOINT_URL_S3, $AWS_ENDPOINT_URL, the profile's, or s3.amazonaws.com", Meaning: "host[:port] or URL of the store, without the bucket. It may have a path"},
 		{Name: region, Aliases: []string{"alluxio.underfs.s3.region", "alluxio.underfs.s3.endpoint.region", "fs.s3a.endpoint.region", "aws.region"}, Meaning: "region of the bucket; Amazon is asked for it, other stores get $AWS_REGION, the profile's, or us-east-1"},
 		{Name: secure, Aliases: []string{"alluxio.underfs.s3.secure.http.enabled", "fs.s3a.connection.ssl.enabled"}, Default: "true", Meaning: "use https; an endpoint that is a URL sets this itself"},
 		{Name: pathStyle, Aliases: []string{"alluxio.underfs.s3.disable.dns.buckets", "fs.s3a.path.style.access"}, Default: "false for Amazon, else true", Meaning: "the bucket is in the path of URLs, not in the host's name"},
@@ -81,7 +81,7 @@ func Options() options.Table {
 		{Name: acl, Aliases: []string{"fs.s3a.acl.default"}, Meaning: "canned ACL of new objects, such as bucket-owner-full-control or BucketOwnerFullControl"},
 		{Name: storageClass, Aliases: []string{"fs.s3a.create.storage.class"}, Meaning: "storage class of new files"},
 		{Name: partSize, Aliases: []string{"alluxio.underfs.s3.streaming.upload.partition.size", "fs.s3a.multipart.size"}, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
-		{Name: uploads, Aliases: []string{"alluxio.underfs.s3.upload.threads.max", "fs.s3a.fast.upload.active.blocks"}, Meaning: "the most parts of one file that are uploaded in parallel; by default the link decides"},
+		{Name: uploads, Aliases: []string{"alluxio.underfs.s3.upload.threads.max", "fs.s3a.fast.upload.active.blocks"}, Meaning: "the most parts of one file that are uploaded in parallel; by default as many as the network carries"},
 		{Name: cleanAge, Aliases: []string{"alluxio.underfs.s3.intermediate.upload.clean.age"}, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
 	}, limit.Options("", connections, "alluxio.underfs.s3.threads.max", "fs.s3a.connection.maximum"), object.AttributeOptions(), foreign(), refused())
 }

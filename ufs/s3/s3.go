@@ -1,13 +1,16 @@
 // Package s3 is the under file system of a bucket of Amazon S3, or of a store that speaks its protocol: s3://bucket/prefix,
-// or s3a://, as Hadoop calls it. What buckets have in common is in package object.
+// or s3a://, as Hadoop calls it. hf://buckets/ is one of the Hugging Face hub. What buckets have in common is in package object.
 package s3
 
 import (
+	"cmp"
 	"log/slog"
 	"net/url"
 	"os"
+	"path"
 	"strings"
 
+	"goosefs/internal/shorthand"
 	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/object"
@@ -37,6 +40,12 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 	v, _, err := Options().Read(ofBucket(given, opt.Bucket))
 	if err != nil {
 		return opt, err
+	}
+	inHub := shorthand.IsHubBucket(uri)
+	if inHub {
+		if err := locateInHub(&opt, v); err != nil {
+			return opt, err
+		}
 	}
 	flags := map[string]*bool{requesterPays: &opt.RequesterPays, versioned: &opt.Versioned, listV1: &opt.ListV1}
 	for name, flag := range flags {
@@ -70,8 +79,19 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 	if err := protection(&opt, v); err != nil {
 		return opt, err
 	}
-	err = access(&opt, v, keys.CloudOf(os.DirFS("/sys")), log)
-	return withProfile(opt), err
+	if err = access(&opt, v, keys.CloudOf(os.DirFS("/sys")), log); inHub {
+		return object.ProfileNamed("hub").Apply(opt), err
+	}
+	return withProfile(opt), cmp.Or(err, checkBase(opt))
+}
+
+// checkBase refuses the path of an endpoint where that is a mistake: consoles show URLs that end in the bucket.
+func checkBase(opt object.Options) error {
+	_, base, _ := strings.Cut(opt.Endpoint, "/")
+	if store := object.ProfileAt(opt.Endpoint); base != "" && !store.Hub && (len(store.Domains) > 0 || path.Base(base) == opt.Bucket) {
+		return errorf(endpoint, "leave out the bucket and its folders, which belong in the source's URI")
+	}
+	return nil
 }
 
 // withProfile adds what the store at the mount's endpoint can do.
@@ -117,15 +137,19 @@ func where(opt *object.Options, v map[string]string) error {
 		opt.Endpoint = amazon
 	}
 	opt.Plain = strings.EqualFold(strings.TrimSpace(v[secure]), "false")
-	if strings.Contains(opt.Endpoint, "://") {
-		u, err := url.Parse(opt.Endpoint)
-		if err != nil || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
-			return errorf(endpoint, "want host[:port], or a URL of http or https without a path")
-		}
-		opt.Endpoint, opt.Plain = u.Host, u.Scheme == "http"
+	address, scheme := opt.Endpoint, "https"
+	if opt.Plain {
+		scheme = "http"
 	}
-	opt.Endpoint = strings.TrimSuffix(opt.Endpoint, "/")
-	aws := s3utils.IsAmazonEndpoint(url.URL{Host: opt.Endpoint})
+	if !strings.Contains(address, "://") {
+		address = scheme + "://" + address
+	}
+	u, err := url.Parse(strings.TrimRight(address, "/"))
+	if err != nil || u.Host == "" || u.RawQuery+u.Fragment != "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" || u.Path != "" && path.Clean(u.Path) != u.Path {
+		return errorf(endpoint, "want host[:port][/path], or such a URL of http or https")
+	}
+	opt.Endpoint, opt.Plain = u.Host+u.Path, u.Scheme == "http"
+	aws := s3utils.IsAmazonEndpoint(url.URL{Host: u.Host})
 	if opt.Region == "" && !aws {
 		opt.Region = defaultRegion
 	}

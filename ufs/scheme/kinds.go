@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/internal/shorthand"
 	"goosefs/ufs/cosn"
 	"goosefs/ufs/hdfs"
 	"goosefs/ufs/hf"
@@ -75,6 +76,9 @@ func Pins(uri string, given map[string]string) map[string]string {
 // kindOf finds the kind of a URI.
 func kindOf(uri string) (Kind, bool) {
 	scheme, _, found := strings.Cut(uri, "://")
+	if shorthand.IsHubBucket(uri) {
+		scheme = "s3"
+	}
 	for _, k := range Kinds() {
 		if found && strings.Contains(" "+k.URIs, " "+strings.ToLower(scheme)+"://") {
 			return k, true

@@ -9,6 +9,7 @@
 //	file:///dir  local:///dir  /dir            a folder of this host kind "local"
 //	hdfs://nameservice/dir  hdfs://host:port/  a folder in HDFS      kind "hdfs"
 //	hf://owner/model  hf://datasets/owner/name a commit on the hub   kind "hf"
+//	hf://buckets/owner/name                    a bucket on the hub   kind "s3"
 //	frozen:///dir                              a state of a tree     kind "frozen"
 //	snapshot:///dir                            a version of a tree   kind "snapshot"
 //
@@ -25,6 +26,7 @@ import (
 	"syscall"
 
 	"goosefs/internal/hidden"
+	"goosefs/internal/shorthand"
 	"goosefs/ufs"
 	"goosefs/ufs/address"
 	"goosefs/ufs/cosn"
@@ -101,10 +103,14 @@ func OpenHiding(uri string, options map[string]string, log *slog.Logger, state *
 		if optErr != nil {
 			return nil, "", optErr
 		}
-		opt.Logger = log
+		instead, folder := azure.Instead(uri)
+		if folder {
+			return nil, "", refused(uri, instead)
+		}
+		opt.Logger, opt.Instead = log, instead
 		u, err = web.New(uri, opt)
 		kind = KindWeb
-	case found && scheme == "hf":
+	case found && scheme == "hf" && !shorthand.IsHubBucket(uri):
 		rule, ruleErr := addressRule(uri, options)
 		if ruleErr != nil {
 			return nil, "", ruleErr
@@ -114,7 +120,7 @@ func OpenHiding(uri string, options map[string]string, log *slog.Logger, state *
 	case found && scheme == "hdfs":
 		u, err = hdfs.New(uri, asStored(uri, options, log), log)
 		kind = KindHDFS
-	case found && (scheme == "s3" || scheme == "s3a"):
+	case found && (scheme == "s3" || scheme == "s3a" || scheme == "hf"):
 		u, err = s3.New(uri, asStored(uri, options, log), log)
 		kind = KindS3
 	case found && (scheme == "cosn" || scheme == "cos"):

@@ -22,7 +22,7 @@ func TestOpen(t *testing.T) {
 		"http://h/d": KindWeb, "https://ann:pw@h/d/": KindWeb, "HTTP://h": KindWeb,
 		"hdfs://h:9000/d": KindHDFS,
 		"file://" + dir:   KindLocal, "local://" + dir: KindLocal, "file://localhost" + dir: KindLocal, dir: KindLocal,
-		"s3://bucket/d": KindS3, "s3a://bucket": KindS3, "cosn://bucket-1/d": KindCOS, "cos://bucket-1": KindCOS,
+		"s3://bucket/d": KindS3, "s3a://bucket": KindS3, "hf://buckets/ann/runs": KindS3, "cosn://bucket-1/d": KindCOS, "cos://bucket-1": KindCOS,
 		"oss://bucket/d": KindOSS, "gs://bucket/d": KindGS, "gcs://bucket": KindGS,
 		"abfss://c@a.dfs.core.windows.net/d": KindAzure, "WASB://c@a.blob.core.windows.net": KindAzure,
 	} {
@@ -52,6 +52,7 @@ func TestOpenRefuses(t *testing.T) {
 		{"file://d", nil, syscall.EINVAL, "three slashes"},
 		{"file:///a%00b", nil, syscall.EINVAL, "NUL"},
 		{"/no/such/folder", nil, syscall.ENOENT, "/no/such/folder"},
+		{"https://team.blob.core.windows.net/box?sv=2024-11-04&sr=c&sig=CANARY", nil, syscall.EINVAL, "Mount az://box with"},
 		{"http://h/d?key=CANARY", nil, syscall.EINVAL, "no query"},
 		{"http://h/", map[string]string{webTimeout: "soon"}, syscall.EINVAL, webTimeout + "=soon"},
 		{"http://h/", map[string]string{webConnections: "0"}, syscall.EINVAL, webConnections},

@@ -200,7 +200,9 @@ func (s scene) upload() {
 		WantErrno(s.t, err, syscall.ENOENT)
 		over = s.complete(d, upload, receipt).Version
 		s.twice(d.Name, func() (ufs.Info, error) { return s.c.Landed(s.ctx, d, receipt) })
-		must(s.t, s.c.Cancel(s.ctx, d, upload))
+		if err := s.c.Cancel(s.ctx, d, upload); !s.f.mayNotAbort || !ufs.Refused(err) {
+			must(s.t, err)
+		}
 		s.want(d.Name, text)
 		s.wantAttributes(d.Name, d.Mode, d.ModTime)
 	}

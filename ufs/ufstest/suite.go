@@ -47,6 +47,8 @@ type Fixture struct {
 	Modeless bool // the source keeps no permissions
 	Kept     bool // the source keeps what was replaced or removed: it can be read by its version
 	Blocks   bool // uploads are blocks that are staged for a name: they cannot be canceled, and any write of the name ends them
+
+	mayNotAbort bool // its credentials may lack the right to abort uploads, without which files are stored all the same
 }
 
 // wantMode is whether a mode is the one that was given.

@@ -38,7 +38,7 @@ func Try(ctx context.Context, name string, u ufs.UFS) error {
 
 // ownHands changes a source through itself.
 func ownHands(u ufs.UFS) Fixture {
-	f := Fixture{UFS: u, Modeless: true, Kept: true}
+	f := Fixture{UFS: u, Modeless: true, Kept: true, mayNotAbort: true}
 	f.Mkdir = func(t testing.TB, name string) { must(t, ufs.MkdirAll(t.Context(), u, name)) }
 	f.Put = func(t testing.TB, name string, data []byte) {
 		if dir := ufs.Parent(name); dir != "" {

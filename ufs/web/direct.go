@@ -75,14 +75,14 @@ func (d *direct) RoundTrip(r *http.Request) (*http.Response, error) {
 	select {
 	case d.places <- struct{}{}:
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, context.Cause(ctx)
 	}
 	// One that is idle is not counted: no other is made while there is one.
 	answer, err := d.send(ctx, r)
 	if err != nil {
 		<-d.places
 		if ctx.Err() != nil {
-			err = ctx.Err()
+			err = context.Cause(ctx)
 		}
 		return nil, err
 	}

@@ -4,8 +4,8 @@
 // It translates what differs from a bucket of S3:
 //
 //   - The marker of a directory, the key "d/", is the folder blob "d": folders.go, and list.go for its place in a listing.
-//   - Names of metadata must be identifiers: metadata.go.
-//   - There are no uploads, only blocks that are staged for a name: blocks.go.
+//   - Names of metadata must be identifiers, and keep their case: metadata.go, spelling.go.
+//   - There are no uploads, only blocks that are staged for a name: blocks.go. Some names take none: aside.go.
 //   - A copy may end after its response: copy.go.
 //   - Listings show metadata, which saves HEADs: listed.go.
 //
@@ -60,6 +60,9 @@ type Store struct {
 	container *container.Client
 	listed    listedBlobs
 	idLength  atomic.Pointer[foreignLength]
+
+	asideUploads hints // by their nonces
+	lakeFiles    hints // the keys whose next upload begins aside
 }
 
 var (
@@ -67,6 +70,7 @@ var (
 	_ store.Tagger         = (*Store)(nil)
 	_ store.KeyChecker     = (*Store)(nil)
 	_ store.MetadataLister = (*Store)(nil)
+	_ store.ObstacleLister = (*Store)(nil)
 	_ store.VersionRemover = (*Store)(nil)
 )
 
@@ -94,11 +98,16 @@ func (Config) IsSlow(r *http.Request) bool {
 	return r.Method == http.MethodPut && (len(copySource(r.Header)) > 0 || r.URL.Query().Get("comp") == "blocklist")
 }
 
+const mostSegments = 254
+
 // CheckKey implements [store.KeyChecker].
 func (s *Store) CheckKey(key string) error {
 	name := strings.TrimSuffix(key, "/")
 	if strings.Contains(name, `\`) || strings.HasSuffix(name, ".") {
 		return &ufs.Reason{Errno: syscall.EINVAL, Text: "Azure changes names that have a backslash or end in a dot: choose another name"}
+	}
+	if strings.Count(name, "/") >= mostSegments {
+		return &ufs.Reason{Errno: syscall.ENAMETOOLONG, Text: fmt.Sprintf("Azure takes paths of up to %d names: choose a shorter path", mostSegments)}
 	}
 	return nil
 }

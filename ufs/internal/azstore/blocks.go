@@ -18,7 +18,7 @@ import (
 )
 
 // Azure has no uploads. Blocks are staged for a name, and the request that commits a list of them also gives the blob its properties. So
-// the id of an upload holds those properties, and any process can commit it. Begin and Abort make no request.
+// the id of an upload holds those properties, and any process can commit it. Begin makes no request.
 //
 // The ETag of a part is the id of its block: a hash of the upload, the number and the content. So a late request cannot change a block that
 // is to be committed, and a repeated one leaves no garbage. Any write of the name drops all staged blocks; the commit then fails, and the
@@ -38,35 +38,37 @@ type uploadID struct {
 	Tags       map[string]string `json:",omitempty"`
 	Tier       string            `json:",omitempty"`
 	Encryption store.Encryption  `json:",omitempty"`
+	Origin     store.Ref         `json:",omitzero"`
+	Aside      bool              `json:",omitempty"` // its name is known to take no blocks
 }
 
-func parseUpload(id string) (store.Properties, error) {
-	var u uploadID
+func parseUpload(id string) (u uploadID, err error) {
 	if text, err := base64.RawURLEncoding.DecodeString(id); err != nil || json.Unmarshal(text, &u) != nil {
-		return store.Properties{}, failure(syscall.ENOENT, "not an upload to Azure")
+		return u, failure(syscall.ENOENT, "not an upload to Azure")
 	}
-	return store.Properties{Metadata: u.Metadata, Content: u.Content, Tags: u.Tags, StorageClass: u.Tier, Encryption: u.Encryption}, nil
+	return u, nil
+}
+
+func (u uploadID) properties() store.Properties {
+	return store.Properties{Metadata: u.Metadata, Content: u.Content, Tags: u.Tags, StorageClass: u.Tier, Encryption: u.Encryption, Origin: u.Origin}
 }
 
 // Begin implements [store.Store].
-func (s *Store) Begin(ctx context.Context, _ string, p store.Properties, _ bool) (id string, crc bool, err error) {
+func (s *Store) Begin(ctx context.Context, key string, p store.Properties, _ bool) (id string, crc bool, err error) {
 	if err := ufs.Proceed(ctx); err != nil { // as the link would before a request
 		return "", false, err
 	}
-	text, err := json.Marshal(uploadID{rand.Text(), p.Metadata, p.Content, p.Tags, p.StorageClass, p.Encryption})
+	text, err := json.Marshal(uploadID{rand.Text(), p.Metadata, p.Content, p.Tags, p.StorageClass, p.Encryption, p.Origin, s.lakeFiles.has(key)})
 	return base64.RawURLEncoding.EncodeToString(text), false, err
 }
-
-// Abort implements [store.Store]. Only a write of the name would drop the blocks, and with them those of other writers.
-func (s *Store) Abort(context.Context, store.Upload) error { return nil }
 
 // PutPart implements [store.Store].
 func (s *Store) PutPart(ctx context.Context, to store.Upload, number int, data store.Payload) (store.Part, error) {
 	if data.Size == 0 { // Azure takes no empty block
 		return store.Part{Number: number, ETag: noBlock}, nil
 	}
-	return s.stage(ctx, to, number, data.MD5, func(id string, scope *blob.CPKScopeInfo) error {
-		_, err := s.blob(to.Key, "").StageBlock(ctx, id, bodyOf(data), &blockblob.StageBlockOptions{TransactionalValidation: checksumOf(data), CPKScopeInfo: scope})
+	return s.stage(ctx, to, number, data.MD5, func(name, id string, scope *blob.CPKScopeInfo) error {
+		_, err := s.blob(name, "").StageBlock(ctx, id, bodyOf(data), &blockblob.StageBlockOptions{TransactionalValidation: checksumOf(data), CPKScopeInfo: scope})
 		return err
 	})
 }
@@ -77,8 +79,8 @@ func (s *Store) CopyPart(ctx context.Context, to store.Upload, number int, from 
 	if err != nil {
 		return store.Part{}, s.classify(err)
 	}
-	return s.stage(ctx, to, number, fmt.Sprint(from, r), func(id string, scope *blob.CPKScopeInfo) error {
-		_, err := s.blob(to.Key, "").StageBlockFromURL(ctx, id, source, &blockblob.StageBlockFromURLOptions{
+	return s.stage(ctx, to, number, fmt.Sprint(from, r), func(name, id string, scope *blob.CPKScopeInfo) error {
+		_, err := s.blob(name, "").StageBlockFromURL(ctx, id, source, &blockblob.StageBlockFromURLOptions{
 			Range: blob.HTTPRange{Offset: r.Offset, Count: r.Length}, CPKScopeInfo: scope,
 			SourceModifiedAccessConditions: &blob.SourceModifiedAccessConditions{SourceIfMatch: quoted(from.ETag)},
 		})
@@ -92,18 +94,38 @@ type foreignLength struct {
 	bytes  int
 }
 
-// stage sends a block. All ids of one name must have one length, so if another program has left blocks, it takes the length of theirs.
-func (s *Store) stage(ctx context.Context, to store.Upload, number int, content string, send func(id string, scope *blob.CPKScopeInfo) error) (store.Part, error) {
-	p, err := parseUpload(to.ID)
+// sendBlock is the request that stages a block for a name.
+type sendBlock func(name, id string, scope *blob.CPKScopeInfo) error
+
+// stage sends a block, aside if its name takes none.
+func (s *Store) stage(ctx context.Context, to store.Upload, number int, content string, send sendBlock) (store.Part, error) {
+	u, err := parseUpload(to.ID)
 	if err != nil {
 		return store.Part{}, err
 	}
+	if !u.Aside && !s.asideUploads.has(u.Nonce) {
+		part, err := s.stageFor(ctx, to, u.properties(), number, content, send)
+		if store.Details(err).Code != takesNoBlocks {
+			return part, err
+		}
+		s.asideUploads.set(u.Nonce, true)
+	}
+	if to.Key, err = asideName(to.Key, u); err != nil {
+		return store.Part{}, err
+	}
+	part, err := s.stageFor(ctx, to, u.properties(), number, content, send)
+	part.ETag = asideMark + part.ETag
+	return part, err
+}
+
+// stageFor sends a block for one name. All its ids must have one length, so if another program has left blocks, it takes the length of theirs.
+func (s *Store) stageFor(ctx context.Context, to store.Upload, p store.Properties, number int, content string, send sendBlock) (store.Part, error) {
 	hash, length := sha512.Sum512(fmt.Appendf(nil, "%s %d %s", to.ID, number, content)), usualIDLength
 	if known := s.idLength.Load(); known != nil && known.upload == to {
 		length = known.bytes
 	}
 	part := store.Part{Number: number, ETag: base64.StdEncoding.EncodeToString(hash[:length])}
-	refusal := s.classify(send(part.ETag, scopeOf(p)))
+	refusal := s.classify(send(to.Key, part.ETag, scopeOf(p)))
 	if store.Details(refusal).Code != "InvalidBlobOrBlock" {
 		return part, refusal
 	}
@@ -118,7 +140,7 @@ func (s *Store) stage(ctx context.Context, to store.Upload, number int, content 
 	default:
 		s.idLength.Store(&foreignLength{to, theirs})
 		part.ETag = base64.StdEncoding.EncodeToString(hash[:theirs])
-		return part, s.classify(send(part.ETag, scopeOf(p)))
+		return part, s.classify(send(to.Key, part.ETag, scopeOf(p)))
 	}
 }
 
@@ -135,25 +157,37 @@ func (s *Store) lengthOfIDs(ctx context.Context, name string) (int, error) {
 
 // Commit implements [store.Store].
 func (s *Store) Commit(ctx context.Context, upload store.Upload, parts []store.Part, c store.Condition) (store.Object, error) {
-	p, err := parseUpload(upload.ID)
+	u, err := parseUpload(upload.ID)
 	if err != nil {
 		return store.Object{}, err
 	}
-	var ids []string
-	for _, part := range parts {
-		if part.ETag != noBlock {
-			ids = append(ids, part.ETag)
-		}
+	ids, aside := blocksOf(parts)
+	switch {
+	case len(ids) == 0:
+		return s.Put(ctx, upload.Key, store.Payload{}, u.properties(), c)
+	case aside == len(ids):
+		s.lakeFiles.set(upload.Key, false)
+		return s.commitAside(ctx, upload, u, ids, c)
+	case aside > 0:
+		return store.Object{}, s.restartAside(upload.Key)
 	}
-	if len(ids) == 0 {
-		return s.Put(ctx, upload.Key, store.Payload{}, p, c)
+	o, err := s.commitBlocks(ctx, upload.Key, ids, u.properties(), c)
+	if store.Details(err).Code == takesNoBlocks {
+		return o, s.restartAside(upload.Key)
 	}
-	o, err := s.write(ctx, func(ctx context.Context) error {
-		_, err := s.blob(upload.Key, "").CommitBlockList(ctx, ids, &blockblob.CommitBlockListOptions{
-			Metadata: encodeMetadata(p.Metadata), Tags: p.Tags, Tier: tierOf(p), HTTPHeaders: headersOf(p.Content), CPKScopeInfo: scopeOf(p),
+	return o, s.explainTaken(ctx, upload.Key, c, err)
+}
+
+func (s *Store) commitBlocks(ctx context.Context, name string, ids []string, p store.Properties, c store.Condition) (store.Object, error) {
+	metadata, err := s.metadataOf(ctx, p)
+	if err != nil {
+		return store.Object{}, err
+	}
+	return s.write(ctx, func(ctx context.Context) error {
+		_, err := s.blob(name, "").CommitBlockList(ctx, ids, &blockblob.CommitBlockListOptions{
+			Metadata: metadata, Tags: p.Tags, Tier: tierOf(p), HTTPHeaders: headersOf(p.Content), CPKScopeInfo: scopeOf(p),
 			AccessConditions: conditionsOf(c),
 		})
 		return err
 	})
-	return o, s.explainTaken(ctx, upload.Key, c, err)
 }

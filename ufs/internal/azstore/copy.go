@@ -22,11 +22,15 @@ const (
 
 // Copy implements [store.Store]. A copy of a blob onto itself only sets its metadata.
 func (s *Store) Copy(ctx context.Context, from store.Ref, key string, p store.Properties, c store.Condition) (store.Object, error) {
+	metadata, err := s.metadataOf(ctx, p)
+	if err != nil {
+		return store.Object{}, err
+	}
 	if from.Key == key && from.VersionID == "" && from.ETag != "" {
 		if c.Absent || c.ETag != "" && c.ETag != from.ETag {
 			return store.Object{}, failure(syscall.ESTALE, "the object changed")
 		}
-		return s.setMetadata(ctx, key, from.ETag, p, encodeMetadata(p.Metadata))
+		return s.setMetadata(ctx, key, from.ETag, p, metadata)
 	}
 	source, err := s.stat(ctx, from.Key, from.VersionID)
 	if err == nil && source.Tagged && p.Tags == nil { // Copy Blob leaves them behind
@@ -38,7 +42,7 @@ func (s *Store) Copy(ctx context.Context, from store.Ref, key string, p store.Pr
 	var started blob.StartCopyFromURLResponse
 	o, err := s.write(ctx, func(ctx context.Context) (err error) {
 		started, err = s.blob(key, "").StartCopyFromURL(ctx, s.blob(from.Key, from.VersionID).URL(), &blob.StartCopyFromURLOptions{
-			Metadata: encodeMetadata(p.Metadata), BlobTags: p.Tags, Tier: tierOf(p), AccessConditions: conditionsOf(c),
+			Metadata: metadata, BlobTags: p.Tags, Tier: tierOf(p), AccessConditions: conditionsOf(c),
 			SourceModifiedAccessConditions: &blob.SourceModifiedAccessConditions{SourceIfMatch: quoted(from.ETag)},
 		})
 		return err
@@ -73,9 +77,10 @@ func (s *Store) awaitCopy(ctx context.Context, name, copyID string) (store.Objec
 	}
 }
 
-// isOwnPendingCopy reports whether Azure is copying into the blob at the request of goosefs, whose copies note the version of their source.
+// isOwnPendingCopy reports whether Azure is copying into the blob at the request of goosefs, whose copies note the version of their source,
+// or the token of their upload.
 func (p properties) isOwnPendingCopy() bool {
-	return blob.CopyStatusType(p.header.Get("X-Ms-Copy-Status")) == blob.CopyStatusTypePending && p.Metadata["Goosefs-Was"] != ""
+	return blob.CopyStatusType(p.header.Get("X-Ms-Copy-Status")) == blob.CopyStatusTypePending && p.Metadata["Goosefs-Was"]+p.Metadata["Goosefs-Token"] != ""
 }
 
 // setContent gives a copy other headers than those of its source, which Copy Blob cannot do.

@@ -40,6 +40,9 @@ func (s *Store) classify(err error) error {
 		e.Reason.Text += ": " + message
 	}
 	s.judge(e, header.Get("X-Ms-Request-Id") == "")
+	if r := e.Reason; e.Status == http.StatusForbidden && r.Errno == syscall.EACCES && !r.Source && e.Code != "AuthorizationFailure" { // that is the firewall
+		e.Denied = requestOf(refusal.RawResponse.Request)
+	}
 	if e.Reason.Temporary {
 		e.Reason.RetryAfter = link.RetryAfter(header, time.Now())
 	}
@@ -74,7 +77,7 @@ func (s *Store) judge(e *store.Error, foreign bool) {
 		r.Errno, r.Source, r.Temporary = syscall.EACCES, true, s.cfg.Tokens != nil && e.Status == http.StatusUnauthorized
 	case "AuthorizationPermissionMismatch":
 		if r.Errno = syscall.EACCES; s.cfg.Tokens != nil {
-			r.Text += "; the identity needs the role Storage Blob Data Reader or Contributor, also if it is an Owner"
+			r.Text += "; the plain role Owner gives no access to data"
 		}
 	case "BlobArchived", "BlobBeingRehydrated":
 		r.Errno, r.Text = syscall.EACCES, store.Archived

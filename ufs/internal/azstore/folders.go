@@ -17,7 +17,10 @@ import (
 
 // putFolder makes a folder blob, or replaces the metadata of the one that is there.
 func (s *Store) putFolder(ctx context.Context, name string, p store.Properties) (store.Object, error) {
-	metadata := encodeMetadata(p.Metadata)
+	metadata, err := s.metadataOf(ctx, p)
+	if err != nil {
+		return store.Object{}, err
+	}
 	metadata[folderFlag] = new("true")
 	o, err := s.upload(ctx, name, store.Payload{Data: strings.NewReader("")}, store.Properties{}, metadata, store.Condition{Absent: true})
 	if !isTaken(err) {
@@ -83,7 +86,7 @@ func (s *Store) removeFolder(ctx context.Context, name string) error {
 		return retryRace(err)
 	}
 	// Only a listing proves that "d/" is a blob of its own, and not another spelling of the file "d".
-	page, err := s.fetchPage(ctx, store.Query{Prefix: name + "/", Flat: true, Limit: 1}, "", false)
+	page, err := s.firstBlobs(ctx, store.Query{Prefix: name + "/", Flat: true, Limit: 1}, false)
 	if err != nil || len(page.blobs) == 0 || page.blobs[0].name != name+"/" {
 		return err
 	}

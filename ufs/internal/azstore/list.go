@@ -151,6 +151,17 @@ func (s *Store) fetchPage(ctx context.Context, q store.Query, marker string, ver
 	return page, nil
 }
 
+// firstBlobs returns the first page of a flat listing that is not empty, or the last one.
+func (s *Store) firstBlobs(ctx context.Context, q store.Query, versions bool) (page blobPage, err error) {
+	for seen := map[string]bool{}; !seen[page.marker]; {
+		seen[page.marker] = true
+		if page, err = s.fetchPage(ctx, q, page.marker, versions); err != nil || len(page.blobs) > 0 || page.marker == "" {
+			return page, err
+		}
+	}
+	return page, failure(syscall.EIO, "Azure gives the same page of its listing again")
+}
+
 // errNoListing is a success whose body is something else, such as a proxy's page. It must not pass for an empty container.
 func errNoListing() error { return failure(syscall.EIO, "the answer is not a listing of blobs") }
 
@@ -189,7 +200,7 @@ func (s *Store) ListVersions(ctx context.Context, q store.Query) (store.Page, er
 // Versioning implements [store.Store]. Only Azure's management API shows the setting, so this reports whether a blob of the first page has
 // the id of a version. Such a version stays also if the setting is turned off.
 func (s *Store) Versioning(ctx context.Context) (store.Versioning, error) {
-	found, err := s.fetchPage(ctx, store.Query{Prefix: s.cfg.Prefix, Flat: true}, "", true)
+	found, err := s.firstBlobs(ctx, store.Query{Prefix: s.cfg.Prefix, Flat: true}, true)
 	if store.Details(err).Status == http.StatusBadRequest || ufs.Errno(err) == syscall.EOPNOTSUPP { // a hierarchical namespace has none
 		err = nil
 	}

@@ -78,7 +78,7 @@ func decodeMetadata(encoded map[string]*string) (metadata map[string]string, fol
 		}
 	}
 	if link && !s3fs.IsLink(metadata) {
-		maps.Copy(metadata, s3fs.Encode(ufs.Attributes{Mode: 0o777, Link: "unread"}, false))
+		maps.Copy(metadata, s3fs.Notation{}.Encode(ufs.Attributes{Mode: 0o777, Link: "unread"}, false))
 	}
 	return metadata, folder
 }

@@ -21,7 +21,11 @@ func (s *Store) Put(ctx context.Context, key string, data store.Payload, p store
 	if name, marker := strings.CutSuffix(key, "/"); marker {
 		return s.putFolder(ctx, name, p)
 	}
-	o, err := s.upload(ctx, key, data, p, encodeMetadata(p.Metadata), c)
+	metadata, err := s.metadataOf(ctx, p)
+	if err != nil {
+		return store.Object{}, err
+	}
+	o, err := s.upload(ctx, key, data, p, metadata, c)
 	return o, s.explainTaken(ctx, key, c, err)
 }
 

@@ -58,8 +58,9 @@ func mount(t testing.TB, uri string, given map[string]string) *object.UFS {
 	return mountOn(t, hostWith(nil), uri, given)
 }
 
-func allRights() sas.ContainerPermissions {
-	return sas.ContainerPermissions{Read: true, Add: true, Create: true, Write: true, Delete: true, List: true, Tag: true}
+// writersRights are those that the manual lists for writing.
+func writersRights() sas.ContainerPermissions {
+	return sas.ContainerPermissions{Read: true, Add: true, Create: true, Write: true, Delete: true, List: true}
 }
 
 // scene is a new container, and a mount of it behind a proxy that counts requests.
@@ -115,7 +116,7 @@ func TestAzurite(t *testing.T) {
 			owner := server.Container(t)
 			n, at := startNamespace(t, server, owner)
 			f := n.hands("a set/")
-			f.UFS = mount(t, "abfss://"+owner.Name+"@team.dfs.core.windows.net/a set", map[string]string{endpoint: at, sasToken: owner.SAS(t, allRights())})
+			f.UFS = mount(t, "abfss://"+owner.Name+"@team.dfs.core.windows.net/a set", map[string]string{endpoint: at, sasToken: owner.SAS(t, writersRights())})
 			return f
 		},
 	} {
@@ -127,7 +128,7 @@ func TestAzurite(t *testing.T) {
 	}
 	for name, test := range map[string]func(*scene){
 		"Attributes": testAttributes, "Blobfuse": testBlobfuse, "FileAndFolder": testFileAndFolder, "ForeignBlocks": testForeignBlocks, "Headers": testHeaders,
-		"Rights": testRights,
+		"Rights": testRights, "Obstacles": testObstacles,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, next := &scene{T: t, owner: server.Container(t)}, proxyTo(server)
@@ -137,7 +138,7 @@ func TestAzurite(t *testing.T) {
 				}
 				next.ServeHTTP(w, r)
 			}))
-			defer counting.Close()
+			t.Cleanup(counting.Close)
 			s.options = map[string]string{endpoint: counting.URL + "/" + azurite.Account, accountKey: server.Key}
 			s.u = s.mount()
 			test(s)

@@ -2,6 +2,7 @@ package azure
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -30,7 +31,9 @@ func (serve inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
 	for name, values := range r.Header {
 		got.Header[http.CanonicalHeaderKey(name)] = values
 	}
-	serve(w, got)
+	if serve(w, got); r.Context().Err() != nil {
+		return nil, context.Cause(r.Context())
+	}
 	response := w.Result()
 	response.Request = r
 	return response, nil

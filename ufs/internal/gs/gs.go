@@ -34,7 +34,7 @@ func New(uri string, given map[string]string, log *slog.Logger) (*object.UFS, er
 
 // configure reads the URI and the options of a mount. cloud is the host's.
 func configure(uri string, given map[string]string, cloud keys.Cloud, log *slog.Logger) (opt object.Options, err error) {
-	opt = object.ProfileNamed("google").Apply(object.Options{Region: "auto", Lookup: minio.BucketLookupPath, Logger: log})
+	opt = object.ProfileNamed("google").Apply(object.Options{Region: "auto", Lookup: minio.BucketLookupPath, RFC3339Times: true, Logger: log})
 	if opt.URI, opt.Bucket, opt.Prefix, err = object.ParseURI(uri); err != nil {
 		return opt, err
 	}

@@ -63,11 +63,11 @@ func (t *trial) conditions(send func(name string, c store.Condition) error) proo
 		case ufs.Errno(refusal) == syscall.EOPNOTSUPP:
 			faults = append(faults, "does not take the condition "+test.text)
 		case ufs.Errno(refusal) != syscall.ESTALE:
-			t.must(proof.Write, refusal)
+			t.must(refusal)
 		default:
 			if err := send(target, met); ufs.Errno(err) == syscall.ESTALE {
 				faults = append(faults, fmt.Sprintf("fails the condition %s, although it holds", test.text))
-			} else if t.must(proof.Write, err); test.name == "free" && t.AbsentLapses {
+			} else if t.must(err); test.name == "free" && t.AbsentLapses {
 				faults = append(faults, "honors the condition "+test.text+" only without versioning")
 			}
 		}
@@ -110,7 +110,7 @@ func (t *trial) batchDelete() proof.Finding {
 		return t.Store.RemoveMany(ctx, []store.Ref{{Key: t.dir + "a"}, {Key: t.dir + "b &<"}, {Key: t.dir + "missing"}})[0]
 	})
 	if ufs.Errno(err) == syscall.EACCES {
-		t.must(proof.Delete, err)
+		t.must(err)
 	}
 	if t.head("a").Key+t.head("b &<").Key != "" {
 		return failed("it does not remove several keys in one request", "removed and renamed files stay in the bucket", "for Google use gs://; else mount it read-only")

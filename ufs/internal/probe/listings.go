@@ -32,7 +32,7 @@ func (t *trial) names(all []store.Object, flat bool) (names []string) {
 func (t *trial) listNames(q store.Query) []string {
 	q.Prefix = t.dir
 	all, err := t.list(t.Store.List, q)
-	t.must(proof.List, err)
+	t.must(err)
 	return t.names(all, q.Flat)
 }
 
@@ -82,7 +82,7 @@ func (t *trial) listAfterWrite() proof.Finding {
 		name := fmt.Sprint(i)
 		shows := func(size int64) bool { // -1: nothing
 			all, err := t.list(t.Store.List, store.Query{Prefix: t.dir + name})
-			t.must(proof.List, err)
+			t.must(err)
 			return len(all) == 0 && size < 0 || len(all) == 1 && all[0].Size == size
 		}
 		t.put(name, "1")

@@ -52,10 +52,13 @@ func (t *trial) longKeys() proof.Finding {
 }
 
 func (t *trial) metadata() proof.Finding {
+	if t.NoMetadata {
+		return warning("the store keeps no metadata", "links, modes and times are not stored", "")
+	}
 	want := map[string]string{"Mode": "33188", "Goosefs-Was": "e1:a b|v2:c", "Xattr": strings.Repeat("%7B", 512)}
 	keeps := func(name string) bool {
 		_, err := t.putIf(name, "", store.Properties{Metadata: want}, store.Condition{})
-		t.must(proof.Write, err)
+		t.must(err)
 		got := t.head(name).Metadata
 		maps.DeleteFunc(got, func(key, _ string) bool { return want[key] == "" })
 		return maps.Equal(got, want)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"strings"
 	"syscall"
 	"time"
 
@@ -17,7 +18,7 @@ const wrongBytes = "files would get wrong bytes"
 
 func (t *trial) begin(name string) store.Upload {
 	upload := store.Upload{Key: t.dir + name}
-	t.must(proof.Write, t.try(func(ctx context.Context) (err error) {
+	t.must(t.try(func(ctx context.Context) (err error) {
 		upload.ID, _, err = t.Store.Begin(ctx, upload.Key, store.Properties{}, false)
 		return err
 	}))
@@ -30,7 +31,7 @@ func (t *trial) begin(name string) store.Upload {
 }
 
 func (t *trial) putPart(to store.Upload, number int, data []byte) (part store.Part) {
-	t.must(proof.Write, t.try(func(ctx context.Context) (err error) {
+	t.must(t.try(func(ctx context.Context) (err error) {
 		part, err = t.Store.PutPart(ctx, to, number, payloadOf(data))
 		return err
 	}))
@@ -52,7 +53,7 @@ func (t *trial) checksums() proof.Finding {
 		return warning("it stores bytes that do not have their checksum", "damage on the way to the store goes unnoticed", "use https")
 	}
 	if store.Details(err).Status == 0 {
-		t.must(proof.Write, err)
+		t.must(err)
 	}
 	return passed("")
 }
@@ -70,7 +71,7 @@ func (t *trial) unequalParts() proof.Finding {
 	if refused {
 		return warning("it wants parts of one size", "a stream of unknown length ends at 625 GiB", "for longer ones, raise the option of the part size")
 	}
-	if t.must(proof.Write, err); t.get("f") != string(data) {
+	if t.must(err); t.get("f") != string(data) {
 		return failed("an object does not have the bytes of its parts", wrongBytes, "mount it read-only")
 	}
 	return passed("")
@@ -83,7 +84,7 @@ func (t *trial) abortUpload() proof.Finding {
 	upload := t.begin("f")
 	part := t.putPart(upload, 1, []byte("text"))
 	if err := t.try(func(ctx context.Context) error { return t.Store.Abort(ctx, upload) }); err != nil {
-		return warning(reasonOf(err), "the parts of canceled uploads stay, and are billed", t.Grant(abortUploads)+", or add a lifecycle rule for incomplete uploads")
+		return warning(reasonOf(err), "the parts of canceled uploads stay, and are billed", strings.TrimPrefix(adviceOf(err)+", or add a lifecycle rule for incomplete uploads", ", or "))
 	}
 	t.noteWrite(upload.Key)
 	if _, err := t.Store.Commit(t.ctx, upload, []store.Part{part}, store.Condition{}); err == nil { // once: Ceph refuses it as if it had failed
@@ -97,7 +98,7 @@ func (t *trial) overtakenUpload() proof.Finding {
 	upload, other := t.begin("f"), t.begin("f")
 	part := t.putPart(upload, 1, []byte("ours"))
 	_, err := t.commit(other, []store.Part{t.putPart(other, 1, []byte("theirs"))}, store.Condition{})
-	t.must(proof.Write, err)
+	t.must(err)
 	t.remove("f")
 	ended := false
 	_, err = t.write("f", func(ctx context.Context, _ string) (store.Object, error) {
@@ -113,31 +114,23 @@ func (t *trial) overtakenUpload() proof.Finding {
 	if ended {
 		return warning("another change of the key ends an upload", "such a file is sent again", "")
 	}
-	if t.must(proof.Write, err); t.get("f") != "ours" {
+	if t.must(err); t.get("f") != "ours" {
 		return failed("it mixes two uploads of one key", wrongBytes, "mount it read-only")
 	}
 	return passed("")
 }
 
-// uploadTime finds out whether an object is dated by the start of its upload, and then whether its version can be tagged with the end.
+// uploadTime finds out whether an object is dated by the start of its upload.
 func (t *trial) uploadTime() proof.Finding {
 	upload := t.begin("f")
 	part := t.putPart(upload, 1, []byte("text"))
 	ufs.Sleep(t.ctx, 2*time.Second) // times are in seconds
 	later := t.put("later", "")
-	made, err := t.commit(upload, []store.Part{part}, store.Condition{})
-	if t.must(proof.Write, err); later.LastModified.Sub(t.head("f").LastModified) <= time.Second {
+	_, err := t.commit(upload, []store.Part{part}, store.Condition{})
+	if t.must(err); later.LastModified.Sub(t.head("f").LastModified) <= time.Second {
 		return passed("")
 	}
-	found := warning("it dates an object by the start of its upload", "--at can show a large file of another program too early", "")
-	if tagger, able := t.Store.(store.Tagger); able && made.VersionID != "" {
-		if t.try(func(ctx context.Context) error {
-			return tagger.SetTags(ctx, upload.Key, made.VersionID, map[string]string{"goosefs-check": "1"})
-		}) != nil {
-			found.Meaning, found.Remedy = "--at can show any large file too early", t.Grant(tagVersions)
-		}
-	}
-	return found
+	return warning("it dates an object by the start of its upload", "--at can show a large file of another program too early", "")
 }
 
 func (t *trial) copy(from store.Ref, name string, c store.Condition) (store.Object, error) {
@@ -150,10 +143,10 @@ func (t *trial) copyObject() proof.Finding {
 	const name = "a +%41?ü"
 	source := store.Ref{Key: t.dir + name, ETag: t.put(name, "text").ETag}
 	_, err := t.copy(source, "copy", store.Condition{})
-	switch t.must(proof.Write, err); {
+	switch t.must(err); {
 	case t.get("copy") != "text":
 		return failed("a copy has other bytes than its source", wrongBytes, "mount it read-only")
-	case t.head("copy").Metadata["Copied"] != "true":
+	case !t.NoMetadata && t.head("copy").Metadata["Copied"] != "true":
 		return failed("a copy does not get the metadata of its request", "chmod is lost, and a renamed file may be taken for another program's", "mount it read-only")
 	}
 	source.ETag = otherETag
@@ -189,7 +182,7 @@ func (t *trial) copyRange() proof.Finding {
 		return warning("it ignores the bounds of a range", sentAgain, "")
 	}
 	_, err = t.commit(upload, []store.Part{part}, store.Condition{})
-	if t.must(proof.Write, err); t.get("f") != "234" {
+	if t.must(err); t.get("f") != "234" {
 		return failed("a copied range has other bytes than its source", wrongBytes, "mount it read-only")
 	}
 	return passed("")

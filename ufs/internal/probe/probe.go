@@ -18,13 +18,14 @@ import (
 
 	"goosefs/internal/proof"
 	"goosefs/ufs"
+	"goosefs/ufs/internal/rights"
 	"goosefs/ufs/internal/store"
 )
 
 // Bucket is a store as one mount has it.
 type Bucket struct {
 	Store       store.Store
-	Scheme      string // of the mount's URI
+	Rights      rights.Names
 	Prefix, Dir string // what the keys of the mount begin with, and those of the checks
 	Expected
 
@@ -41,6 +42,7 @@ type Expected struct {
 	ListV1, OpaqueMarkers       bool
 	CurrentListings             bool
 	UndatedDeletions            bool
+	NoMetadata                  bool
 	WriteInterval               time.Duration
 	LongestKey                  int
 }
@@ -104,29 +106,32 @@ func (t *trial) try(request func(context.Context) error) error {
 	}
 	err := t.Do(t.ctx, request)
 	if ufs.Retryable(err) { // which says nothing about the request
-		t.must(proof.Read, err)
+		t.must(err)
 	}
 	return err
 }
 
-// must records the failure of a request that needs a right.
-func (t *trial) must(right proof.Right, err error) {
-	if err == nil || t.broken != nil {
-		return
-	}
-	t.broken = &proof.Finding{Status: proof.Failed, Detail: reasonOf(err), Meaning: "a request that goosefs depends on fails"}
-	if ufs.Errno(err) == syscall.EACCES {
-		t.broken.Remedy = t.Grant(right)
+// must records the failure of a request.
+func (t *trial) must(err error) {
+	if err != nil && t.broken == nil {
+		t.broken = new(failed(reasonOf(err), "a request that goosefs depends on fails", adviceOf(err)))
 	}
 }
 
-// reasonOf returns the text of an error without its path.
+// adviceOf names the request that was denied, and its rights; "" for any other error.
+func adviceOf(err error) string {
+	_, advice := proof.CutAdvice(err.Error())
+	return advice
+}
+
+// reasonOf returns the text of an error without its path and its advice.
 func reasonOf(err error) string {
-	_, text, _ := strings.Cut(err.Error(), proof.DirPrefix)
+	whole, _ := proof.CutAdvice(err.Error())
+	_, text, _ := strings.Cut(whole, proof.DirPrefix)
 	if _, text, found := strings.Cut(text, ": "); found {
 		return text
 	}
-	return err.Error()
+	return whole
 }
 
 func passed(detail string) proof.Finding { return proof.Finding{Status: proof.Passed, Detail: detail} }
@@ -174,12 +179,12 @@ func (t *trial) putIf(name, text string, p store.Properties, c store.Condition) 
 
 func (t *trial) put(name, text string) store.Object {
 	o, err := t.putIf(name, text, store.Properties{}, store.Condition{})
-	t.must(proof.Write, err)
+	t.must(err)
 	return o
 }
 
 func (t *trial) remove(name string) {
-	t.must(proof.Delete, t.try(func(ctx context.Context) error { return t.Store.Remove(ctx, t.dir+name) }))
+	t.must(t.try(func(ctx context.Context) error { return t.Store.Remove(ctx, t.dir+name) }))
 }
 
 // head describes an object. Its Key is empty if there is none.
@@ -189,7 +194,7 @@ func (t *trial) head(name string) (o store.Object) {
 		return err
 	})
 	if ufs.Errno(err) != syscall.ENOENT {
-		t.must(proof.Read, err)
+		t.must(err)
 	}
 	return o
 }
@@ -210,16 +215,16 @@ func (t *trial) getVersion(name, versionID string) (text string, err error) {
 
 func (t *trial) get(name string) string {
 	text, err := t.getVersion(name, "")
-	t.must(proof.Read, err)
+	t.must(err)
 	return text
 }
 
-// mostPages ends a listing that makes no progress.
+// mostPages ends a listing that makes no progress. Empty pages count only if their token has come before.
 const mostPages = 200
 
 // list returns the entries of all pages of a listing.
 func (t *trial) list(page func(context.Context, store.Query) (store.Page, error), q store.Query) (all []store.Object, err error) {
-	for range mostPages {
+	for pages, tokens := 0, map[string]bool{}; pages < mostPages; {
 		var p store.Page
 		err := t.try(func(ctx context.Context) (err error) {
 			p, err = page(ctx, q)
@@ -228,6 +233,10 @@ func (t *trial) list(page func(context.Context, store.Query) (store.Page, error)
 		if all, q.Token = append(all, p.Objects...), p.Next; err != nil || !p.More {
 			return all, err
 		}
+		if len(p.Objects) > 0 || tokens[p.Next] {
+			pages++
+		}
+		tokens[p.Next] = true
 	}
 	return all, fmt.Errorf("the listing has not ended after %d pages", mostPages)
 }

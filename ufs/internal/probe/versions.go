@@ -9,6 +9,7 @@ import (
 
 	"goosefs/internal/proof"
 	"goosefs/ufs"
+	"goosefs/ufs/internal/rights"
 	"goosefs/ufs/internal/store"
 )
 
@@ -40,7 +41,7 @@ func (t *trial) versioning() proof.Finding {
 	}
 	switch {
 	case ufs.Errno(err) == syscall.EACCES:
-		return warning("versions may not be read", onlyCached, t.Grant(readVersions))
+		return warning("versions may not be read: "+reasonOf(err), onlyCached, t.Rights.Grant(rights.ReadVersioning, rights.ListVersions, rights.ReadVersions))
 	case err != nil:
 		return warning("it shows no versioning", onlyCached, "")
 	case !state.Enabled && t.UndatedDeletions: // Azure shows no setting
@@ -62,7 +63,7 @@ func (t *trial) lifecycleRules() proof.Finding {
 		return err
 	})
 	if ufs.Errno(err) == syscall.EACCES {
-		return warning("the rules may not be read", "a rollback with --delete does not notice that versions have expired", t.Grant(readRules))
+		return warning("the rules may not be read", "a rollback with --delete does not notice that versions have expired", adviceOf(err))
 	}
 	if len(rules) > 0 {
 		return passed(fmt.Sprintf("old versions can expire after %d day(s)", slices.MinFunc(rules, func(a, b store.Expiry) int { return a.Days - b.Days }).Days))
@@ -92,7 +93,7 @@ func (t *trial) oldVersions() proof.Finding {
 	}
 	switch {
 	case ufs.Errno(err) == syscall.EACCES:
-		return warning("versions may not be read", onlyCached, t.Grant(readVersions))
+		return warning("versions may not be read", onlyCached, adviceOf(err))
 	case text != "first" || !has("f", func(o store.Object) bool { return o.VersionID == first.VersionID }):
 		return failed("a replaced version is not listed, or cannot be read", "snapshots lose files that change", "make them with --pin")
 	case !has("f", func(o store.Object) bool {

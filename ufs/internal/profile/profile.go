@@ -21,7 +21,7 @@ type Names struct{ PartSize, Uploads, CleanAge, Connections string }
 func (n Names) Options() options.Table {
 	table := slices.Concat(options.Table{
 		{Name: n.PartSize, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
-		{Name: n.Uploads, Meaning: "the most parts of one file that are uploaded in parallel; by default the link decides"},
+		{Name: n.Uploads, Meaning: "the most parts of one file that are uploaded in parallel; by default as many as the network carries"},
 		{Name: n.CleanAge, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
 	}, limit.Options("", n.Connections), object.AttributeOptions())
 	return slices.DeleteFunc(table, func(o options.Option) bool { return o.Name == "" })

@@ -1,19 +1,18 @@
 // Package s3fs encodes the attributes of a file as the metadata of an object, in the convention of s3fs-fuse:
 //
-//	x-amz-meta-mode   st_mode in decimal, with the type of the file. The content of a symbolic link is its target
+//	x-amz-meta-mode   st_mode, with the type of the file. The content of a symbolic link is its target
 //	x-amz-meta-mtime  seconds since 1970, a dot, and nine digits. rclone reads and writes this one too
 //	x-amz-meta-xattr  a JSON object of names and base64 values, percent-encoded
+//
+// rclone has the same names. At some stores its times have another [Notation].
 package s3fs
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"net/url"
-	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"goosefs/ufs"
 )
@@ -35,7 +34,7 @@ const (
 func IsKey(name string) bool { return name == modeKey || name == timeKey || name == xattrKey }
 
 // Encode returns the metadata of a file or link, or of a directory's marker.
-func Encode(a ufs.Attributes, dir bool) map[string]string {
+func (n Notation) Encode(a ufs.Attributes, dir bool) map[string]string {
 	kind := uint32(syscall.S_IFREG)
 	if dir {
 		kind = syscall.S_IFDIR
@@ -44,10 +43,10 @@ func Encode(a ufs.Attributes, dir bool) map[string]string {
 	}
 	metadata := map[string]string{}
 	if a.HasMode || a.Link != "" {
-		metadata[modeKey] = strconv.FormatUint(uint64(kind|a.Mode&permissionBits), 10)
+		metadata[modeKey] = formatMode(kind | a.Mode&permissionBits)
 	}
 	if !a.ModTime.IsZero() {
-		metadata[timeKey] = fmt.Sprintf("%d.%09d", a.ModTime.Unix(), a.ModTime.Nanosecond())
+		metadata[timeKey] = n.formatTime(a.ModTime)
 	}
 	if len(a.Xattr) > 0 {
 		metadata[xattrKey] = EncodeXattr(a.Xattr)
@@ -57,8 +56,8 @@ func Encode(a ufs.Attributes, dir bool) map[string]string {
 
 // Update returns metadata with other attributes. It keeps what goosefs does not read: other names, extended attributes outside of "user.",
 // and the set-id bits and the notation of a file's mode whose permissions stay.
-func Update(metadata map[string]string, a ufs.Attributes, dir bool) map[string]string {
-	updated := Encode(a, dir)
+func (n Notation) Update(metadata map[string]string, a ufs.Attributes, dir bool) map[string]string {
+	updated := n.Encode(a, dir)
 	for key, value := range metadata {
 		if !IsKey(key) {
 			updated[key] = value
@@ -107,30 +106,6 @@ func Decode(metadata map[string]string) *ufs.Attributes {
 func IsLink(metadata map[string]string) bool {
 	mode, ok := parseMode(metadata[modeKey])
 	return ok && mode&syscall.S_IFMT == syscall.S_IFLNK
-}
-
-// parseMode also takes rclone's octal form. With the type of a file or a link, that is too large for a decimal mode.
-func parseMode(text string) (mode uint32, ok bool) {
-	for _, base := range []int{10, 8} {
-		n, err := strconv.ParseUint(text, base, 16)
-		if kind := n & syscall.S_IFMT; err == nil && (kind == syscall.S_IFREG || kind == syscall.S_IFDIR || kind == syscall.S_IFLNK) {
-			return uint32(n), true
-		}
-	}
-	return 0, false
-}
-
-func parseTime(text string) time.Time {
-	whole, fraction, _ := strings.Cut(text, ".")
-	seconds, err := strconv.ParseInt(whole, 10, 40) // larger numbers are milliseconds of another program
-	if err != nil {
-		return time.Time{}
-	}
-	nanos, err := strconv.ParseUint((fraction + "000000000")[:9], 10, 32)
-	if err != nil {
-		return time.Time{}
-	}
-	return time.Unix(seconds, int64(nanos))
 }
 
 func parseAllXattr(text string) (full map[string][]byte) {

@@ -11,6 +11,7 @@ import (
 	"goosefs/ufs"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"github.com/minio/minio-go/v7/pkg/signer"
 )
 
@@ -20,9 +21,9 @@ type amending struct {
 	keys *credentials.Credentials // to sign a request anew; nil: requests are not signed
 	pays bool                     // the requester pays
 
-	acl, noKeys string // as in Config
-	dialect     Dialect
-	versions    versionNames
+	base, acl, noKeys string // as in Config
+	dialect           Dialect
+	versions          versionNames
 
 	ceph atomic.Bool // a response has had a request id of Ceph's form. Its gateway does not name itself
 }
@@ -85,10 +86,15 @@ func (t *amending) amend(r *http.Request, c *call) error {
 	conditional := len(c.conditions) > 0 && r.Method != http.MethodGet // the library may ask for the region first
 	batched := c.batch != nil && len(c.batch.etags) > 0 && r.Method == http.MethodPost
 	shared := t.acl != "" && creates(r)
-	if !conditional && !batched && !shared && !t.pays && t.dialect == nil && !t.versions.generations {
+	if !conditional && !batched && !shared && !t.pays && t.dialect == nil && !t.versions.generations && t.base == "" {
 		return nil
 	}
 	r.Header = r.Header.Clone()
+	if t.base != "" { // the library takes no endpoint with a path
+		r.URL = new(*r.URL)
+		r.URL.Path = "/" + t.base + r.URL.Path
+		r.URL.RawPath = s3utils.EncodePath(r.URL.Path)
+	}
 	if conditional {
 		maps.Copy(r.Header, c.conditions)
 	}

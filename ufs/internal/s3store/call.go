@@ -17,7 +17,8 @@ type call struct {
 	cursor     *cursor     // not nil: the request lists keys or versions
 	keepsBody  bool        // the method reads the lifecycle rules itself
 
-	status        int // of the response
+	request       *http.Request // the last one that was answered
+	status        int           // of its response
 	header        http.Header
 	body          []byte // with keepsBody, of a success
 	retryAfter    time.Duration
@@ -42,7 +43,7 @@ func callOf(r *http.Request) *call {
 // record notes what the library does not tell of a response.
 func (c *call) record(r *http.Request, answer *http.Response) {
 	h := answer.Header
-	c.status, c.header, c.retryAfter = answer.StatusCode, h, link.RetryAfter(h, time.Now())
+	c.request, c.status, c.header, c.retryAfter = r, answer.StatusCode, h, link.RetryAfter(h, time.Now())
 	c.temporaryKeys = r.Header.Get("X-Amz-Security-Token") != "" || strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ")
 	c.foreign = h.Get("X-Amz-Request-Id") == "" && h.Get("X-Amzn-Requestid") == "" && h.Get("X-Cos-Request-Id") == "" &&
 		!strings.Contains(h.Get("Content-Type"), "xml")

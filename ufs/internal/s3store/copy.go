@@ -16,11 +16,16 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
+const taggingDirective = "X-Amz-Tagging-Directive"
+
 // Copy implements [store.Store].
 func (s *Store) Copy(ctx context.Context, from store.Ref, key string, p store.Properties, cond store.Condition) (store.Object, error) {
 	ctx, c := s.newWrite(ctx, cond)
 	header := s.sourceHeader(from)
 	header.Set("X-Amz-Metadata-Directive", "REPLACE")
+	if p.Tags != nil {
+		header.Set(taggingDirective, "REPLACE")
+	}
 	maps.Copy(header, s.putOptions(p).Header())
 	made, err := s.core.CopyObject(ctx, s.cfg.Bucket, from.Key, s.cfg.Bucket, key, flatten(header),
 		minio.CopySrcOptions{VersionID: from.VersionID}, minio.PutObjectOptions{})

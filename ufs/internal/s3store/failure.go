@@ -25,6 +25,9 @@ func (s *Store) classify(c *call, err error) error {
 	case errors.As(err, &e.Reason):
 	case errors.As(err, &answer):
 		e.Reason, e.Code, e.Kind = s.answered(answer, c), answer.Code, kindOf(answer.Code)
+		if r := e.Reason; r.Errno == syscall.EACCES && !r.Source && r.Text != store.Archived && c.request != nil {
+			e.Denied = requestOf(c.request)
+		}
 	default:
 		e.Reason = store.Unanswered(err)
 	}

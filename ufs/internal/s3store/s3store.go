@@ -26,6 +26,7 @@ type Config struct {
 	Transport http.RoundTripper // carries all requests
 
 	Endpoint, Bucket, Region string
+	Base                     string // the path of the endpoint, without slashes at its ends
 	Plain, DualStack         bool
 	Lookup                   minio.BucketLookupType
 
@@ -72,7 +73,7 @@ func New(cfg Config) (*Store, error) {
 		return nil, errors.New("directory buckets (S3 Express) are not supported, as they sign and list in other ways: use a general purpose bucket")
 	}
 	transport := &amending{
-		next: cfg.Transport, keys: cfg.Credentials, pays: cfg.RequesterPays, acl: cfg.ACL, noKeys: cfg.NoKeys, dialect: cfg.Dialect,
+		next: cfg.Transport, base: cfg.Base, keys: cfg.Credentials, pays: cfg.RequesterPays, acl: cfg.ACL, noKeys: cfg.NoKeys, dialect: cfg.Dialect,
 		versions: versionNames{header: cfg.VersionHeader, generations: cfg.Generations},
 	}
 	core, err := minio.NewCore(cfg.Endpoint, &minio.Options{

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/address"
+	"goosefs/ufs/internal/rights"
 )
 
 // Error is the failure of a request. If the transport fails with a [ufs.Reason], that is its Reason. An [fs.PathError], as from a
@@ -22,6 +23,8 @@ type Error struct {
 	Code   string // the store's own name for it
 	Kind   Kind
 	Err    error // of the library or the transport
+
+	Denied rights.Request // that the credentials, which are valid, may not make; else zero
 }
 
 // Kind tells apart the refusals that a caller can work around.

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// FolderSuffix makes the key of a directory, without its slash, that of its marker in the convention of Hadoop's older clients.
+const FolderSuffix = "_$folder$"
+
 // Object describes an object, or another entry of a [Page]. A common prefix has only a Key.
 type Object struct {
 	Key          string
@@ -18,6 +21,7 @@ type Object struct {
 	// Only in pages of versions or uploads:
 	IsLatest, IsDeleteMarker bool
 	UploadID                 string
+	Held                     string    // only among obstacles: what keeps it from being deleted, such as "a lease"
 	Ended                    time.Time // when the version was replaced or deleted; zero: it is current, or the store does not tell
 
 	// Only from Head and Get:
@@ -43,9 +47,10 @@ type Encryption map[string][]string
 type Properties struct {
 	Metadata     map[string]string // as in [Object]
 	Content      Content
-	Tags         map[string]string
-	StorageClass string     // "": the bucket's
-	Encryption   Encryption // to keep from an earlier object, unless the configured one takes precedence; empty: the configured one
+	Tags         map[string]string // nil: a copy gets those of its source
+	StorageClass string            // "": the bucket's
+	Encryption   Encryption        // to keep from an earlier object, unless the configured one takes precedence; empty: the configured one
+	Origin       Ref               // the object that the metadata comes from, if any
 }
 
 // Ref names an existing object.

@@ -74,6 +74,18 @@ type KeyChecker interface {
 	CheckKey(key string) error
 }
 
+// ObstacleLister is a [Store] whose listings can show what would stop the move of an object.
+type ObstacleLister interface {
+	// ListObstacles returns one page of the objects with a prefix that are Held or Tagged. token is as in [Query].
+	ListObstacles(ctx context.Context, prefix, token string) (Page, error)
+}
+
+// PartMatcher is a [Store] that keeps no metadata, so that only its bytes show which upload has made an object.
+type PartMatcher interface {
+	// IsMadeOf reports whether an object that Head has described has the bytes of some parts. It reads up to the first that differs.
+	IsMadeOf(ctx context.Context, o Object, parts []Part) (bool, error)
+}
+
 // MetadataLister is a [Store] whose listings show the attributes in the metadata of objects and markers.
 type MetadataLister interface {
 	// Listed returns what a response has shown of a key from a time on. An object without attributes has no Key. If known is false, only

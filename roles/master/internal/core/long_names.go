@@ -4,13 +4,14 @@ import (
 	"errors"
 	"path"
 	"strings"
+	"syscall"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/ufs"
 )
 
-// CheckName refuses a new path that is too long for its under file system, which would never take what is written there.
+// CheckName refuses a new path that its under file system would never take, such as one that is too long.
 func (co *Core) CheckName(op, p string, dir bool) error {
 	p = path.Clean(p)
 	mount := co.Store.MountAt(p)
@@ -33,7 +34,11 @@ func (co *Core) CheckName(op, p string, dir bool) error {
 		return nil
 	})
 	if reason, ok := errors.AsType[*ufs.Reason](refusal); ok {
-		return &metastore.Error{Text: p + " is too long: " + reason.Text, Err: fserr.Path(op, p, reason.Errno)}
+		fault := " cannot be stored: "
+		if reason.Errno == syscall.ENAMETOOLONG {
+			fault = " is too long: "
+		}
+		return &metastore.Error{Text: p + fault + reason.Text, Err: fserr.Path(op, p, reason.Errno)}
 	}
 	return refusal
 }

@@ -28,6 +28,9 @@ func (s *Service) StartMultipart(ctx context.Context, req *clusterpb.StartMultip
 		err = s.core.CheckWritable("write", path.Clean(c.Path), false)
 	}
 	if err == nil {
+		err = s.checkStorable(ctx, path.Clean(c.Path), req.GetDescription())
+	}
+	if err == nil {
 		c.Description, err = encodeDescription(c.Path, req.GetDescription())
 	}
 	if err != nil {

@@ -3,6 +3,7 @@
 package objects
 
 import (
+	"context"
 	"syscall"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -38,6 +40,14 @@ func encodeDescription(p string, d *clusterpb.ObjectDescription) ([]byte, error)
 		return nil, fserr.New("put", p, syscall.EINVAL, "The description of %s has %d bytes, at most %d are allowed", p, size, maxDescription)
 	}
 	return proto.Marshal(d)
+}
+
+// checkStorable refuses the description of a file that its bucket is to get, and would not take.
+func (s *Service) checkStorable(ctx context.Context, p string, d *clusterpb.ObjectDescription) error {
+	if !core.Persists(s.writeType(ctx, p)) {
+		return nil
+	}
+	return s.core.WithLog(func(l *writeback.Log) error { return l.CheckHeaders(ctx, p, d) })
 }
 
 func describeObject(n *metastore.Inode) *clusterpb.ObjectDescription {

@@ -172,6 +172,11 @@ func (s *Service) admitPut(ctx context.Context, req *clusterpb.PutObjectRequest,
 	if r, err = s.lookUpName(ctx, req.GetPath(), age, c.Persist); err != nil {
 		return r, err
 	}
+	if c.Upload == 0 { // that was checked when it began
+		if err := s.checkStorable(ctx, c.Path, req.GetDescription()); err != nil {
+			return r, err
+		}
+	}
 	switch old := r.Inode; {
 	case !isObject(old) && match != "":
 		return r, r.Absent("put")

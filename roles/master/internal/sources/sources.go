@@ -17,6 +17,7 @@ import (
 	"goosefs/internal/link"
 	"goosefs/internal/listing"
 	"goosefs/internal/outage"
+	"goosefs/internal/ping"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/sealing"
 	"goosefs/secrets"
@@ -274,10 +275,7 @@ func (s *Pool) Probe(ctx context.Context, mount metastore.Mount) error {
 	if err := src.Connect(); err != nil {
 		return err
 	}
-	return src.Use(func(u ufs.UFS) error {
-		_, err := u.Stat(ctx, "")
-		return err
-	})
+	return src.Use(func(u ufs.UFS) error { return ping.Check(ctx, u) })
 }
 
 // Pinned returns the options of a mount to be, with those that hold its source to one state. See [ufs.Pinner].

@@ -3,10 +3,13 @@ package writeback
 import (
 	"context"
 	"syscall"
+	"time"
 
 	"goosefs/metastore"
 	"goosefs/ufs"
+	"goosefs/ufs/limit"
 	"goosefs/wire"
+	"goosefs/wire/clusterpb"
 )
 
 // What S3 clients put through the proxy reaches a bucket as they have put it: with its headers and tags, and without markers for the
@@ -22,7 +25,10 @@ func (t *try) headers(k *task) *ufs.Headers {
 }
 
 func headersOf(description []byte) *ufs.Headers {
-	d := wire.DecodeDescription(description)
+	return headersIn(wire.DecodeDescription(description))
+}
+
+func headersIn(d *clusterpb.ObjectDescription) *ufs.Headers {
 	if !d.GetPut() {
 		return nil
 	}
@@ -31,6 +37,38 @@ func headersOf(description []byte) *ufs.Headers {
 		h.Fields[name] = string(value)
 	}
 	return h
+}
+
+// headersWithin is how long a bucket may take to judge the headers of a file. After that the file is accepted, as during any outage.
+const headersWithin = 2 * time.Second
+
+// CheckHeaders returns the refusal that a file with a description would meet in its bucket.
+func (l *Log) CheckHeaders(ctx context.Context, file string, d *clusterpb.ObjectDescription) error {
+	m, h := l.Store.MountAt(file), headersIn(d)
+	if m.ID == 0 || h == nil || stopped(m) != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), headersWithin)
+	defer cancel()
+	var refusal error
+	_ = l.use(m, func(s store) error { // one that cannot be opened has refused nothing
+		if bucket, is := s.plain.(interface {
+			CheckHeaders(context.Context, string, ufs.Headers) error
+		}); is {
+			refusal = bucket.CheckHeaders(ctx, nameIn(m, file), *h)
+		}
+		return nil
+	})
+	if refusal == nil {
+		return nil
+	}
+	errno := ufs.Errno(refusal)
+	if errno == syscall.EACCES { // of the mount's keys, not of the caller
+		errno = syscall.EPERM
+	} else if errno != syscall.EOPNOTSUPP {
+		errno = syscall.EINVAL
+	}
+	return errorf(file, errno, "cannot store %s with these tags and headers: %v", file, limit.WithoutPath(refusal))
 }
 
 // implied reports whether the store needs nothing of the directory of a task but the keys below it.

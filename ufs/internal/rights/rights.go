@@ -1,0 +1,128 @@
+// Package rights says which rights the requests to a store need, in the words of its maker.
+package rights
+
+import (
+	"cmp"
+	"slices"
+
+	"goosefs/internal/proof"
+)
+
+// Right is what credentials may do in a store.
+type Right int
+
+// The rights.
+const (
+	List Right = iota
+	Read
+	Write
+	Delete
+	AbortUploads
+	ListUploads
+	ReadVersioning
+	ListVersions
+	ReadVersions
+	DeleteVersions
+	ReadRules
+	ReadTags
+	ReadVersionTags
+	WriteTags
+	DeleteTags
+	count
+)
+
+// Request is a kind of request, by the name that the store's documents and logs use. The zero value is an unknown one.
+type Request struct {
+	Name   string
+	Needs  []Right
+	Tagged []Right // that it needs in addition if its source has tags, which a store shows only to those who may read them
+}
+
+// Names are what one maker calls the rights.
+type Names struct {
+	each [count]string
+	join func(names []string) string
+}
+
+// Of returns the names for the scheme of a source.
+func Of(scheme string) Names {
+	switch scheme {
+	case "cos", "cosn":
+		return Names{join: and, each: [count]string{
+			"cos:GetBucket", "cos:GetObject and cos:HeadObject", "cos:PutObject and the actions of multipart uploads", "cos:DeleteObject",
+			"cos:AbortMultipartUpload", "cos:ListMultipartUploads", "cos:GetBucketVersioning", "cos:GetBucketObjectVersions", "cos:GetObject",
+			"cos:DeleteObject", "cos:GetBucketLifecycle", "cos:GetObjectTagging", "cos:GetObjectTagging", "cos:PutObjectTagging", "cos:DeleteObjectTagging",
+		}}
+	case "oss":
+		return Names{join: and, each: [count]string{
+			"oss:ListObjects", "oss:GetObject", "oss:PutObject", "oss:DeleteObject", "oss:AbortMultipartUpload", "oss:ListMultipartUploads",
+			"oss:GetBucketVersioning", "oss:ListObjectVersions", "oss:GetObjectVersion", "oss:DeleteObjectVersion", "oss:GetBucketLifecycle",
+			"oss:GetObjectTagging", "oss:GetObjectVersionTagging", "oss:PutObjectTagging", "oss:DeleteObjectTagging",
+		}}
+	case "gs", "gcs":
+		return Names{join: and, each: [count]string{
+			"storage.objects.list", "storage.objects.get", "storage.objects.create and storage.multipartUploads.create", "storage.objects.delete",
+			"storage.multipartUploads.abort", "storage.multipartUploads.list", "storage.buckets.get", "storage.objects.list", "storage.objects.get",
+			"storage.objects.delete", "storage.buckets.get", "storage.objects.get", "storage.objects.get", "storage.objects.update", "storage.objects.update",
+		}}
+	case "az", "abfs", "abfss", "wasb", "wasbs":
+		return Names{join: roleOrSAS, each: [count]string{"l", "r", "cw", "d", "w", "l", "l", "l", "r", "x", "r", "t", "t", "t", "t"}}
+	case "hf":
+		return Names{join: and, each: [count]string{List: "the token read access", Read: "the token read access", Write: "the token write access"}}
+	}
+	return Names{join: and, each: [count]string{
+		"s3:ListBucket", "s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload", "s3:ListBucketMultipartUploads",
+		"s3:GetBucketVersioning", "s3:ListBucketVersions", "s3:GetObjectVersion", "s3:DeleteObjectVersion", "s3:GetLifecycleConfiguration",
+		"s3:GetObjectTagging", "s3:GetObjectVersionTagging", "s3:PutObjectTagging", "s3:DeleteObjectTagging",
+	}}
+}
+
+// Grant says how to give credentials some rights. One that the maker does not name is part of the right to write.
+func (n Names) Grant(rights ...Right) string { return "grant " + n.list(rights) }
+
+func (n Names) list(rights []Right) string {
+	var names []string
+	for _, right := range rights {
+		if name := cmp.Or(n.each[right], n.each[Write]); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return n.join(names)
+}
+
+// Advice says what to do about the refusal of a request.
+func (n Names) Advice(r Request) proof.Advice {
+	advice := proof.Advice{Request: r.Name, Grant: n.Grant(r.Needs...)}
+	if len(r.Tagged) > 0 {
+		advice.Grant += ", and for objects with tags " + n.list(r.Tagged)
+	}
+	return advice
+}
+
+func and(names []string) (text string) {
+	for i, name := range names {
+		switch {
+		case i == 0:
+		case i == len(names)-1:
+			text += " and "
+		default:
+			text += ", "
+		}
+		text += name
+	}
+	return text
+}
+
+// roleOrSAS names the least of Azure's roles that covers the permissions of a SAS.
+func roleOrSAS(permissions []string) string {
+	role, letters := "Reader", ""
+	for _, p := range permissions {
+		if letters += p; p != "l" && p != "r" {
+			role = "Contributor"
+		}
+	}
+	if slices.Contains(permissions, "t") {
+		role = "Owner"
+	}
+	return "the role Storage Blob Data " + role + ", or a SAS with " + letters
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/hotspots"
 	"goosefs/wire/clusterpb"
 )
 
@@ -14,6 +15,16 @@ type SourceReport struct {
 	First, Last      time.Time                // when the first and the last of them began to count
 	Missing          []string                 // masters that did not answer
 	Changes          []PendingChange
+
+	directories map[int64]*hotspots.Counter // by the number of the mount
+}
+
+// Busiest returns the directories that have caused most requests to the bucket or web server of a mount. Only superusers get any.
+func (r SourceReport) Busiest(mount int64) []hotspots.Directory {
+	if counter := r.directories[mount]; counter != nil {
+		return counter.Busiest()
+	}
+	return nil
 }
 
 // SourceRequests are requests to the under file system of a mount.
@@ -41,7 +52,7 @@ type PendingChange struct {
 
 // SourceReport asks all masters, and the leader for what workers report.
 func (f *FS) SourceReport(ctx context.Context) (SourceReport, error) {
-	r := SourceReport{Requests: make(map[int64]SourceRequests)}
+	r := SourceReport{Requests: make(map[int64]SourceRequests), directories: make(map[int64]*hotspots.Counter)}
 	cluster, err := f.Cluster(ctx)
 	if err != nil {
 		return r, err
@@ -92,5 +103,11 @@ func (r *SourceReport) add(sinceMs int64, requests []*clusterpb.SourceRequests) 
 			Get: c.GetGet(), List: c.GetList(), Head: c.GetHead(), Put: c.GetPut(), Other: c.GetOther(),
 			Received: c.GetReceived(), Sent: c.GetSent(), Errors: c.GetErrors(), Throttled: c.GetThrottled(),
 		})
+		for _, d := range c.GetDirectories() {
+			if r.directories[c.GetMountId()] == nil {
+				r.directories[c.GetMountId()] = new(hotspots.Counter)
+			}
+			r.directories[c.GetMountId()].Add(hotspots.Directory{Path: string(d.GetPath()), Requests: d.GetRequests(), Listings: d.GetListings()})
+		}
 	}
 }

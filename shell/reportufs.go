@@ -75,6 +75,12 @@ func (s *session) printRequests(mounts []client.MountPoint, r client.SourceRepor
 		row("(unmounted)", gone)
 	}
 	s.printColumns(rows, make([]int, len(rows[0])))
+	for i, d := range busiest(mounts, r, "/") {
+		if i == 0 {
+			s.printf("\nDirectories that cause most requests:\n")
+		}
+		s.printf("%s\n", s.busyLine(d))
+	}
 }
 
 // printChanges prints how far under file systems are that follow a rename or a removal object by object.

@@ -25,7 +25,7 @@ const mostInStatus = 10
 func statusVerb() verb {
 	return verb{
 		name: "status", args: "[--json] [<mount point>]",
-		summary: "show this host's mounts: source, cache, hit ratio, and pending and parked changes",
+		summary: "show this host's mounts: source, cache, hit ratio, busiest directories, and pending and parked changes",
 		about: "With a path, it shows only the mount that the path is in. The exit code is 1 if a mount needs you: changes are parked or fail, writes were dropped, " +
 			"its disk or source has errors, it is dead or does not answer, or it has ended with changes pending. Changes that are only on their way are no problem; " +
 			"goosefs fs flush MOUNTPOINT waits for them.",
@@ -45,6 +45,7 @@ type mountStatus struct {
 	Folder   string          `json:"folder,omitempty"`
 	PID      int             `json:"pid,omitempty"`
 	Usage    *mountUsage     `json:"cache,omitempty"`
+	Requests []busyDirectory `json:"busiestDirectories,omitempty"`
 	Pending  *mountWrites    `json:"pending,omitempty"`
 	Unstored []unstoredFiles `json:"unstored,omitempty"`
 	Dropped  dropped.Files   `json:"dropped,omitempty"`
@@ -169,6 +170,7 @@ func (s *session) askCluster(ctx context.Context, m HostMount, st *mountStatus) 
 	}
 	lacking, _ := c.Unstored(ctx, "/")
 	st.Unstored = cacheOnlyFiles(lacking)
+	st.Requests = askBusiest(ctx, c, "/")
 	st.Dropped, _ = c.Dropped(ctx, dropped.Query{Path: "/", Point: m.Point})
 	if len(st.Dropped) > 0 {
 		st.Problem, st.Remedy = st.Dropped.Problem(), []string{droppedRemedy}
@@ -209,6 +211,7 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	st.Usage = usageOfMount(workers, hits.OfClients(metrics))
 	st.addDisks(workers)
 	st.addBacklog(m, pending)
+	st.Requests = askBusiest(ctx, c, m.Point)
 	health, _ := c.Health(ctx, false) // the rest is of use without it
 	st.addSource(health.Faults)
 	st.addDropped(m, lost)
@@ -335,6 +338,11 @@ func (s *session) printStatus(st mountStatus) error {
 			line("unseen", "up to %s more from the cache, which the kernel read by passthrough", humanSize(u.Passthrough))
 		}
 	}
+	label := "requests"
+	for _, d := range st.Requests {
+		line(label, "%s", s.busyLine(d))
+		label = ""
+	}
 	if p := st.Pending; p != nil {
 		line("pending", "%s; %d parked, %d failing", amount(p.Changes, p.Bytes), p.Parked, p.Failing)
 		s.printLogged(st.named, p.Parked+p.Failing)
@@ -352,7 +360,7 @@ func (s *session) printStatus(st mountStatus) error {
 	if st.Problem != "" {
 		line("problem", "%s", st.Problem)
 	}
-	label := "remedy"
+	label = "remedy"
 	for _, remedy := range st.Remedy {
 		line(label, "%s", oneLine(remedy))
 		label = ""

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"goosefs/internal/hotspots"
 	"goosefs/ufs"
 )
 
@@ -23,7 +24,8 @@ type Meter struct {
 	bytes                       [directions]atomic.Int64
 	errors, throttled           atomic.Int64
 
-	link atomic.Pointer[Link]
+	directories atomic.Pointer[hotspots.Counter]
+	link        atomic.Pointer[Link]
 }
 
 // Counts returns what was counted so far.
@@ -32,6 +34,14 @@ func (m *Meter) Counts() Counts {
 		Get: m.get.Load(), List: m.list.Load(), Head: m.head.Load(), Put: m.put.Load(), Other: m.other.Load(),
 		Received: m.bytes[down].Load(), Sent: m.bytes[up].Load(), Errors: m.errors.Load(), Throttled: m.throttled.Load(),
 	}
+}
+
+// Directories returns the counts by directory.
+func (m *Meter) Directories() *hotspots.Counter {
+	if m.directories.Load() == nil {
+		m.directories.CompareAndSwap(nil, new(hotspots.Counter))
+	}
+	return m.directories.Load()
 }
 
 // CountRequest counts a request that is being sent.

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/hotspots"
 	"goosefs/ufs"
 )
 
@@ -23,6 +24,8 @@ type Transport struct {
 	// Assembles reports whether a change is of the kind [Assemble]. It may be nil.
 	Assembles func(*http.Request) bool
 	Paged     bool // its listings are of the kind [Page]
+	// Directory returns the directory that a request is about, below the source's top, if it can tell. It may be nil.
+	Directory func(*http.Request) (dir string, known bool)
 }
 
 // CloseIdleConnections closes the connections that no request uses.
@@ -48,6 +51,9 @@ func (p *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	p.Link.meter.CountRequest(r, p.Listing)
+	if p.Directory != nil {
+		p.countByDirectory(r)
+	}
 	x := &exchange{Transport: p, transfer: t, caller: r.Context(), host: r.URL.Hostname()}
 	answer, err := x.send(r.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GetConn: x.getConn, GotConn: x.gotConn})))
 	if p.Link.meter.CountAnswer(r, answer); err != nil {
@@ -65,6 +71,17 @@ func (p *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		answer.Body = &answerBody{body: answer.Body, transfer: t, broken: x.failed}
 	}
 	return answer, nil
+}
+
+func (p *Transport) countByDirectory(r *http.Request) {
+	dir, known := p.Directory(r)
+	one := hotspots.Directory{Path: dir, Requests: 1}
+	if r.Method == http.MethodGet && p.Listing(r) {
+		one.Listings = 1
+	}
+	if known {
+		p.Link.meter.Directories().Add(one)
+	}
 }
 
 func (p *Transport) expect(r *http.Request) expected {

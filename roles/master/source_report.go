@@ -9,8 +9,8 @@ import (
 
 // Sources tells how this master has used the under file systems and, if it leads, which changes they have yet to follow.
 func (s *clusterService) Sources(ctx context.Context, _ *clusterpb.SourcesRequest) (*clusterpb.SourcesReport, error) {
-	since, requests := s.core.Sources.Meters.Counts()
-	report := &clusterpb.SourcesReport{Requests: usage.Requests(requests), SinceMs: since.UnixMilli()}
+	report := &clusterpb.SourcesReport{}
+	report.Requests, report.SinceMs = usage.Report(s.core.Sources.Meters)
 	var err error
 	if t, follows := s.core.Leads(); follows == nil {
 		report.Changes, err = t.Writeback.Directories(ctx)

@@ -20,3 +20,15 @@ func Requests(byMount map[int64]limit.Counts) (all []*clusterpb.SourceRequests) 
 	}
 	return all
 }
+
+// Report is [Requests] of a process, with the busiest directories of each mount, and the time at which it began to count.
+func Report(meters *limit.Meters) (all []*clusterpb.SourceRequests, sinceMs int64) {
+	since, byMount := meters.Counts()
+	all = Requests(byMount)
+	for _, mount := range all {
+		for _, d := range meters.Busiest(mount.MountId) {
+			mount.Directories = append(mount.Directories, &clusterpb.DirectoryRequests{Path: []byte(d.Path), Requests: d.Requests, Listings: d.Listings})
+		}
+	}
+	return all, since.UnixMilli()
+}

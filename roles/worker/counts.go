@@ -46,9 +46,9 @@ func (c *counts) report() *clusterpb.Counters {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	stats := c.cache.Stats()
-	since, requests := c.meters.Counts()
+	requests, since := usage.Report(c.meters)
 	return &clusterpb.Counters{
-		SinceMs: since.UnixMilli(), Requests: usage.Requests(requests),
+		SinceMs: since, Requests: requests,
 		BytesFromCache: c.fromCache.Load(), BytesFromUfs: c.fromUFS.Load(),
 		BytesSent: c.sent.Load(), BytesLoaded: c.loaded.Load(), BytesWasted: c.wasted.Load(), Fetches: c.fetches.Load(),
 		BytesWritten: c.written.Load(), StreamsFailed: c.failed.Load(), Reads: c.reads.Load(), ReadNanos: c.readTime.Load(),

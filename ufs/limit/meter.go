@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/internal/hotspots"
 	"goosefs/internal/link"
 	"goosefs/ufs"
 )
@@ -86,6 +87,7 @@ func (m *Meters) Clear() {
 	m.mu.since = time.Now()
 	for mount, meter := range m.mu.byMount {
 		m.mu.cleared[mount] = meter.Counts()
+		(*link.Meter)(meter).Directories().Clear()
 	}
 }
 
@@ -98,6 +100,16 @@ func (m *Meters) Counts() (since time.Time, byMount map[int64]Counts) {
 		byMount[mount] = meter.Counts().minus(m.mu.cleared[mount])
 	}
 	return m.mu.since, byMount
+}
+
+// Busiest returns the directories that have caused most of the requests of a mount.
+func (m *Meters) Busiest(mount int64) []hotspots.Directory {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if meter := m.mu.byMount[mount]; meter != nil {
+		return (*link.Meter)(meter).Directories().Busiest()
+	}
+	return nil
 }
 
 func (c Counts) minus(o Counts) Counts {

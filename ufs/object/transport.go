@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http"
+	"path"
 	"strings"
 	"time"
 
@@ -42,6 +43,25 @@ func newTransport(opt Options) *link.Transport {
 	}
 	l := link.New(link.Options{Limits: link.Limits(opt.Limits), Silence: opt.IdleTimeout, Retry: opt.Retry})
 	return &link.Transport{
-		Link: l, Base: base, Dialer: addresses, Listing: s3store.IsListing, Paged: true, Assembles: opt.backend().IsSlow,
+		Link: l, Base: base, Dialer: addresses, Listing: s3store.IsListing, Paged: true, Assembles: opt.backend().IsSlow, Directory: opt.directoryOf,
 	}
+}
+
+// directoryOf returns the directory of the key or the prefix that a request names.
+func (o Options) directoryOf(r *http.Request) (dir string, known bool) {
+	key := r.URL.Query().Get("prefix")
+	if !s3store.IsListing(r) {
+		_, base, _ := strings.Cut(o.Endpoint, "/")
+		if !strings.HasPrefix(r.URL.Host, o.Bucket+".") || o.Backend != nil {
+			base = path.Join(base, o.Bucket)
+		}
+		if key, known = strings.CutPrefix(r.URL.Path, strings.TrimSuffix("/"+base, "/")+"/"); !known || key == "" {
+			return "", false
+		}
+	}
+	name, known := strings.CutPrefix(key, strings.TrimPrefix(o.Prefix+"/", "/"))
+	if folder, _, marks := markOf(name); marks {
+		name = folder
+	}
+	return name[:max(0, strings.LastIndexByte(name, '/'))], known
 }

@@ -20,7 +20,10 @@ func newTransport(base *url.URL, opt Options) *link.Transport {
 	d := newDirect(t, opt.Limits.Connections)
 	t.RegisterProtocol("http", d)
 	l := link.New(link.Options{Limits: link.Limits(opt.Limits), Silence: min(opt.IdleTimeout, opt.CallTimeout), Retry: opt.Retry})
-	return &link.Transport{Link: l, Base: pools{t, d}, Dialer: dialer, Listing: isListing}
+	return &link.Transport{Link: l, Base: pools{t, d}, Dialer: dialer, Listing: isListing, Directory: func(r *http.Request) (string, bool) {
+		name, below := strings.CutPrefix(r.URL.Path, base.Path)
+		return name[:max(0, strings.LastIndexByte(name, '/'))], below && r.URL.Host == base.Host
+	}}
 }
 
 // pools is a transport, and the pool that it passes plain requests to.

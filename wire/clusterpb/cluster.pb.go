@@ -119,7 +119,7 @@ func (x PackRequest_Part) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PackRequest_Part.Descriptor instead.
 func (PackRequest_Part) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{45, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{46, 0}
 }
 
 type RecoverRequest_Mode int32
@@ -168,7 +168,7 @@ func (x RecoverRequest_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoverRequest_Mode.Descriptor instead.
 func (RecoverRequest_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{74, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{75, 0}
 }
 
 type RecoveryPlan_Member_Journal int32
@@ -217,7 +217,7 @@ func (x RecoveryPlan_Member_Journal) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoveryPlan_Member_Journal.Descriptor instead.
 func (RecoveryPlan_Member_Journal) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{75, 0, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{76, 0, 0}
 }
 
 type QuorumChange_Action int32
@@ -269,7 +269,7 @@ func (x QuorumChange_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QuorumChange_Action.Descriptor instead.
 func (QuorumChange_Action) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{78, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{79, 0}
 }
 
 // Route names both ends of a raft message. A master refuses what is not addressed to it or comes from another cluster.
@@ -1960,7 +1960,8 @@ type SourceRequests struct {
 	Received      int64                  `protobuf:"varint,7,opt,name=received,proto3" json:"received,omitempty"` // bytes
 	Sent          int64                  `protobuf:"varint,8,opt,name=sent,proto3" json:"sent,omitempty"`         // bytes
 	Errors        int64                  `protobuf:"varint,9,opt,name=errors,proto3" json:"errors,omitempty"`
-	Throttled     int64                  `protobuf:"varint,10,opt,name=throttled,proto3" json:"throttled,omitempty"` // answers that asked for fewer requests
+	Throttled     int64                  `protobuf:"varint,10,opt,name=throttled,proto3" json:"throttled,omitempty"`    // answers that asked for fewer requests
+	Directories   []*DirectoryRequests   `protobuf:"bytes,11,rep,name=directories,proto3" json:"directories,omitempty"` // the busiest; only for superusers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2065,6 +2066,74 @@ func (x *SourceRequests) GetThrottled() int64 {
 	return 0
 }
 
+func (x *SourceRequests) GetDirectories() []*DirectoryRequests {
+	if x != nil {
+		return x.Directories
+	}
+	return nil
+}
+
+// DirectoryRequests are the requests about a directory and what is below it, except for other directories of the same list.
+type DirectoryRequests struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"` // below the mount point
+	Requests      int64                  `protobuf:"varint,2,opt,name=requests,proto3" json:"requests,omitempty"`
+	Listings      int64                  `protobuf:"varint,3,opt,name=listings,proto3" json:"listings,omitempty"` // among those
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DirectoryRequests) Reset() {
+	*x = DirectoryRequests{}
+	mi := &file_cluster_cluster_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DirectoryRequests) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DirectoryRequests) ProtoMessage() {}
+
+func (x *DirectoryRequests) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_cluster_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DirectoryRequests.ProtoReflect.Descriptor instead.
+func (*DirectoryRequests) Descriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *DirectoryRequests) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *DirectoryRequests) GetRequests() int64 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+func (x *DirectoryRequests) GetListings() int64 {
+	if x != nil {
+		return x.Listings
+	}
+	return 0
+}
+
 type WorkerOrders struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	SendAll       bool                   `protobuf:"varint,1,opt,name=send_all,json=sendAll,proto3" json:"send_all,omitempty"`                        // differences do not fit: send everything, beginning with reset
@@ -2097,7 +2166,7 @@ type WorkerOrders struct {
 
 func (x *WorkerOrders) Reset() {
 	*x = WorkerOrders{}
-	mi := &file_cluster_cluster_proto_msgTypes[20]
+	mi := &file_cluster_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2178,7 @@ func (x *WorkerOrders) String() string {
 func (*WorkerOrders) ProtoMessage() {}
 
 func (x *WorkerOrders) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[20]
+	mi := &file_cluster_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2191,7 @@ func (x *WorkerOrders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerOrders.ProtoReflect.Descriptor instead.
 func (*WorkerOrders) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WorkerOrders) GetSendAll() bool {
@@ -2304,7 +2373,7 @@ type ProbeOrder struct {
 
 func (x *ProbeOrder) Reset() {
 	*x = ProbeOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[21]
+	mi := &file_cluster_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2385,7 @@ func (x *ProbeOrder) String() string {
 func (*ProbeOrder) ProtoMessage() {}
 
 func (x *ProbeOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[21]
+	mi := &file_cluster_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2398,7 @@ func (x *ProbeOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeOrder.ProtoReflect.Descriptor instead.
 func (*ProbeOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ProbeOrder) GetRound() int64 {
@@ -2356,7 +2425,7 @@ type CapabilityKey struct {
 
 func (x *CapabilityKey) Reset() {
 	*x = CapabilityKey{}
-	mi := &file_cluster_cluster_proto_msgTypes[22]
+	mi := &file_cluster_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2437,7 @@ func (x *CapabilityKey) String() string {
 func (*CapabilityKey) ProtoMessage() {}
 
 func (x *CapabilityKey) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[22]
+	mi := &file_cluster_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2450,7 @@ func (x *CapabilityKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CapabilityKey.ProtoReflect.Descriptor instead.
 func (*CapabilityKey) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CapabilityKey) GetId() int64 {
@@ -2409,7 +2478,7 @@ type RetainOrder struct {
 
 func (x *RetainOrder) Reset() {
 	*x = RetainOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[23]
+	mi := &file_cluster_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2490,7 @@ func (x *RetainOrder) String() string {
 func (*RetainOrder) ProtoMessage() {}
 
 func (x *RetainOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[23]
+	mi := &file_cluster_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2503,7 @@ func (x *RetainOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainOrder.ProtoReflect.Descriptor instead.
 func (*RetainOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RetainOrder) GetFileId() int64 {
@@ -2463,7 +2532,7 @@ type RetainedBlocks struct {
 
 func (x *RetainedBlocks) Reset() {
 	*x = RetainedBlocks{}
-	mi := &file_cluster_cluster_proto_msgTypes[24]
+	mi := &file_cluster_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2475,7 +2544,7 @@ func (x *RetainedBlocks) String() string {
 func (*RetainedBlocks) ProtoMessage() {}
 
 func (x *RetainedBlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[24]
+	mi := &file_cluster_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2488,7 +2557,7 @@ func (x *RetainedBlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedBlocks.ProtoReflect.Descriptor instead.
 func (*RetainedBlocks) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RetainedBlocks) GetFileId() int64 {
@@ -2524,7 +2593,7 @@ type TakeOrder struct {
 
 func (x *TakeOrder) Reset() {
 	*x = TakeOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[25]
+	mi := &file_cluster_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2605,7 @@ func (x *TakeOrder) String() string {
 func (*TakeOrder) ProtoMessage() {}
 
 func (x *TakeOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[25]
+	mi := &file_cluster_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2618,7 @@ func (x *TakeOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOrder.ProtoReflect.Descriptor instead.
 func (*TakeOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TakeOrder) GetBlockId() int64 {
@@ -2592,7 +2661,7 @@ type UploadOrder struct {
 
 func (x *UploadOrder) Reset() {
 	*x = UploadOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[26]
+	mi := &file_cluster_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +2673,7 @@ func (x *UploadOrder) String() string {
 func (*UploadOrder) ProtoMessage() {}
 
 func (x *UploadOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[26]
+	mi := &file_cluster_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +2686,7 @@ func (x *UploadOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadOrder.ProtoReflect.Descriptor instead.
 func (*UploadOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UploadOrder) GetTicket() uint64 {
@@ -2703,7 +2772,7 @@ type LoadOrder struct {
 
 func (x *LoadOrder) Reset() {
 	*x = LoadOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[27]
+	mi := &file_cluster_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2784,7 @@ func (x *LoadOrder) String() string {
 func (*LoadOrder) ProtoMessage() {}
 
 func (x *LoadOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[27]
+	mi := &file_cluster_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2797,7 @@ func (x *LoadOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadOrder.ProtoReflect.Descriptor instead.
 func (*LoadOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LoadOrder) GetJob() int64 {
@@ -2779,7 +2848,7 @@ type LoadPiece struct {
 
 func (x *LoadPiece) Reset() {
 	*x = LoadPiece{}
-	mi := &file_cluster_cluster_proto_msgTypes[28]
+	mi := &file_cluster_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2791,7 +2860,7 @@ func (x *LoadPiece) String() string {
 func (*LoadPiece) ProtoMessage() {}
 
 func (x *LoadPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[28]
+	mi := &file_cluster_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2804,7 +2873,7 @@ func (x *LoadPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadPiece.ProtoReflect.Descriptor instead.
 func (*LoadPiece) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LoadPiece) GetSource() *FileSource {
@@ -2860,7 +2929,7 @@ type CopyTarget struct {
 
 func (x *CopyTarget) Reset() {
 	*x = CopyTarget{}
-	mi := &file_cluster_cluster_proto_msgTypes[29]
+	mi := &file_cluster_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2872,7 +2941,7 @@ func (x *CopyTarget) String() string {
 func (*CopyTarget) ProtoMessage() {}
 
 func (x *CopyTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[29]
+	mi := &file_cluster_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2885,7 +2954,7 @@ func (x *CopyTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyTarget.ProtoReflect.Descriptor instead.
 func (*CopyTarget) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CopyTarget) GetFileId() int64 {
@@ -2962,7 +3031,7 @@ type LoadedRequest struct {
 
 func (x *LoadedRequest) Reset() {
 	*x = LoadedRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[30]
+	mi := &file_cluster_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +3043,7 @@ func (x *LoadedRequest) String() string {
 func (*LoadedRequest) ProtoMessage() {}
 
 func (x *LoadedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[30]
+	mi := &file_cluster_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +3056,7 @@ func (x *LoadedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadedRequest.ProtoReflect.Descriptor instead.
 func (*LoadedRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LoadedRequest) GetJob() int64 {
@@ -3025,7 +3094,7 @@ type LoadedPiece struct {
 
 func (x *LoadedPiece) Reset() {
 	*x = LoadedPiece{}
-	mi := &file_cluster_cluster_proto_msgTypes[31]
+	mi := &file_cluster_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3106,7 @@ func (x *LoadedPiece) String() string {
 func (*LoadedPiece) ProtoMessage() {}
 
 func (x *LoadedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[31]
+	mi := &file_cluster_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3050,7 +3119,7 @@ func (x *LoadedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadedPiece.ProtoReflect.Descriptor instead.
 func (*LoadedPiece) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LoadedPiece) GetIndex() int32 {
@@ -3104,7 +3173,7 @@ type LoadedReply struct {
 
 func (x *LoadedReply) Reset() {
 	*x = LoadedReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[32]
+	mi := &file_cluster_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3116,7 +3185,7 @@ func (x *LoadedReply) String() string {
 func (*LoadedReply) ProtoMessage() {}
 
 func (x *LoadedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[32]
+	mi := &file_cluster_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3129,7 +3198,7 @@ func (x *LoadedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadedReply.ProtoReflect.Descriptor instead.
 func (*LoadedReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LoadedReply) GetStop() bool {
@@ -3148,7 +3217,7 @@ type SourceRequest struct {
 
 func (x *SourceRequest) Reset() {
 	*x = SourceRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[33]
+	mi := &file_cluster_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3229,7 @@ func (x *SourceRequest) String() string {
 func (*SourceRequest) ProtoMessage() {}
 
 func (x *SourceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[33]
+	mi := &file_cluster_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3242,7 @@ func (x *SourceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRequest.ProtoReflect.Descriptor instead.
 func (*SourceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SourceRequest) GetFileId() int64 {
@@ -3209,7 +3278,7 @@ type FileSource struct {
 
 func (x *FileSource) Reset() {
 	*x = FileSource{}
-	mi := &file_cluster_cluster_proto_msgTypes[34]
+	mi := &file_cluster_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3221,7 +3290,7 @@ func (x *FileSource) String() string {
 func (*FileSource) ProtoMessage() {}
 
 func (x *FileSource) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[34]
+	mi := &file_cluster_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3234,7 +3303,7 @@ func (x *FileSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSource.ProtoReflect.Descriptor instead.
 func (*FileSource) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FileSource) GetFileId() int64 {
@@ -3370,7 +3439,7 @@ type BlockOwner struct {
 
 func (x *BlockOwner) Reset() {
 	*x = BlockOwner{}
-	mi := &file_cluster_cluster_proto_msgTypes[35]
+	mi := &file_cluster_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3451,7 @@ func (x *BlockOwner) String() string {
 func (*BlockOwner) ProtoMessage() {}
 
 func (x *BlockOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[35]
+	mi := &file_cluster_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3464,7 @@ func (x *BlockOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockOwner.ProtoReflect.Descriptor instead.
 func (*BlockOwner) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *BlockOwner) GetEnd() int64 {
@@ -3444,7 +3513,7 @@ type DestinationRequest struct {
 
 func (x *DestinationRequest) Reset() {
 	*x = DestinationRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[36]
+	mi := &file_cluster_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3456,7 +3525,7 @@ func (x *DestinationRequest) String() string {
 func (*DestinationRequest) ProtoMessage() {}
 
 func (x *DestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[36]
+	mi := &file_cluster_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3469,7 +3538,7 @@ func (x *DestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestinationRequest.ProtoReflect.Descriptor instead.
 func (*DestinationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DestinationRequest) GetMountId() int64 {
@@ -3514,7 +3583,7 @@ type PersistedRequest struct {
 
 func (x *PersistedRequest) Reset() {
 	*x = PersistedRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[37]
+	mi := &file_cluster_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +3595,7 @@ func (x *PersistedRequest) String() string {
 func (*PersistedRequest) ProtoMessage() {}
 
 func (x *PersistedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[37]
+	mi := &file_cluster_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +3608,7 @@ func (x *PersistedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistedRequest.ProtoReflect.Descriptor instead.
 func (*PersistedRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PersistedRequest) GetFileId() int64 {
@@ -3628,7 +3697,7 @@ type ConfirmPutRequest struct {
 
 func (x *ConfirmPutRequest) Reset() {
 	*x = ConfirmPutRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3640,7 +3709,7 @@ func (x *ConfirmPutRequest) String() string {
 func (*ConfirmPutRequest) ProtoMessage() {}
 
 func (x *ConfirmPutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3653,7 +3722,7 @@ func (x *ConfirmPutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmPutRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmPutRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ConfirmPutRequest) GetTicket() uint64 {
@@ -3675,7 +3744,7 @@ type PartRange struct {
 
 func (x *PartRange) Reset() {
 	*x = PartRange{}
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3687,7 +3756,7 @@ func (x *PartRange) String() string {
 func (*PartRange) ProtoMessage() {}
 
 func (x *PartRange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3700,7 +3769,7 @@ func (x *PartRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRange.ProtoReflect.Descriptor instead.
 func (*PartRange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PartRange) GetIndex() int32 {
@@ -3732,7 +3801,7 @@ type PersistedReply struct {
 
 func (x *PersistedReply) Reset() {
 	*x = PersistedReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3744,7 +3813,7 @@ func (x *PersistedReply) String() string {
 func (*PersistedReply) ProtoMessage() {}
 
 func (x *PersistedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3757,7 +3826,7 @@ func (x *PersistedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistedReply.ProtoReflect.Descriptor instead.
 func (*PersistedReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 type WhereaboutsRequest struct {
@@ -3769,7 +3838,7 @@ type WhereaboutsRequest struct {
 
 func (x *WhereaboutsRequest) Reset() {
 	*x = WhereaboutsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3781,7 +3850,7 @@ func (x *WhereaboutsRequest) String() string {
 func (*WhereaboutsRequest) ProtoMessage() {}
 
 func (x *WhereaboutsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3794,7 +3863,7 @@ func (x *WhereaboutsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhereaboutsRequest.ProtoReflect.Descriptor instead.
 func (*WhereaboutsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WhereaboutsRequest) GetBlockId() int64 {
@@ -3814,7 +3883,7 @@ type BlockWhereabouts struct {
 
 func (x *BlockWhereabouts) Reset() {
 	*x = BlockWhereabouts{}
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +3895,7 @@ func (x *BlockWhereabouts) String() string {
 func (*BlockWhereabouts) ProtoMessage() {}
 
 func (x *BlockWhereabouts) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +3908,7 @@ func (x *BlockWhereabouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockWhereabouts.ProtoReflect.Descriptor instead.
 func (*BlockWhereabouts) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *BlockWhereabouts) GetHolders() []*BlockHolder {
@@ -3872,7 +3941,7 @@ type BlockHolder struct {
 
 func (x *BlockHolder) Reset() {
 	*x = BlockHolder{}
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3884,7 +3953,7 @@ func (x *BlockHolder) String() string {
 func (*BlockHolder) ProtoMessage() {}
 
 func (x *BlockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3897,7 +3966,7 @@ func (x *BlockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockHolder.ProtoReflect.Descriptor instead.
 func (*BlockHolder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *BlockHolder) GetWorkerId() int64 {
@@ -3980,7 +4049,7 @@ type HandoutRequest struct {
 
 func (x *HandoutRequest) Reset() {
 	*x = HandoutRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +4061,7 @@ func (x *HandoutRequest) String() string {
 func (*HandoutRequest) ProtoMessage() {}
 
 func (x *HandoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +4074,7 @@ func (x *HandoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoutRequest.ProtoReflect.Descriptor instead.
 func (*HandoutRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *HandoutRequest) GetClusterId() string {
@@ -4111,7 +4180,7 @@ type PackRequest struct {
 
 func (x *PackRequest) Reset() {
 	*x = PackRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4123,7 +4192,7 @@ func (x *PackRequest) String() string {
 func (*PackRequest) ProtoMessage() {}
 
 func (x *PackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4136,7 +4205,7 @@ func (x *PackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackRequest.ProtoReflect.Descriptor instead.
 func (*PackRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PackRequest) GetId() uint64 {
@@ -4177,7 +4246,7 @@ type StoreBlock struct {
 
 func (x *StoreBlock) Reset() {
 	*x = StoreBlock{}
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4189,7 +4258,7 @@ func (x *StoreBlock) String() string {
 func (*StoreBlock) ProtoMessage() {}
 
 func (x *StoreBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4202,7 +4271,7 @@ func (x *StoreBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBlock.ProtoReflect.Descriptor instead.
 func (*StoreBlock) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StoreBlock) GetBlockId() int64 {
@@ -4266,7 +4335,7 @@ type HandoutReply struct {
 
 func (x *HandoutReply) Reset() {
 	*x = HandoutReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4278,7 +4347,7 @@ func (x *HandoutReply) String() string {
 func (*HandoutReply) ProtoMessage() {}
 
 func (x *HandoutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4291,7 +4360,7 @@ func (x *HandoutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoutReply.ProtoReflect.Descriptor instead.
 func (*HandoutReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *HandoutReply) GetRefused() string {
@@ -4381,7 +4450,7 @@ type LoadTreeRequest struct {
 
 func (x *LoadTreeRequest) Reset() {
 	*x = LoadTreeRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4393,7 +4462,7 @@ func (x *LoadTreeRequest) String() string {
 func (*LoadTreeRequest) ProtoMessage() {}
 
 func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4406,7 +4475,7 @@ func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTreeRequest.ProtoReflect.Descriptor instead.
 func (*LoadTreeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LoadTreeRequest) GetPath() string {
@@ -4432,7 +4501,7 @@ type TreeLoaded struct {
 
 func (x *TreeLoaded) Reset() {
 	*x = TreeLoaded{}
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4444,7 +4513,7 @@ func (x *TreeLoaded) String() string {
 func (*TreeLoaded) ProtoMessage() {}
 
 func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4457,7 +4526,7 @@ func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeLoaded.ProtoReflect.Descriptor instead.
 func (*TreeLoaded) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TreeLoaded) GetLoaded() bool {
@@ -4475,7 +4544,7 @@ type SourcesRequest struct {
 
 func (x *SourcesRequest) Reset() {
 	*x = SourcesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4487,7 +4556,7 @@ func (x *SourcesRequest) String() string {
 func (*SourcesRequest) ProtoMessage() {}
 
 func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4500,7 +4569,7 @@ func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesRequest.ProtoReflect.Descriptor instead.
 func (*SourcesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 type SourcesReport struct {
@@ -4514,7 +4583,7 @@ type SourcesReport struct {
 
 func (x *SourcesReport) Reset() {
 	*x = SourcesReport{}
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4526,7 +4595,7 @@ func (x *SourcesReport) String() string {
 func (*SourcesReport) ProtoMessage() {}
 
 func (x *SourcesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4539,7 +4608,7 @@ func (x *SourcesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesReport.ProtoReflect.Descriptor instead.
 func (*SourcesReport) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SourcesReport) GetRequests() []*SourceRequests {
@@ -4578,7 +4647,7 @@ type PendingChange struct {
 
 func (x *PendingChange) Reset() {
 	*x = PendingChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +4659,7 @@ func (x *PendingChange) String() string {
 func (*PendingChange) ProtoMessage() {}
 
 func (x *PendingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +4672,7 @@ func (x *PendingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingChange.ProtoReflect.Descriptor instead.
 func (*PendingChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PendingChange) GetFrom() string {
@@ -4657,7 +4726,7 @@ type PersistenceRequest struct {
 
 func (x *PersistenceRequest) Reset() {
 	*x = PersistenceRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4669,7 +4738,7 @@ func (x *PersistenceRequest) String() string {
 func (*PersistenceRequest) ProtoMessage() {}
 
 func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4682,7 +4751,7 @@ func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceRequest.ProtoReflect.Descriptor instead.
 func (*PersistenceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PersistenceRequest) GetPath() string {
@@ -4704,7 +4773,7 @@ type PersistenceTries struct {
 
 func (x *PersistenceTries) Reset() {
 	*x = PersistenceTries{}
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4716,7 +4785,7 @@ func (x *PersistenceTries) String() string {
 func (*PersistenceTries) ProtoMessage() {}
 
 func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4729,7 +4798,7 @@ func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceTries.ProtoReflect.Descriptor instead.
 func (*PersistenceTries) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PersistenceTries) GetFailed() int64 {
@@ -4768,7 +4837,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4780,7 +4849,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4793,7 +4862,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 type ClusterStatus struct {
@@ -4824,7 +4893,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4836,7 +4905,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +4918,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ClusterStatus) GetLeader() string {
@@ -5006,7 +5075,7 @@ type Master struct {
 
 func (x *Master) Reset() {
 	*x = Master{}
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5018,7 +5087,7 @@ func (x *Master) String() string {
 func (*Master) ProtoMessage() {}
 
 func (x *Master) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5031,7 +5100,7 @@ func (x *Master) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Master.ProtoReflect.Descriptor instead.
 func (*Master) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Master) GetAddress() string {
@@ -5084,7 +5153,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5096,7 +5165,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5109,7 +5178,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 type WorkerList struct {
@@ -5121,7 +5190,7 @@ type WorkerList struct {
 
 func (x *WorkerList) Reset() {
 	*x = WorkerList{}
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5133,7 +5202,7 @@ func (x *WorkerList) String() string {
 func (*WorkerList) ProtoMessage() {}
 
 func (x *WorkerList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5146,7 +5215,7 @@ func (x *WorkerList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerList.ProtoReflect.Descriptor instead.
 func (*WorkerList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *WorkerList) GetWorkers() []*WorkerStatus {
@@ -5178,7 +5247,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5190,7 +5259,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5203,7 +5272,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *WorkerStatus) GetWorkerId() int64 {
@@ -5312,7 +5381,7 @@ type InvalidationsRequest struct {
 
 func (x *InvalidationsRequest) Reset() {
 	*x = InvalidationsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5324,7 +5393,7 @@ func (x *InvalidationsRequest) String() string {
 func (*InvalidationsRequest) ProtoMessage() {}
 
 func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5337,7 +5406,7 @@ func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidationsRequest.ProtoReflect.Descriptor instead.
 func (*InvalidationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 type Invalidation struct {
@@ -5351,7 +5420,7 @@ type Invalidation struct {
 
 func (x *Invalidation) Reset() {
 	*x = Invalidation{}
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5363,7 +5432,7 @@ func (x *Invalidation) String() string {
 func (*Invalidation) ProtoMessage() {}
 
 func (x *Invalidation) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5376,7 +5445,7 @@ func (x *Invalidation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invalidation.ProtoReflect.Descriptor instead.
 func (*Invalidation) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Invalidation) GetPaths() []string {
@@ -5405,7 +5474,7 @@ type StartLoadRequest struct {
 
 func (x *StartLoadRequest) Reset() {
 	*x = StartLoadRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5417,7 +5486,7 @@ func (x *StartLoadRequest) String() string {
 func (*StartLoadRequest) ProtoMessage() {}
 
 func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5430,7 +5499,7 @@ func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartLoadRequest.ProtoReflect.Descriptor instead.
 func (*StartLoadRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *StartLoadRequest) GetPath() string {
@@ -5522,7 +5591,7 @@ type LoadSelection struct {
 
 func (x *LoadSelection) Reset() {
 	*x = LoadSelection{}
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5534,7 +5603,7 @@ func (x *LoadSelection) String() string {
 func (*LoadSelection) ProtoMessage() {}
 
 func (x *LoadSelection) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5547,7 +5616,7 @@ func (x *LoadSelection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSelection.ProtoReflect.Descriptor instead.
 func (*LoadSelection) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *LoadSelection) GetPath() string {
@@ -5589,7 +5658,7 @@ type StartCopyRequest struct {
 
 func (x *StartCopyRequest) Reset() {
 	*x = StartCopyRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5601,7 +5670,7 @@ func (x *StartCopyRequest) String() string {
 func (*StartCopyRequest) ProtoMessage() {}
 
 func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5614,7 +5683,7 @@ func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartCopyRequest.ProtoReflect.Descriptor instead.
 func (*StartCopyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *StartCopyRequest) GetPath() string {
@@ -5700,7 +5769,7 @@ type StartPersistRequest struct {
 
 func (x *StartPersistRequest) Reset() {
 	*x = StartPersistRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5712,7 +5781,7 @@ func (x *StartPersistRequest) String() string {
 func (*StartPersistRequest) ProtoMessage() {}
 
 func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5725,7 +5794,7 @@ func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPersistRequest.ProtoReflect.Descriptor instead.
 func (*StartPersistRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StartPersistRequest) GetPath() string {
@@ -5772,7 +5841,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5784,7 +5853,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5797,7 +5866,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GetJobRequest) GetId() int64 {
@@ -5815,7 +5884,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5827,7 +5896,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5840,7 +5909,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 type JobList struct {
@@ -5852,7 +5921,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5864,7 +5933,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5877,7 +5946,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -5896,7 +5965,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5908,7 +5977,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5921,7 +5990,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CancelJobRequest) GetId() int64 {
@@ -5959,7 +6028,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5971,7 +6040,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5984,7 +6053,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Job) GetId() int64 {
@@ -6137,7 +6206,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6149,7 +6218,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6162,7 +6231,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -6191,7 +6260,7 @@ type JobTask struct {
 
 func (x *JobTask) Reset() {
 	*x = JobTask{}
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6203,7 +6272,7 @@ func (x *JobTask) String() string {
 func (*JobTask) ProtoMessage() {}
 
 func (x *JobTask) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6216,7 +6285,7 @@ func (x *JobTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTask.ProtoReflect.Descriptor instead.
 func (*JobTask) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *JobTask) GetWorker() string {
@@ -6256,7 +6325,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6268,7 +6337,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6281,7 +6350,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RecoverRequest) GetMode() RecoverRequest_Mode {
@@ -6305,7 +6374,7 @@ type RecoveryPlan struct {
 
 func (x *RecoveryPlan) Reset() {
 	*x = RecoveryPlan{}
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6317,7 +6386,7 @@ func (x *RecoveryPlan) String() string {
 func (*RecoveryPlan) ProtoMessage() {}
 
 func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6330,7 +6399,7 @@ func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RecoveryPlan) GetMembers() []*RecoveryPlan_Member {
@@ -6378,7 +6447,7 @@ type DecommissionRequest struct {
 
 func (x *DecommissionRequest) Reset() {
 	*x = DecommissionRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[76]
+	mi := &file_cluster_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6390,7 +6459,7 @@ func (x *DecommissionRequest) String() string {
 func (*DecommissionRequest) ProtoMessage() {}
 
 func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[76]
+	mi := &file_cluster_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6403,7 +6472,7 @@ func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionRequest.ProtoReflect.Descriptor instead.
 func (*DecommissionRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DecommissionRequest) GetWorker() string {
@@ -6429,7 +6498,7 @@ type DecommissionReply struct {
 
 func (x *DecommissionReply) Reset() {
 	*x = DecommissionReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6441,7 +6510,7 @@ func (x *DecommissionReply) String() string {
 func (*DecommissionReply) ProtoMessage() {}
 
 func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6454,7 +6523,7 @@ func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionReply.ProtoReflect.Descriptor instead.
 func (*DecommissionReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{77}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DecommissionReply) GetForgotten() bool {
@@ -6474,7 +6543,7 @@ type QuorumChange struct {
 
 func (x *QuorumChange) Reset() {
 	*x = QuorumChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[78]
+	mi := &file_cluster_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6486,7 +6555,7 @@ func (x *QuorumChange) String() string {
 func (*QuorumChange) ProtoMessage() {}
 
 func (x *QuorumChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[78]
+	mi := &file_cluster_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6499,7 +6568,7 @@ func (x *QuorumChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChange.ProtoReflect.Descriptor instead.
 func (*QuorumChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{78}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *QuorumChange) GetAction() QuorumChange_Action {
@@ -6525,7 +6594,7 @@ type QuorumChanged struct {
 
 func (x *QuorumChanged) Reset() {
 	*x = QuorumChanged{}
-	mi := &file_cluster_cluster_proto_msgTypes[79]
+	mi := &file_cluster_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6537,7 +6606,7 @@ func (x *QuorumChanged) String() string {
 func (*QuorumChanged) ProtoMessage() {}
 
 func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[79]
+	mi := &file_cluster_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6550,7 +6619,7 @@ func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChanged.ProtoReflect.Descriptor instead.
 func (*QuorumChanged) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{79}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *QuorumChanged) GetAddress() string {
@@ -6568,7 +6637,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[80]
+	mi := &file_cluster_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6580,7 +6649,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[80]
+	mi := &file_cluster_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6593,7 +6662,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{80}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 type CheckpointDone struct {
@@ -6606,7 +6675,7 @@ type CheckpointDone struct {
 
 func (x *CheckpointDone) Reset() {
 	*x = CheckpointDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[81]
+	mi := &file_cluster_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6618,7 +6687,7 @@ func (x *CheckpointDone) String() string {
 func (*CheckpointDone) ProtoMessage() {}
 
 func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[81]
+	mi := &file_cluster_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6631,7 +6700,7 @@ func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointDone.ProtoReflect.Descriptor instead.
 func (*CheckpointDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{81}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *CheckpointDone) GetHost() string {
@@ -6657,7 +6726,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[82]
+	mi := &file_cluster_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6669,7 +6738,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[82]
+	mi := &file_cluster_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6682,7 +6751,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{82}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *BackupRequest) GetDirectory() string {
@@ -6703,7 +6772,7 @@ type BackupDone struct {
 
 func (x *BackupDone) Reset() {
 	*x = BackupDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[83]
+	mi := &file_cluster_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6715,7 +6784,7 @@ func (x *BackupDone) String() string {
 func (*BackupDone) ProtoMessage() {}
 
 func (x *BackupDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[83]
+	mi := &file_cluster_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6728,7 +6797,7 @@ func (x *BackupDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupDone.ProtoReflect.Descriptor instead.
 func (*BackupDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{83}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *BackupDone) GetHost() string {
@@ -6762,7 +6831,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_cluster_cluster_proto_msgTypes[84]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6774,7 +6843,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[84]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6787,7 +6856,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{84}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -6813,7 +6882,7 @@ type LostFilesRequest struct {
 
 func (x *LostFilesRequest) Reset() {
 	*x = LostFilesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[85]
+	mi := &file_cluster_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6825,7 +6894,7 @@ func (x *LostFilesRequest) String() string {
 func (*LostFilesRequest) ProtoMessage() {}
 
 func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[85]
+	mi := &file_cluster_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6838,7 +6907,7 @@ func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFilesRequest.ProtoReflect.Descriptor instead.
 func (*LostFilesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{85}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *LostFilesRequest) GetMost() int64 {
@@ -6858,7 +6927,7 @@ type LostFileList struct {
 
 func (x *LostFileList) Reset() {
 	*x = LostFileList{}
-	mi := &file_cluster_cluster_proto_msgTypes[86]
+	mi := &file_cluster_cluster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6870,7 +6939,7 @@ func (x *LostFileList) String() string {
 func (*LostFileList) ProtoMessage() {}
 
 func (x *LostFileList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[86]
+	mi := &file_cluster_cluster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6883,7 +6952,7 @@ func (x *LostFileList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFileList.ProtoReflect.Descriptor instead.
 func (*LostFileList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{86}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *LostFileList) GetFiles() []*LostFile {
@@ -6912,7 +6981,7 @@ type LostFile struct {
 
 func (x *LostFile) Reset() {
 	*x = LostFile{}
-	mi := &file_cluster_cluster_proto_msgTypes[87]
+	mi := &file_cluster_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6924,7 +6993,7 @@ func (x *LostFile) String() string {
 func (*LostFile) ProtoMessage() {}
 
 func (x *LostFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[87]
+	mi := &file_cluster_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6937,7 +7006,7 @@ func (x *LostFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFile.ProtoReflect.Descriptor instead.
 func (*LostFile) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{87}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *LostFile) GetPath() string {
@@ -6980,7 +7049,7 @@ type WorkerHealth_Disk struct {
 
 func (x *WorkerHealth_Disk) Reset() {
 	*x = WorkerHealth_Disk{}
-	mi := &file_cluster_cluster_proto_msgTypes[88]
+	mi := &file_cluster_cluster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6992,7 +7061,7 @@ func (x *WorkerHealth_Disk) String() string {
 func (*WorkerHealth_Disk) ProtoMessage() {}
 
 func (x *WorkerHealth_Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[88]
+	mi := &file_cluster_cluster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7046,7 +7115,7 @@ type WorkerHealth_Source struct {
 
 func (x *WorkerHealth_Source) Reset() {
 	*x = WorkerHealth_Source{}
-	mi := &file_cluster_cluster_proto_msgTypes[89]
+	mi := &file_cluster_cluster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7058,7 +7127,7 @@ func (x *WorkerHealth_Source) String() string {
 func (*WorkerHealth_Source) ProtoMessage() {}
 
 func (x *WorkerHealth_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[89]
+	mi := &file_cluster_cluster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7099,7 +7168,7 @@ type RecoveryPlan_Member struct {
 
 func (x *RecoveryPlan_Member) Reset() {
 	*x = RecoveryPlan_Member{}
-	mi := &file_cluster_cluster_proto_msgTypes[91]
+	mi := &file_cluster_cluster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7111,7 +7180,7 @@ func (x *RecoveryPlan_Member) String() string {
 func (*RecoveryPlan_Member) ProtoMessage() {}
 
 func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[91]
+	mi := &file_cluster_cluster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7124,7 +7193,7 @@ func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan_Member.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan_Member) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{75, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{76, 0}
 }
 
 func (x *RecoveryPlan_Member) GetJournalAddress() string {
@@ -7320,7 +7389,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04used\x18\x02 \x01(\x03R\x04used\x12\x12\n" +
 	"\x04read\x18\x03 \x01(\x03R\x04read\x12\x18\n" +
 	"\afetched\x18\x04 \x01(\x03R\afetched\x12\x1a\n" +
-	"\benforced\x18\x05 \x01(\bR\benforced\"\xf3\x01\n" +
+	"\benforced\x18\x05 \x01(\bR\benforced\"\xbc\x02\n" +
 	"\x0eSourceRequests\x12\x19\n" +
 	"\bmount_id\x18\x01 \x01(\x03R\amountId\x12\x10\n" +
 	"\x03get\x18\x02 \x01(\x03R\x03get\x12\x12\n" +
@@ -7332,7 +7401,12 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04sent\x18\b \x01(\x03R\x04sent\x12\x16\n" +
 	"\x06errors\x18\t \x01(\x03R\x06errors\x12\x1c\n" +
 	"\tthrottled\x18\n" +
-	" \x01(\x03R\tthrottled\"\xed\x06\n" +
+	" \x01(\x03R\tthrottled\x12G\n" +
+	"\vdirectories\x18\v \x03(\v2%.goosefs.cluster.v1.DirectoryRequestsR\vdirectories\"_\n" +
+	"\x11DirectoryRequests\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12\x1a\n" +
+	"\brequests\x18\x02 \x01(\x03R\brequests\x12\x1a\n" +
+	"\blistings\x18\x03 \x01(\x03R\blistings\"\xed\x06\n" +
 	"\fWorkerOrders\x12\x19\n" +
 	"\bsend_all\x18\x01 \x01(\bR\asendAll\x12\x1d\n" +
 	"\n" +
@@ -7821,7 +7895,7 @@ func file_cluster_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
+var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
 var file_cluster_cluster_proto_goTypes = []any{
 	(Peer_Standing)(0),               // 0: goosefs.cluster.v1.Peer.Standing
 	(PackRequest_Part)(0),            // 1: goosefs.cluster.v1.PackRequest.Part
@@ -7848,78 +7922,79 @@ var file_cluster_cluster_proto_goTypes = []any{
 	(*CacheShares)(nil),              // 22: goosefs.cluster.v1.CacheShares
 	(*ShareUsage)(nil),               // 23: goosefs.cluster.v1.ShareUsage
 	(*SourceRequests)(nil),           // 24: goosefs.cluster.v1.SourceRequests
-	(*WorkerOrders)(nil),             // 25: goosefs.cluster.v1.WorkerOrders
-	(*ProbeOrder)(nil),               // 26: goosefs.cluster.v1.ProbeOrder
-	(*CapabilityKey)(nil),            // 27: goosefs.cluster.v1.CapabilityKey
-	(*RetainOrder)(nil),              // 28: goosefs.cluster.v1.RetainOrder
-	(*RetainedBlocks)(nil),           // 29: goosefs.cluster.v1.RetainedBlocks
-	(*TakeOrder)(nil),                // 30: goosefs.cluster.v1.TakeOrder
-	(*UploadOrder)(nil),              // 31: goosefs.cluster.v1.UploadOrder
-	(*LoadOrder)(nil),                // 32: goosefs.cluster.v1.LoadOrder
-	(*LoadPiece)(nil),                // 33: goosefs.cluster.v1.LoadPiece
-	(*CopyTarget)(nil),               // 34: goosefs.cluster.v1.CopyTarget
-	(*LoadedRequest)(nil),            // 35: goosefs.cluster.v1.LoadedRequest
-	(*LoadedPiece)(nil),              // 36: goosefs.cluster.v1.LoadedPiece
-	(*LoadedReply)(nil),              // 37: goosefs.cluster.v1.LoadedReply
-	(*SourceRequest)(nil),            // 38: goosefs.cluster.v1.SourceRequest
-	(*FileSource)(nil),               // 39: goosefs.cluster.v1.FileSource
-	(*BlockOwner)(nil),               // 40: goosefs.cluster.v1.BlockOwner
-	(*DestinationRequest)(nil),       // 41: goosefs.cluster.v1.DestinationRequest
-	(*PersistedRequest)(nil),         // 42: goosefs.cluster.v1.PersistedRequest
-	(*ConfirmPutRequest)(nil),        // 43: goosefs.cluster.v1.ConfirmPutRequest
-	(*PartRange)(nil),                // 44: goosefs.cluster.v1.PartRange
-	(*PersistedReply)(nil),           // 45: goosefs.cluster.v1.PersistedReply
-	(*WhereaboutsRequest)(nil),       // 46: goosefs.cluster.v1.WhereaboutsRequest
-	(*BlockWhereabouts)(nil),         // 47: goosefs.cluster.v1.BlockWhereabouts
-	(*BlockHolder)(nil),              // 48: goosefs.cluster.v1.BlockHolder
-	(*HandoutRequest)(nil),           // 49: goosefs.cluster.v1.HandoutRequest
-	(*PackRequest)(nil),              // 50: goosefs.cluster.v1.PackRequest
-	(*StoreBlock)(nil),               // 51: goosefs.cluster.v1.StoreBlock
-	(*HandoutReply)(nil),             // 52: goosefs.cluster.v1.HandoutReply
-	(*LoadTreeRequest)(nil),          // 53: goosefs.cluster.v1.LoadTreeRequest
-	(*TreeLoaded)(nil),               // 54: goosefs.cluster.v1.TreeLoaded
-	(*SourcesRequest)(nil),           // 55: goosefs.cluster.v1.SourcesRequest
-	(*SourcesReport)(nil),            // 56: goosefs.cluster.v1.SourcesReport
-	(*PendingChange)(nil),            // 57: goosefs.cluster.v1.PendingChange
-	(*PersistenceRequest)(nil),       // 58: goosefs.cluster.v1.PersistenceRequest
-	(*PersistenceTries)(nil),         // 59: goosefs.cluster.v1.PersistenceTries
-	(*StatusRequest)(nil),            // 60: goosefs.cluster.v1.StatusRequest
-	(*ClusterStatus)(nil),            // 61: goosefs.cluster.v1.ClusterStatus
-	(*Master)(nil),                   // 62: goosefs.cluster.v1.Master
-	(*ListWorkersRequest)(nil),       // 63: goosefs.cluster.v1.ListWorkersRequest
-	(*WorkerList)(nil),               // 64: goosefs.cluster.v1.WorkerList
-	(*WorkerStatus)(nil),             // 65: goosefs.cluster.v1.WorkerStatus
-	(*InvalidationsRequest)(nil),     // 66: goosefs.cluster.v1.InvalidationsRequest
-	(*Invalidation)(nil),             // 67: goosefs.cluster.v1.Invalidation
-	(*StartLoadRequest)(nil),         // 68: goosefs.cluster.v1.StartLoadRequest
-	(*LoadSelection)(nil),            // 69: goosefs.cluster.v1.LoadSelection
-	(*StartCopyRequest)(nil),         // 70: goosefs.cluster.v1.StartCopyRequest
-	(*StartPersistRequest)(nil),      // 71: goosefs.cluster.v1.StartPersistRequest
-	(*GetJobRequest)(nil),            // 72: goosefs.cluster.v1.GetJobRequest
-	(*ListJobsRequest)(nil),          // 73: goosefs.cluster.v1.ListJobsRequest
-	(*JobList)(nil),                  // 74: goosefs.cluster.v1.JobList
-	(*CancelJobRequest)(nil),         // 75: goosefs.cluster.v1.CancelJobRequest
-	(*Job)(nil),                      // 76: goosefs.cluster.v1.Job
-	(*JobFailure)(nil),               // 77: goosefs.cluster.v1.JobFailure
-	(*JobTask)(nil),                  // 78: goosefs.cluster.v1.JobTask
-	(*RecoverRequest)(nil),           // 79: goosefs.cluster.v1.RecoverRequest
-	(*RecoveryPlan)(nil),             // 80: goosefs.cluster.v1.RecoveryPlan
-	(*DecommissionRequest)(nil),      // 81: goosefs.cluster.v1.DecommissionRequest
-	(*DecommissionReply)(nil),        // 82: goosefs.cluster.v1.DecommissionReply
-	(*QuorumChange)(nil),             // 83: goosefs.cluster.v1.QuorumChange
-	(*QuorumChanged)(nil),            // 84: goosefs.cluster.v1.QuorumChanged
-	(*CheckpointRequest)(nil),        // 85: goosefs.cluster.v1.CheckpointRequest
-	(*CheckpointDone)(nil),           // 86: goosefs.cluster.v1.CheckpointDone
-	(*BackupRequest)(nil),            // 87: goosefs.cluster.v1.BackupRequest
-	(*BackupDone)(nil),               // 88: goosefs.cluster.v1.BackupDone
-	(*BackupPart)(nil),               // 89: goosefs.cluster.v1.BackupPart
-	(*LostFilesRequest)(nil),         // 90: goosefs.cluster.v1.LostFilesRequest
-	(*LostFileList)(nil),             // 91: goosefs.cluster.v1.LostFileList
-	(*LostFile)(nil),                 // 92: goosefs.cluster.v1.LostFile
-	(*WorkerHealth_Disk)(nil),        // 93: goosefs.cluster.v1.WorkerHealth.Disk
-	(*WorkerHealth_Source)(nil),      // 94: goosefs.cluster.v1.WorkerHealth.Source
-	nil,                              // 95: goosefs.cluster.v1.FileSource.OptionsEntry
-	(*RecoveryPlan_Member)(nil),      // 96: goosefs.cluster.v1.RecoveryPlan.Member
+	(*DirectoryRequests)(nil),        // 25: goosefs.cluster.v1.DirectoryRequests
+	(*WorkerOrders)(nil),             // 26: goosefs.cluster.v1.WorkerOrders
+	(*ProbeOrder)(nil),               // 27: goosefs.cluster.v1.ProbeOrder
+	(*CapabilityKey)(nil),            // 28: goosefs.cluster.v1.CapabilityKey
+	(*RetainOrder)(nil),              // 29: goosefs.cluster.v1.RetainOrder
+	(*RetainedBlocks)(nil),           // 30: goosefs.cluster.v1.RetainedBlocks
+	(*TakeOrder)(nil),                // 31: goosefs.cluster.v1.TakeOrder
+	(*UploadOrder)(nil),              // 32: goosefs.cluster.v1.UploadOrder
+	(*LoadOrder)(nil),                // 33: goosefs.cluster.v1.LoadOrder
+	(*LoadPiece)(nil),                // 34: goosefs.cluster.v1.LoadPiece
+	(*CopyTarget)(nil),               // 35: goosefs.cluster.v1.CopyTarget
+	(*LoadedRequest)(nil),            // 36: goosefs.cluster.v1.LoadedRequest
+	(*LoadedPiece)(nil),              // 37: goosefs.cluster.v1.LoadedPiece
+	(*LoadedReply)(nil),              // 38: goosefs.cluster.v1.LoadedReply
+	(*SourceRequest)(nil),            // 39: goosefs.cluster.v1.SourceRequest
+	(*FileSource)(nil),               // 40: goosefs.cluster.v1.FileSource
+	(*BlockOwner)(nil),               // 41: goosefs.cluster.v1.BlockOwner
+	(*DestinationRequest)(nil),       // 42: goosefs.cluster.v1.DestinationRequest
+	(*PersistedRequest)(nil),         // 43: goosefs.cluster.v1.PersistedRequest
+	(*ConfirmPutRequest)(nil),        // 44: goosefs.cluster.v1.ConfirmPutRequest
+	(*PartRange)(nil),                // 45: goosefs.cluster.v1.PartRange
+	(*PersistedReply)(nil),           // 46: goosefs.cluster.v1.PersistedReply
+	(*WhereaboutsRequest)(nil),       // 47: goosefs.cluster.v1.WhereaboutsRequest
+	(*BlockWhereabouts)(nil),         // 48: goosefs.cluster.v1.BlockWhereabouts
+	(*BlockHolder)(nil),              // 49: goosefs.cluster.v1.BlockHolder
+	(*HandoutRequest)(nil),           // 50: goosefs.cluster.v1.HandoutRequest
+	(*PackRequest)(nil),              // 51: goosefs.cluster.v1.PackRequest
+	(*StoreBlock)(nil),               // 52: goosefs.cluster.v1.StoreBlock
+	(*HandoutReply)(nil),             // 53: goosefs.cluster.v1.HandoutReply
+	(*LoadTreeRequest)(nil),          // 54: goosefs.cluster.v1.LoadTreeRequest
+	(*TreeLoaded)(nil),               // 55: goosefs.cluster.v1.TreeLoaded
+	(*SourcesRequest)(nil),           // 56: goosefs.cluster.v1.SourcesRequest
+	(*SourcesReport)(nil),            // 57: goosefs.cluster.v1.SourcesReport
+	(*PendingChange)(nil),            // 58: goosefs.cluster.v1.PendingChange
+	(*PersistenceRequest)(nil),       // 59: goosefs.cluster.v1.PersistenceRequest
+	(*PersistenceTries)(nil),         // 60: goosefs.cluster.v1.PersistenceTries
+	(*StatusRequest)(nil),            // 61: goosefs.cluster.v1.StatusRequest
+	(*ClusterStatus)(nil),            // 62: goosefs.cluster.v1.ClusterStatus
+	(*Master)(nil),                   // 63: goosefs.cluster.v1.Master
+	(*ListWorkersRequest)(nil),       // 64: goosefs.cluster.v1.ListWorkersRequest
+	(*WorkerList)(nil),               // 65: goosefs.cluster.v1.WorkerList
+	(*WorkerStatus)(nil),             // 66: goosefs.cluster.v1.WorkerStatus
+	(*InvalidationsRequest)(nil),     // 67: goosefs.cluster.v1.InvalidationsRequest
+	(*Invalidation)(nil),             // 68: goosefs.cluster.v1.Invalidation
+	(*StartLoadRequest)(nil),         // 69: goosefs.cluster.v1.StartLoadRequest
+	(*LoadSelection)(nil),            // 70: goosefs.cluster.v1.LoadSelection
+	(*StartCopyRequest)(nil),         // 71: goosefs.cluster.v1.StartCopyRequest
+	(*StartPersistRequest)(nil),      // 72: goosefs.cluster.v1.StartPersistRequest
+	(*GetJobRequest)(nil),            // 73: goosefs.cluster.v1.GetJobRequest
+	(*ListJobsRequest)(nil),          // 74: goosefs.cluster.v1.ListJobsRequest
+	(*JobList)(nil),                  // 75: goosefs.cluster.v1.JobList
+	(*CancelJobRequest)(nil),         // 76: goosefs.cluster.v1.CancelJobRequest
+	(*Job)(nil),                      // 77: goosefs.cluster.v1.Job
+	(*JobFailure)(nil),               // 78: goosefs.cluster.v1.JobFailure
+	(*JobTask)(nil),                  // 79: goosefs.cluster.v1.JobTask
+	(*RecoverRequest)(nil),           // 80: goosefs.cluster.v1.RecoverRequest
+	(*RecoveryPlan)(nil),             // 81: goosefs.cluster.v1.RecoveryPlan
+	(*DecommissionRequest)(nil),      // 82: goosefs.cluster.v1.DecommissionRequest
+	(*DecommissionReply)(nil),        // 83: goosefs.cluster.v1.DecommissionReply
+	(*QuorumChange)(nil),             // 84: goosefs.cluster.v1.QuorumChange
+	(*QuorumChanged)(nil),            // 85: goosefs.cluster.v1.QuorumChanged
+	(*CheckpointRequest)(nil),        // 86: goosefs.cluster.v1.CheckpointRequest
+	(*CheckpointDone)(nil),           // 87: goosefs.cluster.v1.CheckpointDone
+	(*BackupRequest)(nil),            // 88: goosefs.cluster.v1.BackupRequest
+	(*BackupDone)(nil),               // 89: goosefs.cluster.v1.BackupDone
+	(*BackupPart)(nil),               // 90: goosefs.cluster.v1.BackupPart
+	(*LostFilesRequest)(nil),         // 91: goosefs.cluster.v1.LostFilesRequest
+	(*LostFileList)(nil),             // 92: goosefs.cluster.v1.LostFileList
+	(*LostFile)(nil),                 // 93: goosefs.cluster.v1.LostFile
+	(*WorkerHealth_Disk)(nil),        // 94: goosefs.cluster.v1.WorkerHealth.Disk
+	(*WorkerHealth_Source)(nil),      // 95: goosefs.cluster.v1.WorkerHealth.Source
+	nil,                              // 96: goosefs.cluster.v1.FileSource.OptionsEntry
+	(*RecoveryPlan_Member)(nil),      // 97: goosefs.cluster.v1.RecoveryPlan.Member
 }
 var file_cluster_cluster_proto_depIdxs = []int32{
 	9,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
@@ -7935,118 +8010,119 @@ var file_cluster_cluster_proto_depIdxs = []int32{
 	19, // 10: goosefs.cluster.v1.WorkerReport.changes:type_name -> goosefs.cluster.v1.BlockChange
 	20, // 11: goosefs.cluster.v1.WorkerReport.counters:type_name -> goosefs.cluster.v1.Counters
 	17, // 12: goosefs.cluster.v1.WorkerReport.departure:type_name -> goosefs.cluster.v1.Departure
-	29, // 13: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
+	30, // 13: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
 	16, // 14: goosefs.cluster.v1.WorkerReport.health:type_name -> goosefs.cluster.v1.WorkerHealth
 	15, // 15: goosefs.cluster.v1.WorkerReport.lists:type_name -> goosefs.cluster.v1.BlockList
-	93, // 16: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
-	94, // 17: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
+	94, // 16: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
+	95, // 17: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
 	24, // 18: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
 	23, // 19: goosefs.cluster.v1.Counters.shares:type_name -> goosefs.cluster.v1.ShareUsage
 	21, // 20: goosefs.cluster.v1.CacheShares.shares:type_name -> goosefs.cluster.v1.CacheShare
 	21, // 21: goosefs.cluster.v1.ShareUsage.share:type_name -> goosefs.cluster.v1.CacheShare
-	32, // 22: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
-	31, // 23: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
-	30, // 24: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
-	28, // 25: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
-	27, // 26: goosefs.cluster.v1.WorkerOrders.keys:type_name -> goosefs.cluster.v1.CapabilityKey
-	22, // 27: goosefs.cluster.v1.WorkerOrders.shares:type_name -> goosefs.cluster.v1.CacheShares
-	26, // 28: goosefs.cluster.v1.WorkerOrders.probe:type_name -> goosefs.cluster.v1.ProbeOrder
-	39, // 29: goosefs.cluster.v1.ProbeOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
-	39, // 30: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
-	44, // 31: goosefs.cluster.v1.UploadOrder.ranges:type_name -> goosefs.cluster.v1.PartRange
-	39, // 32: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
-	33, // 33: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
-	39, // 34: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
-	34, // 35: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
-	36, // 36: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
-	95, // 37: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
-	40, // 38: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
-	48, // 39: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
-	51, // 40: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
-	50, // 41: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
-	1,  // 42: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
-	24, // 43: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	57, // 44: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
-	62, // 45: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
-	65, // 46: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
-	18, // 47: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	20, // 48: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
-	17, // 49: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
-	16, // 50: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
-	69, // 51: goosefs.cluster.v1.StartLoadRequest.selection:type_name -> goosefs.cluster.v1.LoadSelection
-	76, // 52: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
-	77, // 53: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
-	78, // 54: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
-	2,  // 55: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
-	96, // 56: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
-	4,  // 57: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
-	92, // 58: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
-	48, // 59: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
-	3,  // 60: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
-	8,  // 61: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
-	11, // 62: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
-	13, // 63: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
-	6,  // 64: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
-	14, // 65: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
-	38, // 66: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
-	41, // 67: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
-	42, // 68: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
-	43, // 69: goosefs.cluster.v1.Workers.ConfirmPut:input_type -> goosefs.cluster.v1.ConfirmPutRequest
-	35, // 70: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
-	46, // 71: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
-	60, // 72: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
-	63, // 73: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
-	66, // 74: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
-	55, // 75: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
-	58, // 76: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
-	53, // 77: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
-	68, // 78: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
-	70, // 79: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
-	71, // 80: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
-	72, // 81: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
-	73, // 82: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
-	75, // 83: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
-	83, // 84: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
-	85, // 85: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
-	87, // 86: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
-	87, // 87: goosefs.cluster.v1.Admin.SendBackup:input_type -> goosefs.cluster.v1.BackupRequest
-	90, // 88: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
-	81, // 89: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
-	79, // 90: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
-	12, // 91: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
-	12, // 92: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
-	6,  // 93: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
-	25, // 94: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
-	39, // 95: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
-	39, // 96: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
-	45, // 97: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
-	45, // 98: goosefs.cluster.v1.Workers.ConfirmPut:output_type -> goosefs.cluster.v1.PersistedReply
-	37, // 99: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
-	47, // 100: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
-	61, // 101: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
-	64, // 102: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
-	67, // 103: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
-	56, // 104: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
-	59, // 105: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
-	54, // 106: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
-	76, // 107: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
-	76, // 108: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
-	76, // 109: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
-	76, // 110: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
-	74, // 111: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
-	76, // 112: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
-	84, // 113: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
-	86, // 114: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
-	88, // 115: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
-	89, // 116: goosefs.cluster.v1.Admin.SendBackup:output_type -> goosefs.cluster.v1.BackupPart
-	91, // 117: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
-	82, // 118: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
-	80, // 119: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
-	91, // [91:120] is the sub-list for method output_type
-	62, // [62:91] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	25, // 22: goosefs.cluster.v1.SourceRequests.directories:type_name -> goosefs.cluster.v1.DirectoryRequests
+	33, // 23: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
+	32, // 24: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
+	31, // 25: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
+	29, // 26: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
+	28, // 27: goosefs.cluster.v1.WorkerOrders.keys:type_name -> goosefs.cluster.v1.CapabilityKey
+	22, // 28: goosefs.cluster.v1.WorkerOrders.shares:type_name -> goosefs.cluster.v1.CacheShares
+	27, // 29: goosefs.cluster.v1.WorkerOrders.probe:type_name -> goosefs.cluster.v1.ProbeOrder
+	40, // 30: goosefs.cluster.v1.ProbeOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
+	40, // 31: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
+	45, // 32: goosefs.cluster.v1.UploadOrder.ranges:type_name -> goosefs.cluster.v1.PartRange
+	40, // 33: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
+	34, // 34: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
+	40, // 35: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
+	35, // 36: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
+	37, // 37: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
+	96, // 38: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
+	41, // 39: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
+	49, // 40: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
+	52, // 41: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
+	51, // 42: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
+	1,  // 43: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
+	24, // 44: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	58, // 45: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
+	63, // 46: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
+	66, // 47: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
+	18, // 48: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	20, // 49: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
+	17, // 50: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
+	16, // 51: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
+	70, // 52: goosefs.cluster.v1.StartLoadRequest.selection:type_name -> goosefs.cluster.v1.LoadSelection
+	77, // 53: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
+	78, // 54: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
+	79, // 55: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
+	2,  // 56: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
+	97, // 57: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
+	4,  // 58: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
+	93, // 59: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
+	49, // 60: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
+	3,  // 61: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
+	8,  // 62: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
+	11, // 63: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
+	13, // 64: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
+	6,  // 65: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
+	14, // 66: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
+	39, // 67: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
+	42, // 68: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
+	43, // 69: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
+	44, // 70: goosefs.cluster.v1.Workers.ConfirmPut:input_type -> goosefs.cluster.v1.ConfirmPutRequest
+	36, // 71: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
+	47, // 72: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
+	61, // 73: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
+	64, // 74: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
+	67, // 75: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
+	56, // 76: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
+	59, // 77: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
+	54, // 78: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
+	69, // 79: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
+	71, // 80: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
+	72, // 81: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
+	73, // 82: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
+	74, // 83: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
+	76, // 84: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
+	84, // 85: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
+	86, // 86: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
+	88, // 87: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
+	88, // 88: goosefs.cluster.v1.Admin.SendBackup:input_type -> goosefs.cluster.v1.BackupRequest
+	91, // 89: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
+	82, // 90: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
+	80, // 91: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
+	12, // 92: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
+	12, // 93: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
+	6,  // 94: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
+	26, // 95: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
+	40, // 96: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
+	40, // 97: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
+	46, // 98: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
+	46, // 99: goosefs.cluster.v1.Workers.ConfirmPut:output_type -> goosefs.cluster.v1.PersistedReply
+	38, // 100: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
+	48, // 101: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
+	62, // 102: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
+	65, // 103: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
+	68, // 104: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
+	57, // 105: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
+	60, // 106: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
+	55, // 107: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
+	77, // 108: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
+	77, // 109: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
+	77, // 110: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
+	77, // 111: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
+	75, // 112: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
+	77, // 113: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
+	85, // 114: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
+	87, // 115: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
+	89, // 116: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
+	90, // 117: goosefs.cluster.v1.Admin.SendBackup:output_type -> goosefs.cluster.v1.BackupPart
+	92, // 118: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
+	83, // 119: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
+	81, // 120: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
+	92, // [92:121] is the sub-list for method output_type
+	63, // [63:92] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_cluster_cluster_proto_init() }
@@ -8056,16 +8132,16 @@ func file_cluster_cluster_proto_init() {
 	}
 	file_cluster_cluster_proto_msgTypes[11].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[13].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[48].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[63].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[65].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[49].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[64].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[66].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_cluster_proto_rawDesc), len(file_cluster_cluster_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   92,
+			NumMessages:   93,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -89,14 +89,18 @@ func (k *Checker) hideFailures(c caller, job *clusterpb.Job) {
 	}
 }
 
-// withoutHiddenShares returns a worker without the shares of the cache whose paths the caller may not list.
-func (k *Checker) withoutHiddenShares(c caller, w *clusterpb.WorkerStatus) *clusterpb.WorkerStatus {
-	hidden := func(u *clusterpb.ShareUsage) bool { return !k.shows(c, "/", u.GetShare().GetPath()) }
-	if slices.ContainsFunc(w.GetCounters().GetShares(), hidden) {
-		w = proto.CloneOf(w)
-		w.Counters.Shares = slices.DeleteFunc(w.Counters.Shares, hidden)
+// hideShares removes the shares of the cache whose paths the caller may not list.
+func (k *Checker) hideShares(c caller, counters *clusterpb.Counters) {
+	if counters != nil {
+		counters.Shares = slices.DeleteFunc(counters.Shares, func(u *clusterpb.ShareUsage) bool { return !k.shows(c, "/", u.GetShare().GetPath()) })
 	}
-	return w
+}
+
+// hideDirectories removes the names of busy directories. They are of the sources, and the namespace may not have them or their rights.
+func hideDirectories(mounts []*clusterpb.SourceRequests) {
+	for _, m := range mounts {
+		m.Directories = nil
+	}
 }
 
 // hideNames removes from an answer what may name files that the caller may not list. A failure of one change can be that of any
@@ -151,15 +155,18 @@ func (k *Checker) hideNames(c caller, req, reply any) {
 			}
 		}
 	case *clusterpb.SourcesReport:
+		hideDirectories(r.GetRequests())
 		if len(r.GetChanges()) > 0 {
 			r.Changes = slices.DeleteFunc(r.Changes, func(change *clusterpb.PendingChange) bool { return hidden(change.GetFrom()) })
 		}
 	case *clusterpb.WorkerList:
 		for i, w := range r.GetWorkers() {
-			r.Workers[i] = k.withoutHiddenShares(c, w)
+			w = proto.CloneOf(w) // it shares parts with the worker's last report
+			r.Workers[i] = w
+			k.hideShares(c, w.GetCounters())
+			hideDirectories(w.GetCounters().GetRequests())
 			if w.GetDeparture().GetProblem() != "" && hidden("/") {
-				r.Workers[i] = proto.CloneOf(r.Workers[i]) // it shares parts with the worker's last report
-				r.Workers[i].Departure.Problem = hiddenReason
+				w.Departure.Problem = hiddenReason
 			}
 		}
 	}

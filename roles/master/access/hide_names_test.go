@@ -44,7 +44,12 @@ func TestFailuresNameFilesOnlyToSuperusers(t *testing.T) {
 		sees     bool
 	}{{"a user", false, bob, false}, {"a superuser", false, caller{super: true}, true}, {"without permissions", true, bob, true}} {
 		shared := &clusterpb.Departure{Problem: "stat SECRET"}
+		busy := func() []*clusterpb.SourceRequests {
+			return []*clusterpb.SourceRequests{{Directories: []*clusterpb.DirectoryRequests{{Path: []byte("SECRET")}}}}
+		}
 		for _, reply := range []any{
+			&clusterpb.SourcesReport{Requests: busy()},
+			&clusterpb.WorkerList{Workers: []*clusterpb.WorkerStatus{{Counters: &clusterpb.Counters{Requests: busy()}}}},
 			&clusterpb.BacklogReport{Mounts: []*clusterpb.MountBacklog{{Path: "/s3", Reason: "stat SECRET"}}},
 			&clusterpb.PersistenceTries{Reason: "stat SECRET", Errno: 5},
 			&clusterpb.SourcesReport{Changes: []*clusterpb.PendingChange{{From: "/s3/SECRET"}}},

@@ -13,6 +13,7 @@ package exclusive
 import (
 	"context"
 	"path"
+	"strings"
 	"sync"
 	"time"
 
@@ -59,10 +60,10 @@ func (n Name) Path() string { return names.Child(n.In.Path, n.Name) }
 // longPath is the length from which only the masters know whether a source takes a path.
 const longPath = 400
 
-// acceptable reports whether the masters take a new path.
+// acceptable reports whether the masters take a new path, whatever its source. Azure takes no backslash, and no dot at the end.
 func acceptable(at string) bool {
 	_, err := ufs.CleanName(at)
-	return err == nil && len(at) < longPath && !ufs.IsStaged(path.Base(at))
+	return err == nil && len(at) < longPath && !ufs.IsStaged(path.Base(at)) && !strings.Contains(at, `\`) && !strings.HasSuffix(at, ".")
 }
 
 // MadeDirectory is called when the masters have made a directory for the mount.

@@ -103,11 +103,10 @@ func OpenHiding(uri string, options map[string]string, log *slog.Logger, state *
 		if optErr != nil {
 			return nil, "", optErr
 		}
-		instead, folder := azure.Instead(uri)
-		if folder {
+		if instead := azure.Instead(uri); instead != "" {
 			return nil, "", refused(uri, instead)
 		}
-		opt.Logger, opt.Instead = log, instead
+		opt.Logger = log
 		u, err = web.New(uri, opt)
 		kind = KindWeb
 	case found && scheme == "hf" && !shorthand.IsHubBucket(uri):

@@ -53,6 +53,7 @@ func TestOpenRefuses(t *testing.T) {
 		{"file:///a%00b", nil, syscall.EINVAL, "NUL"},
 		{"/no/such/folder", nil, syscall.ENOENT, "/no/such/folder"},
 		{"https://team.blob.core.windows.net/box?sv=2024-11-04&sr=c&sig=CANARY", nil, syscall.EINVAL, "Mount az://box with"},
+		{"https://team.blob.core.windows.net/box/d?sv=2024-11-04&sr=c&sig=CANARY", nil, syscall.EINVAL, "Mount az://box/d with"},
 		{"http://h/d?key=CANARY", nil, syscall.EINVAL, "no query"},
 		{"http://h/", map[string]string{webTimeout: "soon"}, syscall.EINVAL, webTimeout + "=soon"},
 		{"http://h/", map[string]string{webConnections: "0"}, syscall.EINVAL, webConnections},

@@ -29,9 +29,6 @@ func (u *UFS) Pin(ctx context.Context) (map[string]string, error) {
 		return nil, nil
 	}
 	if f, err := u.probeBare(ctx); err != nil || f.dir || f.html {
-		if u.opt.Instead != "" && !ufs.Retryable(err) {
-			return nil, fetch.Failed("mount", u.bare, &ufs.Reason{Errno: syscall.EINVAL, Text: u.opt.Instead})
-		}
 		return nil, nil
 	}
 	return map[string]string{FileOption: "true"}, nil

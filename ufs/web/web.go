@@ -84,8 +84,6 @@ type Options struct {
 	File    bool     // the URL is that of a file, which is the one entry of the mount
 
 	Logger *slog.Logger // nil: none
-
-	Instead string // what to tell the user if the URL is neither a directory nor a file; "": the server's answer
 }
 
 // UFS is one mounted web directory. Make it with New.

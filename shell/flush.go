@@ -60,6 +60,9 @@ func runFlush(ctx context.Context, s *session) error {
 	if _, stuck := errors.AsType[*client.StuckError](err); err == nil || stuck {
 		err = cmp.Or(err, s.checkNothingDropped(ctx, c, path)) // the files are named in either case
 	}
+	if _, stuck := errors.AsType[*client.StuckError](err); stuck && s.mount.Point != "" { // the path within the mount would not reach it
+		return faultf("flush", path, syscall.EBUSY, "%s", strings.ReplaceAll(err.Error(), "fs resolve /", "fs resolve "+shellWord(s.mount.Point)+"/"))
+	}
 	if err != nil {
 		return err
 	}

@@ -297,7 +297,7 @@ func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
 		st.Problem = "the source refuses changes"
 		then := "and then run:"
 		if len(grants) == 0 {
-			then = "correct the keys or their rights, " + then
+			then = "remove the cause that is named above, such as wrong keys, " + then
 		}
 		st.Remedy = append(grants, then, resolve("goosefs", "tries the changes again"))
 	case t.Parked > 0:

@@ -21,6 +21,7 @@ func TestOneLineStatus(t *testing.T) {
 	must(t, os.WriteFile(o.path("a", "file"), []byte("ours"), 0o644))
 	o.expect(o.command("fs", "flush", "a"), 1, "are parked")
 	o.expect(o.command("status", "a/file"), 1, "goosefs fs resolve --keep goosefs "+o.path("a"))
+	o.expect(o.command("fs", "flush", "a"), 1, "goosefs fs resolve "+o.path("a")+"/")
 	o.expect(o.command("fs", "resolve", "--keep", "goosefs", "a/file"), 0, "put /file")
 	o.expect(o.command("fs", "flush", "a"), 0, "are stored")
 	o.expect(o.command("status", "--json", "a"), 0, `"parked":0`)

@@ -17,5 +17,9 @@ func TestStatusNamesTheBusiestDirectory(t *testing.T) {
 		o.expect(o.command("fs", "ls", "-f", o.path("a", "logs", fmt.Sprint("day-", i))), 0, "")
 	}
 	o.expect(o.command("status", "a"), 0, "% in "+o.path("a", "logs")+": ")
+	for range 10 {
+		o.expect(o.command("fs", "ls", "-f", o.path("a")), 0, "")
+	}
+	o.expect(o.command("status", "a"), 0, "% elsewhere in "+o.path("a")+": ")
 	o.expect(o.command("status", "--json", "a"), 0, `"busiestDirectories":[{"path":"`+o.path("a", "logs")+`"`)
 }

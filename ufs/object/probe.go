@@ -13,7 +13,7 @@ import (
 func (u *UFS) Prober(dir string) proof.Prober {
 	const op = "check"
 	return probe.New(probe.Bucket{
-		Store: u.store, Rights: u.rights(), Prefix: u.prefix, Dir: u.folder(dir),
+		Store: u.store, Prefix: u.prefix, Dir: u.folder(dir),
 		Expected: probe.Expected{
 			Absent: u.opt.Conditional || u.opt.Forbids, AbsentLapses: u.opt.Forbids && u.opt.ForbidLapses, ETags: u.opt.Conditional,
 			SingleRemovals: u.opt.SingleRemovals, ListV1: u.opt.ListV1, OpaqueMarkers: u.opt.OpaqueMarkers, UndatedDeletions: u.opt.UndatedDeletions,

@@ -18,14 +18,12 @@ import (
 
 	"goosefs/internal/proof"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/rights"
 	"goosefs/ufs/internal/store"
 )
 
 // Bucket is a store as one mount has it.
 type Bucket struct {
 	Store       store.Store
-	Rights      rights.Names
 	Prefix, Dir string // what the keys of the mount begin with, and those of the checks
 	Expected
 

@@ -9,7 +9,6 @@ import (
 
 	"goosefs/internal/proof"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/rights"
 	"goosefs/ufs/internal/store"
 )
 
@@ -41,7 +40,7 @@ func (t *trial) versioning() proof.Finding {
 	}
 	switch {
 	case ufs.Errno(err) == syscall.EACCES:
-		return warning("versions may not be read: "+reasonOf(err), onlyCached, t.Rights.Grant(rights.ReadVersioning, rights.ListVersions, rights.ReadVersions))
+		return warning("versions may not be read", onlyCached, adviceOf(err))
 	case err != nil:
 		return warning("it shows no versioning", onlyCached, "")
 	case !state.Enabled && t.UndatedDeletions: // Azure shows no setting

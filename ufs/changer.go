@@ -26,6 +26,9 @@ type Draft struct {
 
 	Attributes *Attributes // for an [AttributeKeeper]; nil: none
 	Headers    *Headers    // for a [HeaderKeeper]: they replace those of the version before. nil: those stay
+
+	// Before is the version before, if that has another name: the file was changed, and then renamed. A bucket takes the headers from it.
+	Before Object
 }
 
 // Changer is the ability of a UFS to change while other programs change it too. The write-back log uses nothing else.

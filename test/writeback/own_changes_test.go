@@ -47,3 +47,21 @@ func TestWriteThroughAfterOwnRemoval(t *testing.T) {
 		}
 	})
 }
+
+// The write and the rename become one put under the new name.
+func TestFileThatIsChangedAndRenamedKeepsItsMetadata(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{1, 100 << 10, 3 * standin.LeastPart} {
+		synctest.Test(t, func(t *testing.T) {
+			bucket := standin.New(standin.Store("amazon"))
+			bucket.Put("log", []byte("old"), "X-Amz-Meta-Source", "erp", "Content-Type", "text/x-log")
+			a := newHost(t, bucket, false)
+			_, err := a.publish(client.Publication{Path: "/log", Over: client.OverAnyFile, Default: a.kind}, make([]byte, size))
+			a.did(err, a.fs.Replace(a.ctx, "/log", "/log.1"))
+			o := bucket.Objects()["log.1"]
+			if len(o.Data) != size || o.Header.Get("X-Amz-Meta-Source") != "erp" || o.Header.Get("Content-Type") != "text/x-log" || bucket.Asked(standin.Copy) > 0 {
+				t.Errorf("%d of %d bytes, %d copies, and %v", len(o.Data), size, bucket.Asked(standin.Copy), o.Header)
+			}
+		})
+	}
+}

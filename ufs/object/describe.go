@@ -3,6 +3,7 @@ package object
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"maps"
 	"mime"
 	"path"
@@ -56,6 +57,15 @@ func (u *UFS) like(o store.Object, name, token string) store.Properties {
 		options.StorageClass = class
 	}
 	return options
+}
+
+// describeDraft is nextVersion, with the version that a renamed file had under its old name in place of old.
+func (u *UFS) describeDraft(ctx context.Context, op string, old *store.Object, name string, d ufs.Draft, start []byte) (store.Properties, error) {
+	before, err := u.replaced(ctx, op, d.Before.Name, d.Before.Version)
+	if err != nil && !ufs.Refused(err) {
+		return store.Properties{}, err
+	}
+	return u.nextVersion(cmp.Or(before, old), name, d, start), nil
 }
 
 // nextVersion describes the file of a draft, which replaces old unless that is nil. start is the beginning of its bytes, if they are known.

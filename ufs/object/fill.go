@@ -55,7 +55,11 @@ func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (string, error) {
 	if d.Attributes != nil {
 		h.Begun = u.clock.now()
 	}
-	if h.Upload, h.CRC, err = u.beginOver(ctx, name, u.nextVersion(old, name, d, nil), d.Over); err != nil {
+	p, err := u.describeDraft(ctx, "begin", old, name, d, nil)
+	if err != nil {
+		return "", err
+	}
+	if h.Upload, h.CRC, err = u.beginOver(ctx, name, p, d.Over); err != nil {
 		return "", err
 	}
 	return encode(h), nil

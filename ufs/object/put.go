@@ -38,7 +38,11 @@ func (u *UFS) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bo
 	o, err := u.apply(ctx, change{
 		op: op, name: name, over: d.Over, request: putting, testable: true, tests: tests, inherits: true,
 		send: func(ctx context.Context, cond store.Condition, old *store.Object) (store.Object, error) {
-			made, err := u.store.Put(ctx, u.key(name), payload, u.nextVersion(old, name, d, content), cond)
+			p, err := u.describeDraft(ctx, op, old, name, d, content)
+			if err != nil {
+				return store.Object{}, err
+			}
+			made, err := u.store.Put(ctx, u.key(name), payload, p, cond)
 			made.Size = size
 			return made, err
 		},

@@ -97,7 +97,10 @@ func (u *UFS) preparePut(ctx context.Context, d ufs.Draft) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := putRequest{Name: d.Name, Size: d.Size, Properties: u.nextVersion(old, d.Name, d, nil), Condition: store.Condition{Absent: true}}
+	r := putRequest{Name: d.Name, Size: d.Size, Condition: store.Condition{Absent: true}}
+	if r.Properties, err = u.describeDraft(ctx, "put", old, d.Name, d, nil); err != nil {
+		return nil, err
+	}
 	if d.Over != "" {
 		if old == nil || old.ETag == "" || old.Content.Encoding != "" { // whether that stays depends on the bytes
 			return nil, uploads.ErrNotSent

@@ -27,6 +27,9 @@ func (t *try) put(s store, k *task) error {
 func (t *try) write(s store, k *task) (ufs.Info, error) {
 	d := draftOf(k.Record)
 	d.Attributes, d.Headers = t.attributes(s, k), t.headers(k)
+	if k.From != "" && !k.IsCopy() {
+		d.Before = object(k.From, k.Source)
+	}
 	if k.Link != "" {
 		return t.link(s, k, d)
 	}

@@ -39,12 +39,12 @@ func (u *UFS) withHeaders(options store.Properties, h ufs.Headers) store.Propert
 	for name, field := range contentFields(&options.Content) {
 		*field = h.Fields[name]
 	}
-	size := sizeOf(options.Metadata)
+	size := sizeOf(options.Metadata) + len(metaPrefix)*len(options.Metadata)
 	for name, value := range h.Fields {
 		key, is := strings.CutPrefix(name, metaPrefix)
 		key = http.CanonicalHeaderKey(key)
 		if _, taken := options.Metadata[key]; is && !taken && !isOwnKey(key) {
-			options.Metadata[key], size = value, size+len(key)+len(value)
+			options.Metadata[key], size = value, size+len(name)+len(value) // MinIO counts the prefix too
 		}
 	}
 	if size > mostMetadata {

@@ -45,7 +45,7 @@ func shareWithRclone(o *oneLine, rclone, remote string, env ...string) {
 		return cmd
 	}
 	runRclone := func(args ...string) {
-		cmd := with(o.command(append(args, "--config", os.DevNull, "--metadata")...))
+		cmd := with(o.command(append([]string{"--config", os.DevNull, "--metadata"}, args...)...))
 		cmd.Path = rclone
 		o.expect(cmd, 0, "")
 	}
@@ -71,7 +71,6 @@ func shareWithRclone(o *oneLine, rclone, remote string, env ...string) {
 
 	o.expect(with(o.mounting("a", "-o", "rw")), 0, "")
 	write("a/ours")
-	must(t, os.Mkdir(o.path("a", "theirs"), 0o755))
 	must(t, os.WriteFile(o.path("a", "ours", "new"), nil, 0o644))
 	o.expect(o.command("umount", "a"), 0, "")
 	runRclone("copy", remote+"/ours", "fetched")
@@ -84,6 +83,12 @@ func shareWithRclone(o *oneLine, rclone, remote string, env ...string) {
 	check("b/theirs")
 	if left, err := os.ReadDir(o.path("b", "ours")); err != nil || len(left) != 1 || left[0].Name() != "new" {
 		t.Errorf("rclone has left %v of the files that are not old: %v", left, err)
+	}
+
+	runRclone("copy", "local", remote+"-plain", "--metadata=false")
+	o.expect(with(o.command("mount", "--cache", "third", o.source+"-plain", "a", "--size", "64M", "-o", "goosefs.underfs.attributes.enabled=all")), 0, "")
+	if info, err := os.Stat(o.path("a", "large")); err != nil || !info.ModTime().Equal(old) {
+		t.Errorf("a plain copy of rclone is %v: %v", info, err)
 	}
 
 	modes["script"] = 0o751

@@ -88,6 +88,7 @@ func TestRunningHostFollowsLinksAndAttributes(t *testing.T) {
 		a, b := newHost(t, bucket, false), newHost(t, bucket, false)
 		a.did(a.stream("script", []byte("x")), a.stream("becomes-link", []byte("x")), a.symlink("one", "/latest"), a.symlink("x", "/goes"))
 		before := b.listed("/")
+		a.listed("/") // which probes the file of the other program, once
 		heads := bucket.Asked(standin.Head)
 		a.listed("/")
 		b.listed("/")

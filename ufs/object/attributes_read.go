@@ -38,7 +38,13 @@ func (u *UFS) Describe(ctx context.Context, dir string, entries []ufs.Info, bega
 			newest = max(newest, e.ModTime.Unix())
 		}
 	}
-	since, err := u.attributesSince(ctx, dir, began, newest)
+	var since int64
+	if !u.opt.AllAttributes {
+		since, err = u.attributesSince(ctx, dir, began, newest)
+	}
+	if err == nil && since > 0 {
+		since, err = u.probeFiles(ctx, dir, entries, since)
+	}
 	if err != nil || since == never {
 		return err
 	}
@@ -105,6 +111,31 @@ func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, 
 		u.markings.probedInVain()
 	}
 	return m.readSince(), err
+}
+
+// probeFiles looks at the newest of the files that are older than a time. It returns 0 if that has a mode, and else that time.
+func (u *UFS) probeFiles(ctx context.Context, dir string, entries []ufs.Info, since int64) (int64, error) {
+	var newest ufs.Info
+	for _, e := range entries {
+		if !e.Dir && e.Omitted == nil && e.ModTime.Unix() < since && e.ModTime.After(newest.ModTime) {
+			newest = e
+		}
+	}
+	if m := u.markings.update(u.folder(dir), nil); newest.ModTime.Unix() <= m.probed || !u.markings.mayProbe() {
+		return since, nil
+	}
+	o, err := u.head(ctx, "stat", path.Join(dir, newest.Name))
+	if err != nil && !unreadable(err) {
+		return since, err
+	}
+	a := s3fs.Decode(o.Metadata)
+	found := a != nil && a.HasMode
+	m := u.markings.update(u.folder(dir), func(m *marking) { m.probed, m.modes = newest.ModTime.Unix(), m.modes || found })
+	if !m.modes {
+		u.markings.probedInVain()
+		return since, nil
+	}
+	return 0, nil
 }
 
 // listMarks asks the store for the marker and the marks of a directory.

@@ -142,7 +142,7 @@ func TestForeignObjectsCostOnlyProbes(t *testing.T) {
 		for i := range 30 {
 			b.Put(fmt.Sprintf("d%d/", i), nil)
 			b.Put(fmt.Sprintf("d%d/.hidden/f", i), nil)
-			b.Put(fmt.Sprintf("d%d/f", i), nil, "X-Amz-Meta-Mode", "33261")
+			b.Put(fmt.Sprintf("d%d/f", i), nil, "X-Amz-Meta-Mtime", "5")
 		}
 		cost := func(list func(*UFS)) [2]int {
 			lists, heads := b.Asked(standin.List), b.Asked(standin.Head)
@@ -164,6 +164,31 @@ func TestForeignObjectsCostOnlyProbes(t *testing.T) {
 		putWith(t, mountStandIn(t, b, "amazon"), "d0/ours", script())
 		if got := cost(tree); got != [2]int{1, 2 + vainProbes} { // the file, and the directory beside it
 			t.Errorf("with one file of goosefs the tree takes %v listings and HEADs", got)
+		}
+	})
+}
+
+func TestTreesOfRclone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, old := standin.New(standin.Store("amazon")), time.Unix(5, 0)
+		var names []string
+		for i := range 6 * vainProbes {
+			names = append(names, fmt.Sprintf("modes/d%d/f%d", i/2, i))
+			b.Put(names[i], nil, "X-Amz-Meta-Mode", "100600", "X-Amz-Meta-Mtime", "5")
+		}
+		b.Put("times/f", nil, "X-Amz-Meta-Mtime", "5")
+		time.Sleep(time.Hour)
+		putWith(t, mountStandIn(t, b, "amazon"), "modes/d0/ours", script()) // whose mark says that older files have no attributes
+		for all, want := range map[bool]*ufs.Attributes{false: nil, true: {ModTime: old}} {
+			u := mountStandIn(t, b, "amazon", func(o *Options) { o.AllAttributes = all })
+			tree := describeTree(t, u, u.ListAll(t.Context(), ""), "")
+			for _, name := range names {
+				wantAttributes(t, name, tree[name], ufs.Attributes{Mode: 0o600, HasMode: true, ModTime: old})
+			}
+			if got := tree["times/f"].Attributes; !reflect.DeepEqual(got, want) {
+				t.Errorf("all=%t: a file with only a time has %+v", all, got)
+			}
 		}
 	})
 }

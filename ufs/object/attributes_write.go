@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"path"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -31,11 +32,14 @@ const attributesOption = "goosefs.underfs.attributes.enabled"
 
 // AttributeOptions are the rows about attributes in the table of a kind of bucket.
 func AttributeOptions() options.Table {
-	return options.Table{{Name: attributesOption, Default: "true", Meaning: "store and read symbolic links, modes, times and extended attributes"}}
+	return options.Table{{Name: attributesOption, Default: "true", Meaning: "store and read symbolic links, modes, times and extended attributes. all: also read them where no directory is marked, at a HEAD for each file"}}
 }
 
 // ReadAttributeOptions reads those options.
 func (o *Options) ReadAttributeOptions(v options.Values) error {
+	if o.AllAttributes = strings.EqualFold(v.Or(attributesOption, ""), "all"); o.AllAttributes {
+		return nil
+	}
 	enabled, err := v.Bool(attributesOption, true)
 	o.NoAttributes = !enabled
 	return err

@@ -18,6 +18,8 @@ import (
 //     itself an entry with attributes in the parent, so it is read only below a marked or own directory.
 //   - A directory that s3fs made is read like an own one. No listing tells its marker from that of another program, so the markers of
 //     unmarked directories are probed, within a budget.
+//   - So is a directory whose newest file has a mode, as rclone --metadata gives it. That file is probed within the same budget. A time
+//     alone does not count: rclone gives one to every object, and large datasets would cost a HEAD for each.
 //
 // Marks are never rewritten, so writers need not agree on them. They are hidden, and move and go with their directory.
 // A reader that misses a mark, as in a late listing, leaves the entries undescribed, and the next listing describes them.
@@ -66,6 +68,8 @@ type marking struct {
 	read      int64 // own is known for a marker that is no newer than this
 	own       bool
 	s3fs      bool      // known whenever own is. Writers still mark such a directory: a reader may not probe it
+	modes     bool      // another program has given a file a mode
+	probed    int64     // the time of the newest file that was looked at for that
 	confirmed time.Time // when a request last wrote or showed what makes it marked or own
 }
 
@@ -79,13 +83,13 @@ func (m marking) since() int64 {
 
 // readSince is since for a reader.
 func (m marking) readSince() int64 {
-	if m.s3fs {
+	if m.s3fs || m.modes {
 		return 0
 	}
 	return m.since()
 }
 
-// A mount probes markers until vainProbes of them in a probePeriod were not of s3fs.
+// A mount probes until vainProbes in a probePeriod have found nothing.
 const (
 	vainProbes  = 8
 	probePeriod = time.Minute

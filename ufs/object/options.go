@@ -52,6 +52,7 @@ type Options struct {
 	UndatedDeletions bool          // the store keeps versions, but not when an object was deleted
 
 	NoAttributes  bool // neither store nor read links, modes, times and extended attributes
+	AllAttributes bool // read them of every object, whoever has written it
 	RFC3339Times  bool // write times as dates, which the programs of the store expect
 	ASCIIMetadata bool // the store refuses other bytes in headers
 	Hub           bool // the store is the gateway of the Hugging Face hub, which keeps no metadata

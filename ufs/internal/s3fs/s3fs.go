@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/url"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -96,6 +97,9 @@ func encodeXattrWith(full, xattr map[string][]byte) string {
 func Decode(metadata map[string]string) *ufs.Attributes {
 	a := &ufs.Attributes{ModTime: parseTime(metadata[timeKey]), Xattr: parseXattr(metadata[xattrKey])}
 	mode, ok := parseMode(metadata[modeKey])
+	if bare, err := strconv.ParseUint(metadata[modeKey], 10, 12); !ok && err == nil && metadata[ownerKey] != "" { // mkdir of s3fs stores no type
+		mode, ok = uint32(bare), true
+	}
 	if a.Mode, a.HasMode = mode&permissionBits, ok; !ok && a.ModTime.IsZero() && a.Xattr == nil {
 		return nil
 	}

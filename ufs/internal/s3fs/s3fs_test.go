@@ -42,6 +42,7 @@ func TestMetadataOfOtherPrograms(t *testing.T) {
 		want     *ufs.Attributes
 	}{
 		{nil, nil},
+		{map[string]string{"Mode": "448", "Uid": "0"}, &ufs.Attributes{Mode: 0o700, HasMode: true}},
 		{map[string]string{"Mode": "train", "Mtime": "2020-02-02", "Xattr": "%"}, nil},
 		{map[string]string{"Mode": "755", "Mtime": "1580601600000", "Xattr": `{"security.x":"YQ=="}`}, nil},
 		{map[string]string{"Mode": "100750", "Mtime": "1580601600.5"}, &ufs.Attributes{Mode: 0o750, HasMode: true, ModTime: time.Unix(1580601600, 5e8)}},

@@ -49,7 +49,7 @@ func TestOneLineOnAzure(t *testing.T) {
 		mv step.tmp step; echo more >>step/model; cd repo; echo 'echo again' >>run.sh; git commit -qam second; git gc -q`, o.program), 0, "")
 	o.expect(command(key, "sh", "-ec", `
 		mkdir a/busy; cd a/busy; for i in $(seq 30); do echo >$i; done
-		for try in 'mkdir Inc.' 'mkdir a\\b' 'ln -s 1 link.' 'mv 1 1.' 'touch notes.'; do if sh -c "$try"; then exit 1; fi; done`), 0, "")
+		for try in 'mkdir Inc.' 'mkdir a\\b' 'ln -s 1 link.' 'mv 1 1.' 'touch empty.' 'echo text >notes.'; do if sh -c "$try"; then exit 1; fi; done`), 0, "")
 	o.expect(command(key, o.program, "fs", "flush", "a"), 0, "")
 
 	blobs := owner.Blobs(t, "p/")

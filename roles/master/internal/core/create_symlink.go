@@ -34,8 +34,14 @@ func (co *Core) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPRequest
 		return nil, err
 	}
 	kind := co.WriteType(ctx, path.Dir(r.Path), pb.WritePType_CACHE_THROUGH)
+	persists := Persists(kind) && !wire.IsSpecial(create.Target)
+	if persists {
+		if err := co.CheckName("symlink", r.Path, false); err != nil {
+			return nil, err
+		}
+	}
 	_, err = co.Change(ctx, writeback.Change{
-		Path: create.Path, Header: create.Header, CacheOnly: !Persists(kind) || wire.IsSpecial(create.Target), Wait: WritesThrough(kind),
+		Path: create.Path, Header: create.Header, CacheOnly: !persists, Wait: WritesThrough(kind),
 		Touched: r.Missing(),
 		Command: func(h metastore.Header) writeback.Command { create.Header = h; return create },
 	})

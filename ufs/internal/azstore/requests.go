@@ -9,7 +9,7 @@ import (
 // requestOf names a request, with the permissions that Microsoft documents for it.
 func requestOf(r *http.Request) rights.Request {
 	request := func(name string, needs ...rights.Right) rights.Request {
-		if len(r.Header["x-ms-tags"]) > 0 {
+		if _, tagged := map[string][]string(r.Header)["x-ms-tags"]; tagged { // the library does not canonicalize its names
 			name, needs = name+" with tags", append(needs, rights.WriteTags)
 		}
 		return rights.Request{Name: name, Needs: needs}

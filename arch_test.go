@@ -16,7 +16,7 @@ import (
 
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
-	".":                               {"conf", "roles", "shell", "ufs/s3", "ufs/scheme"},
+	".":                               {"conf", "roles", "secrets", "shell", "ufs/s3", "ufs/scheme"},
 	"roles":                           {"internal/shorthand", "internal/hidden", "internal/dropped", "internal/memory", "roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "ufs/s3", "internal/pki", "internal/hostmode", "internal/activity", "hostcheck", "internal/ports", "internal/instant", "shell", "draft", "internal/kernel", "internal/queue"},
 	"roles/master":                    {"internal/ping", "internal/hidden", "roles/internal/ownstate", "roles/internal/enroll", "roles/internal/backup", "roles/internal/offline", "internal/hits", "roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence", "internal/namesonly", "internal/grant", "internal/linkscope", "internal/portcheck"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki", "ufs/frozen"},

@@ -21,6 +21,7 @@ import (
 	"goosefs/roles/systemd"
 	"goosefs/roles/trial"
 	"goosefs/roles/up"
+	"goosefs/secrets"
 	"goosefs/shell"
 	"goosefs/shell/reference"
 	"goosefs/ufs/s3"
@@ -75,7 +76,7 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		if journald.Reads(stderr, os.Getenv) {
 			stderr = journald.At(stderr, journald.Error)
 		}
-		fmt.Fprintln(stderr, text)
+		fmt.Fprintln(stderr, secrets.MaskSignatures(text)) // an error may quote an argument
 	}
 	var coder cli.ExitCoder
 	if errors.As(err, &coder) {

@@ -104,6 +104,15 @@ func TestCommandLine(t *testing.T) {
 	}
 }
 
+func TestErrorsHideSignatures(t *testing.T) {
+	const url = "https://account.blob.core.windows.net/box?sv=2024-11-04&sr=c&sig=hidden"
+	for _, args := range [][]string{{"status", url}, {"umount", url}, {url}} {
+		if out, errOut, code := goosefs(t, args...); code == 0 || !strings.Contains(errOut, "sr=c") || strings.Contains(out+errOut, "hidden") {
+			t.Errorf("%v: exit code %d, output %q, errors %q", args, code, out, errOut)
+		}
+	}
+}
+
 // A link to the program does what the script of its name does.
 func TestLinks(t *testing.T) {
 	for link, says := range map[string]string{"/entrypoint.sh": "entrypoint: name a service", "/opt/goosefs-fuse": "goosefs goosefs-fuse",

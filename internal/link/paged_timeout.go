@@ -2,8 +2,12 @@ package link
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"sync"
 	"time"
+
+	"goosefs/ufs"
 )
 
 // PageWait is long enough for one page of a listing under the default limit on silence. Azure works on one for up to 30 s.
@@ -23,7 +27,7 @@ type pagedContext struct {
 type pagedKey struct{}
 
 // WithPagedTimeout is [context.WithTimeout], but the time begins anew with each page of a listing that arrives. A store may send empty pages
-// for minutes, even to the lookup of one name.
+// for minutes, even to the lookup of one name. Derived contexts show the timeout only as their [context.Cause].
 func WithPagedTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	inner, cancel := context.WithCancelCause(ctx)
 	c := &pagedContext{Context: inner, outer: pagedOf(ctx), limit: limit, deadline: time.Now().Add(limit)}
@@ -49,6 +53,17 @@ func Prolong(ctx context.Context) {
 		}
 		c.mu.Unlock()
 	}
+}
+
+// explainTimeout corrects the error of a request that has taken a [WithPagedTimeout] for a cancellation.
+func explainTimeout(ctx context.Context, err error) error {
+	if !errors.Is(err, context.Canceled) || context.Cause(ctx) != context.DeadlineExceeded {
+		return err
+	}
+	if at, ok := errors.AsType[*fs.PathError](err); ok {
+		return ufs.Ended(at.Op, at.Path, context.DeadlineExceeded)
+	}
+	return context.DeadlineExceeded
 }
 
 // Deadline implements [context.Context]. It may become later.

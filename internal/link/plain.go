@@ -12,7 +12,7 @@ func (l *Link) Request(ctx context.Context, kind Kind, request func(context.Cont
 		return err
 	}
 	defer t.End()
-	err = t.explainStall(request(ctx))
+	err = explainTimeout(ctx, t.explainStall(request(ctx)))
 	t.Answered(err)
 	return err
 }

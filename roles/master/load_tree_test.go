@@ -243,13 +243,16 @@ func TestRequestsOfListings(t *testing.T) {
 	} {
 		t.Run(kind, func(t *testing.T) {
 			m := alone(t, nil, map[string]ufs.UFS{"mem://root": c.UFS})
+			probes := 8 // the budget of a mount, for finding the modes of rclone
 			costs := func(what string, most int, do func()) {
 				t.Helper()
 				c.asked("LIST")
 				do()
-				if lists, heads, gets := c.asked("LIST"), c.asked("HEAD"), c.asked("GET"); lists > most || heads+gets > 0 {
-					t.Errorf("%s: %d LIST, %d HEAD, %d GET; want %d LIST at most", what, lists, heads, gets, most)
+				lists, heads, gets := c.asked("LIST"), c.asked("HEAD"), c.asked("GET")
+				if lists > most || heads > probes || gets > 0 {
+					t.Errorf("%s: %d LIST, %d HEAD, %d GET; want %d LIST and %d HEAD at most", what, lists, heads, gets, most, probes)
 				}
+				probes -= heads
 			}
 			list := func(o client.StatOptions) func() {
 				return func() {

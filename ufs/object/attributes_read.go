@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"path"
@@ -99,18 +100,25 @@ func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, 
 	if m.marker <= m.read {
 		return m.readSince(), nil
 	}
-	probe := false
+	var above int64
+	var err error
 	if dir != "" {
-		above, err := u.attributesSince(ctx, ufs.Parent(dir), began, m.marker)
-		if probe = above > m.marker; err != nil || probe && !u.markings.mayProbe() {
+		if above, err = u.attributesSince(ctx, ufs.Parent(dir), began, m.marker); err != nil {
 			return m.since(), err
 		}
 	}
-	_, m, err := u.readMarker(ctx, dir)
-	if probe && m.readSince() != 0 {
-		u.markings.probedInVain()
+	since := m.since()
+	read := func() bool {
+		_, m, err = u.readMarker(ctx, dir)
+		since = m.readSince()
+		return since == 0
 	}
-	return m.readSince(), err
+	if above > m.marker {
+		u.probes.spend(ctx, read)
+	} else {
+		read()
+	}
+	return since, cmp.Or(err, ctx.Err())
 }
 
 // probeFiles looks at the newest of the files that are older than a time. It returns 0 if that has a mode, and else that time.
@@ -121,21 +129,24 @@ func (u *UFS) probeFiles(ctx context.Context, dir string, entries []ufs.Info, si
 			newest = e
 		}
 	}
-	if m := u.markings.update(u.folder(dir), nil); newest.ModTime.Unix() <= m.probed || !u.markings.mayProbe() {
+	if newest.ModTime.Unix() <= u.markings.update(u.folder(dir), nil).probed {
 		return since, nil
 	}
-	o, err := u.head(ctx, "stat", path.Join(dir, newest.Name))
-	if err != nil && !unreadable(err) {
-		return since, err
-	}
-	a := s3fs.Decode(o.Metadata)
-	found := a != nil && a.HasMode
-	m := u.markings.update(u.folder(dir), func(m *marking) { m.probed, m.modes = newest.ModTime.Unix(), m.modes || found })
-	if !m.modes {
-		u.markings.probedInVain()
-		return since, nil
-	}
-	return 0, nil
+	var failure error
+	u.probes.spend(ctx, func() bool {
+		o, err := u.head(ctx, "stat", path.Join(dir, newest.Name))
+		if err != nil && !unreadable(err) {
+			failure = err
+			return false
+		}
+		a := s3fs.Decode(o.Metadata)
+		found := a != nil && a.HasMode
+		if u.markings.update(u.folder(dir), func(m *marking) { m.probed, m.modes = newest.ModTime.Unix(), m.modes || found }).modes {
+			since = 0
+		}
+		return since == 0
+	})
+	return since, cmp.Or(failure, ctx.Err())
 }
 
 // listMarks asks the store for the marker and the marks of a directory.

@@ -17,7 +17,7 @@ import (
 //   - A directory that goosefs made is its own: its marker says so in its metadata, and all its entries may have attributes. That marker is
 //     itself an entry with attributes in the parent, so it is read only below a marked or own directory.
 //   - A directory that s3fs made is read like an own one. No listing tells its marker from that of another program, so the markers of
-//     unmarked directories are probed, within a budget.
+//     unmarked directories are probed, within a [probeBudget].
 //   - So is a directory whose newest file has a mode, as rclone --metadata gives it. That file is probed within the same budget. A time
 //     alone does not count: rclone gives one to every object, and large datasets would cost a HEAD for each.
 //
@@ -89,35 +89,11 @@ func (m marking) readSince() int64 {
 	return m.since()
 }
 
-// A mount probes until vainProbes in a probePeriod have found nothing.
-const (
-	vainProbes  = 8
-	probePeriod = time.Minute
-)
-
-// mayProbe reports whether the budget has room for a probe.
-func (s *markings) mayProbe() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if time.Since(s.mu.period) > probePeriod {
-		s.mu.period, s.mu.vain = time.Now(), 0
-	}
-	return s.mu.vain < vainProbes
-}
-
-func (s *markings) probedInVain() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.vain++
-}
-
 // markings remembers the directories that were used last, by their prefixes. The zero value is empty.
 type markings struct {
 	mu struct {
 		sync.Mutex
 		recent, older map[string]marking
-		period        time.Time // when the present probePeriod began
-		vain          int
 	}
 }
 

@@ -47,6 +47,7 @@ type UFS struct {
 	writes   spacing
 	clock    storeClock
 	markings markings
+	probes   probeBudget
 	marking  nameLocks // of directories that are getting a mark
 
 	tagging    acceptance // of tags with a new file

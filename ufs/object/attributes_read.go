@@ -122,6 +122,7 @@ func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, 
 }
 
 // probeFiles looks at the newest of the files that are older than a time. It returns 0 if that has a mode, and else that time.
+// The listing does not depend on the store's answer.
 func (u *UFS) probeFiles(ctx context.Context, dir string, entries []ufs.Info, since int64) (int64, error) {
 	var newest ufs.Info
 	for _, e := range entries {
@@ -132,11 +133,9 @@ func (u *UFS) probeFiles(ctx context.Context, dir string, entries []ufs.Info, si
 	if newest.ModTime.Unix() <= u.markings.update(u.folder(dir), nil).probed {
 		return since, nil
 	}
-	var failure error
 	u.probes.spend(ctx, func() bool {
 		o, err := u.head(ctx, "stat", path.Join(dir, newest.Name))
-		if err != nil && !unreadable(err) {
-			failure = err
+		if err != nil && !unreadable(err) { // the next listing tries again
 			return false
 		}
 		a := s3fs.Decode(o.Metadata)
@@ -146,7 +145,7 @@ func (u *UFS) probeFiles(ctx context.Context, dir string, entries []ufs.Info, si
 		}
 		return since == 0
 	})
-	return since, cmp.Or(failure, ctx.Err())
+	return since, ctx.Err()
 }
 
 // listMarks asks the store for the marker and the marks of a directory.

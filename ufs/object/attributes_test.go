@@ -193,6 +193,25 @@ func TestTreesOfRclone(t *testing.T) {
 	})
 }
 
+func TestFailedProbeDoesNotFailTheListing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, failing := standin.New(standin.Store("amazon")), true
+		b.Put("f", nil, "X-Amz-Meta-Mode", "100600")
+		u := mountStandIn(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+			if failing && r.Method == http.MethodHead {
+				return &http.Response{StatusCode: http.StatusNotFound, Header: http.Header{}, Body: http.NoBody, Request: r}, nil // of a gateway
+			}
+			return b.RoundTrip(r)
+		}), "amazon")
+		if f, listed := describeTree(t, u, u.List(t.Context(), ""), "")["f"]; !listed || f.Attributes != nil {
+			t.Errorf("listed=%t, with %+v", listed, f.Attributes)
+		}
+		failing = false
+		wantAttributes(t, "f", describeTree(t, u, u.List(t.Context(), ""), "")["f"], ufs.Attributes{Mode: 0o600, HasMode: true})
+	})
+}
+
 func TestOwnTreeHasOneMark(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

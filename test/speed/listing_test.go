@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -29,6 +30,7 @@ func startListedBucket(t *testing.T, objects s3test.Objects, delay time.Duration
 		listed.ServeHTTP(answer, r)
 		entries := bytes.Count(answer.Body.Bytes(), []byte("<Contents>")) + bytes.Count(answer.Body.Bytes(), []byte("<CommonPrefixes>"))
 		time.Sleep(delay + 2*delay*time.Duration(entries)/1000)
+		maps.Copy(w.Header(), answer.Header())
 		w.WriteHeader(answer.Code)
 		w.Write(answer.Body.Bytes())
 	}))

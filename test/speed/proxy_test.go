@@ -30,8 +30,8 @@ func TestProxy(t *testing.T) {
 		largeMiB, gets, uploadMiB, rounds = 32, 200, 2, 1
 	}
 	const larges, smalls, uploads = 4, 200, 64
-	const gatewayRounds = 3 // they take longest
-	source := publicDir(t)
+	const gatewayRounds = 3                      // they take longest
+	source, target := publicDir(t), publicDir(t) // removed after the cluster has stopped writing there
 	must(t, os.Mkdir(filepath.Join(source, "speed"), 0o755))
 	c := startCluster(t, s.program, source)
 	c.worker(t, "worker", "host")
@@ -85,7 +85,7 @@ func TestProxy(t *testing.T) {
 		all.set(row.label, "goosefs to nginx (min – max)", spread(ratios...))
 	}
 
-	command(t, s.program, append([]string{"fs", "mount", "/uploads", publicDir(t)}, c.shared...)...)
+	command(t, s.program, append([]string{"fs", "mount", "/uploads", target}, c.shared...)...)
 	data := make([]byte, uploadMiB<<20)
 	rand.Read(data)
 	rate := perSecond(t, uploads, uploads, func(i int) error { return proxy.put(fmt.Sprint("uploads/", i), data) })

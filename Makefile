@@ -328,7 +328,7 @@ failover:
 eviction:
 	$(GO) test -count=1 -v -run 'TestTraces$$' ./blockcache -docs $(CURDIR)/docs
 
-# bench measures goosefs beside JuiceFS on Redis, rclone, s5cmd and the local disk: about 50 minutes on a quiet machine. Each part writes its table
+# bench measures goosefs beside JuiceFS on Redis, rclone, s5cmd and the local disk: about 45 minutes on a quiet machine. Each part writes its table
 # to docs/internals/performance.md when it ends, and with it the headline, the chart and the README's figures. A part that fails, is skipped or lacks a
 # peer keeps its old table, and is named at the end. PARTS="Training Writes" chooses parts, and ROUNDS=1 the rounds of Training, Chores, Stored and
 # Listing. QUICK=1 runs a small share of each, and MOUNT=rclone one mount: both only print. It needs root, and installs the peers below bin.

@@ -176,6 +176,7 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 		f = s.writer(n.id, fh)
 	}
 	if f != nil {
+		n.refreshLength(ctx, f)
 		n.noteChange(in.Fh, in.Pid, in.LockOwner)
 		if errno := n.resize(f, size, f.Truncate); errno != 0 {
 			return errno

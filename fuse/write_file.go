@@ -51,12 +51,7 @@ func (n node) prepareWriter(ctx context.Context, f *draft.File, in *gofuse.OpenI
 	if n.givenUp() { // which it may be only now that it has a draft
 		return syscall.ESTALE
 	}
-	if !n.certain() { // a change that came just before there was a draft has not reached it
-		_, _ = n.locate(ctx) // or the next publication tells
-	}
-	if last := n.lastEntry(); last != nil && last.Info.Revision > f.Published().Revision {
-		f.Observe(last.Info)
-	}
+	n.refreshDraft(ctx, f) // a change that came just before there was a draft has not reached it
 	if in.Flags&syscall.O_TRUNC == 0 {
 		return nil
 	}
@@ -68,6 +63,24 @@ func (n node) prepareWriter(ctx context.Context, f *draft.File, in *gofuse.OpenI
 		n.touchEmpty(ctx, f)
 	}
 	return err
+}
+
+// refreshDraft has a draft observe the latest version, if the masters answer. Otherwise its next publication does.
+func (n node) refreshDraft(ctx context.Context, f *draft.File) {
+	if !n.certain() {
+		_, _ = n.locate(ctx)
+	}
+	if last := n.lastEntry(); last != nil && last.Info.Revision > f.Published().Revision {
+		f.Observe(last.Info)
+	}
+}
+
+// refreshLength is called before a change whose effect depends on the length of an open file. Another host's write may have returned
+// while this mount was still following it, see [settleWait].
+func (n node) refreshLength(ctx context.Context, f *draft.File) {
+	if last := n.lastEntry(); n.m.leased() && (last == nil || last.Asked < n.forgotten()) {
+		n.refreshDraft(ctx, f)
+	}
 }
 
 // touchEmpty gives the present time to a file that was empty before it was truncated. That makes no new version of it. Masters that
@@ -195,7 +208,7 @@ func (n node) placeCached(f *draft.File, end int64) {
 }
 
 // Fallocate makes a file longer. Room is not reserved, and no holes are made.
-func (s *fileSystem) Fallocate(_ <-chan struct{}, in *gofuse.FallocateIn) gofuse.Status {
+func (s *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) gofuse.Status {
 	f := s.writer(in.NodeId, in.Fh)
 	switch {
 	case in.Mode != 0 || s.m.changes == nil:
@@ -203,8 +216,11 @@ func (s *fileSystem) Fallocate(_ <-chan struct{}, in *gofuse.FallocateIn) gofuse
 	case f == nil:
 		return gofuse.EIO
 	}
+	ctx, stop := s.m.change(cancel, &in.InHeader)
+	defer stop()
+	n := node{s.m, in.NodeId}
+	n.refreshLength(ctx, f)
 	if end := int64(in.Offset + in.Length); end > f.Info().Length {
-		n := node{s.m, in.NodeId}
 		n.noteChange(in.Fh, in.Pid, 0)
 		return status(n.resize(f, end, f.Extend))
 	}

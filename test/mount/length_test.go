@@ -2,6 +2,7 @@ package mount
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -207,5 +208,44 @@ func TestNoZerosInATruncatedLog(t *testing.T) {
 		}
 		over.Store(true)
 		check(t, err, programs.Wait(), log.Close())
+	}
+}
+
+// Another host's change returns after a while even if this mount has not followed it yet. A change of the length here still comes after it.
+func TestResizeAfterAChangeThatIsNotFollowedYet(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	truncate := func(length int64) func(*os.File) error { return func(f *os.File) error { return f.Truncate(length) } }
+	cases := map[string]struct {
+		before, other string
+		resize        func(*os.File) error
+		want          string
+	}{
+		"/emptied":   {"", "other", truncate(0), ""},
+		"/same":      {"ab", "other", truncate(2), "ot"},
+		"/between":   {"ab", "other", truncate(3), "oth"},
+		"/allocated": {"abcde", "o", func(f *os.File) error { return unix.Fallocate(int(f.Fd()), 0, 0, 3) }, "o\x00\x00"},
+	}
+	files := map[string]*os.File{}
+	for name, c := range cases {
+		write(t, h.Cluster, name, []byte(c.before))
+		files[name] = openAs(t, h.dirs[1]+name, os.O_WRONLY)
+	}
+	hushed, resume := context.WithCancel(t.Context())
+	defer resume()
+	h.mounts[1].Hush(hushed) // it follows a file after it has notified the kernel
+	var others errgroup.Group
+	for name, c := range cases {
+		others.Go(func() error { return os.WriteFile(h.dirs[0]+name, []byte(c.other), 0o644) })
+	}
+	check(t, others.Wait())
+	defer time.AfterFunc(200*time.Millisecond, resume).Stop() // a shortening notifies the kernel before it returns
+	var here errgroup.Group
+	for name, c := range cases {
+		here.Go(func() error { return c.resize(files[name]) })
+	}
+	check(t, here.Wait())
+	for name, c := range cases {
+		check(t, files[name].Close())
+		stored(t, h, name, []byte(c.want))
 	}
 }

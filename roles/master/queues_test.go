@@ -1,15 +1,20 @@
 package master_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"goosefs/client"
 	"goosefs/roles/master"
+	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 )
@@ -89,5 +94,43 @@ func TestClaimsAreRefused(t *testing.T) {
 	state, err := clusterpb.NewWritesClient(m.conn).Claim(t.Context(), &clusterpb.ClaimRequest{Path: "/"})
 	if err != nil || state.GetUsableMs() != 0 {
 		t.Errorf("%v, %v", state, err)
+	}
+}
+
+// askingMount looks at a directory before it acknowledges a push, as a mount does that has it open.
+type askingMount struct {
+	changeLog
+	fs  *client.FS
+	dir string
+}
+
+func (m *askingMount) Settle(ctx context.Context) {
+	_, _ = m.fs.Stat(ctx, m.dir, client.StatOptions{})
+}
+
+// A grant waits for the other mounts. If one of them needs the tree for its answer, the grant must not wait for its own recall.
+func TestRecallEndsTheAnnouncementOfAGrant(t *testing.T) {
+	t.Parallel()
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	ctx, stop := context.WithCancel(client.WithDefaultWriteType(t.Context(), client.AsyncThrough))
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	holder, ofHolder, other := c.Client(), &changeLog{}, &askingMount{fs: c.Client(), dir: "/d"}
+	queues := clusterpb.NewQueuesClient(holder.OrderBehind(nil))
+	must(t, holder.Mkdir(ctx, "/d", client.MkdirOptions{}))
+	running.Go(func() { _ = holder.NewSession(1, ofHolder).Run(ctx) })
+	running.Go(func() { _ = other.fs.NewSession(2, other).Run(ctx) })
+	for _, l := range []*changeLog{ofHolder, &other.changeLog} {
+		wait.Until(t, "the stream is up", l.has(func() bool { return l.up }))
+	}
+	state, err := queues.Submit(ctx, &clusterpb.ChangeList{Queue: 1, Number: 1, Trees: []string{"/d"}})
+	must(t, err)
+	if !slices.Equal(state.GetTrees(), []string{"/d"}) || !slices.Equal(state.GetRecalled(), []string{"/d"}) {
+		t.Fatalf("the tree is not granted and recalled: %v", state)
+	}
+	state, err = queues.Submit(ctx, &clusterpb.ChangeList{Queue: 1, Number: 2})
+	if must(t, err); state.GetNumber() != 2 || len(state.GetTrees()) > 0 {
+		t.Errorf("after its release: %v", state)
 	}
 }

@@ -58,6 +58,12 @@ type Recalls struct {
 	mu       sync.Mutex
 	underWay map[metastore.Grant]*recall
 	history  map[string]contention // by tree
+	watchers map[*watcher]bool     // see [Recalls.UntilRecalled]
+}
+
+type watcher struct {
+	queue  uint64
+	cancel context.CancelFunc
 }
 
 type recall struct {
@@ -74,7 +80,7 @@ type contention struct {
 
 // New returns the recalls of a leadership that ends with ctx.
 func New(ctx context.Context, o Options) *Recalls {
-	return &Recalls{options: o, ctx: ctx, underWay: map[metastore.Grant]*recall{}, history: map[string]contention{}}
+	return &Recalls{options: o, ctx: ctx, underWay: map[metastore.Grant]*recall{}, history: map[string]contention{}, watchers: map[*watcher]bool{}}
 }
 
 // Await returns when some grants have ended.
@@ -108,6 +114,11 @@ func (r *Recalls) begin(g metastore.Grant, cause Cause) *recall {
 		r.underWay[g] = one
 		r.recalled.Add(1)
 		r.options.Go(func() { r.finish(g, one, r.run(g, one)) })
+		for w := range r.watchers {
+			if w.queue == g.Queue {
+				w.cancel()
+			}
+		}
 	}
 	if cause == Contending && !one.counted {
 		one.counted = true
@@ -143,6 +154,24 @@ func (r *Recalls) finish(g metastore.Grant, one *recall, err error) {
 	delete(r.underWay, g)
 	one.err = err
 	close(one.over)
+}
+
+// UntilRecalled returns a context that ends as soon as a recall waits for the next list of a queue. The caller must call stop.
+func (r *Recalls) UntilRecalled(ctx context.Context, queue uint64) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	w, held := &watcher{queue, cancel}, r.options.Grants()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.watchers[w] = true
+	if slices.ContainsFunc(held, func(g metastore.Grant) bool { return g.Queue == queue && r.underWay[g] != nil }) {
+		cancel()
+	}
+	return ctx, func() {
+		cancel()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.watchers, w)
+	}
 }
 
 // ListApplied is called after each list of a queue, which may have released trees.

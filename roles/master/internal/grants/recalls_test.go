@@ -86,3 +86,25 @@ func TestContendedTreeIsNotGranted(t *testing.T) {
 		}
 	})
 }
+
+func TestUntilRecalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHolder(t)
+		ended := func(queue uint64) func() bool {
+			ctx, stop := h.UntilRecalled(t.Context(), queue)
+			t.Cleanup(stop)
+			return func() bool { return ctx.Err() != nil }
+		}
+		before, ofAnother := ended(1), ended(2)
+		h.held = []metastore.Grant{{Tree: "/a", Queue: 1, Session: 1}}
+		h.Begin(h.held[0], Contending)
+		synctest.Wait()
+		during := ended(1)
+		h.held = nil // by a list, of which the recall has yet to hear
+		after := ended(1)
+		if !before() || !during() || after() || ofAnother() {
+			t.Errorf("ended: before %t, during %t, after %t, of another queue %t", before(), during(), after(), ofAnother())
+		}
+		h.ListApplied(1)
+	})
+}

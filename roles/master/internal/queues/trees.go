@@ -103,22 +103,31 @@ func (s *submission) suitable(ctx context.Context, tree string) bool {
 
 // confirmTrees prepares the trees that the queue has got since it held some, and returns those that it may not go on using.
 func (s *submission) confirmTrees(ctx context.Context, before []string) (recalled []string, err error) {
-	var invalid []string
+	var added, invalid []string
 	for _, tree := range s.queue.Trees {
 		usable := s.suitable(ctx, tree)
 		if usable && !slices.Contains(before, tree) { // a mount may have come just before the grant
 			var dirs []string
-			dirs, usable = s.toInvalidate(tree)
-			invalid = append(invalid, dirs...)
+			if dirs, usable = s.toInvalidate(tree); usable {
+				added, invalid = append(added, tree), append(invalid, dirs...)
+			}
 		}
 		if !usable {
 			recalled = append(recalled, tree)
 		}
 	}
-	if len(invalid) == 0 {
-		return recalled, nil
+	if len(added) > 0 && !s.announce(ctx, invalid) {
+		return append(recalled, added...), ctx.Err()
 	}
-	return recalled, s.core.AnnounceGrants(ctx, s.term, invalid)
+	return recalled, nil
+}
+
+// announce reports whether other mounts have dropped some directories. It gives up at a recall, which waits for the queue's next list and
+// so for this one's answer. The call behind that recall may be one that a mount makes before it acknowledges.
+func (s *submission) announce(ctx context.Context, dirs []string) bool {
+	ctx, stop := s.term.Recalls.UntilRecalled(ctx, s.header.Queue)
+	defer stop()
+	return s.core.AnnounceGrants(ctx, s.term, dirs) == nil
 }
 
 func (s *submission) takesContent() bool {

@@ -1,7 +1,9 @@
 package fuse
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"testing"
 
@@ -31,6 +33,8 @@ func TestHungMountIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	info, _ := os.ReadFile(fmt.Sprint("/proc/self/fdinfo/", c.Device.Fd()))
+	namesConnections := bytes.Contains(info, []byte("fuse_connection:"))
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -42,6 +46,13 @@ func TestHungMountIsReplaced(t *testing.T) {
 	}
 	if err := c.Close(); err != nil {
 		t.Fatal(err)
+	}
+	if namesConnections {
+		unconnected, err := os.Open("/dev/fuse") // as of a process that is about to mount elsewhere
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unconnected.Close()
 	}
 	waits := make(chan error, 1)
 	go func() {

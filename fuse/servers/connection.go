@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 
 	"goosefs/fuse/internal/device"
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/kernel"
 
 	"golang.org/x/sys/unix"
 )
@@ -50,10 +52,12 @@ func seesAll() bool {
 
 // served says whether a process that runs has the connection of a mount open.
 func served(m mountinfo.Mount) bool {
+	named := sync.OnceValue(kernel.NamesConnections) // then a descriptor without a name has no connection, as when its process is about to mount
 	processes, _ := filepath.Glob("/proc/[0-9]*")
 	for _, process := range processes {
 		pid, _ := strconv.Atoi(filepath.Base(process))
-		if has, certain, _ := hasConnection(pid, m); has && StateOf(pid) != Stuck && (certain || m.Type != ourType || mayBelongTo(pid, m.Dev)) {
+		has, certain, _ := hasConnection(pid, m)
+		if has && StateOf(pid) != Stuck && (certain || !named() && (m.Type != ourType || mayBelongTo(pid, m.Dev))) {
 			return true
 		}
 	}
@@ -118,9 +122,10 @@ func hasConnection(pid int, m mountinfo.Mount) (has, certain, hidden bool) {
 			continue // it is gone
 		}
 		_, number, tells := strings.Cut(string(text), "fuse_connection:")
-		if number, _, _ = strings.Cut(number, "\n"); !tells || strings.TrimSpace(number) == connection {
-			return true, tells, false
+		if number, _, _ = strings.Cut(number, "\n"); tells && strings.TrimSpace(number) == connection {
+			return true, true, false
 		}
+		has = has || !tells
 	}
-	return false, false, hidden
+	return has, false, hidden
 }

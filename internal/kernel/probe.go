@@ -1,7 +1,9 @@
 package kernel
 
 import (
+	"os"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,6 +31,21 @@ func Probe() map[string]bool {
 	const noFile = 1<<31 - 1
 	has[Cachestat] = unix.Cachestat(noFile, &unix.CachestatRange{}, &unix.Cachestat_t{}, 0) == unix.EBADF
 	return has
+}
+
+// NamesConnections reports whether /proc shows the connection of each descriptor of /dev/fuse that has one. It is false if this process
+// cannot try that.
+func NamesConnections() bool {
+	device, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(device)
+	if _, err := connect(device); err != nil {
+		return false
+	}
+	info, _ := os.ReadFile("/proc/self/fdinfo/" + strconv.Itoa(device))
+	return strings.Contains(string(info), "fuse_connection:")
 }
 
 // connect creates a FUSE file system that is attached nowhere, and ends it when it has sent its first request.

@@ -9,9 +9,10 @@ import (
 	"goosefs/ufs/s3/s3test"
 )
 
-// dropScript has a shell lose 6 bytes of $1/q/$2 without noticing: a quota that comes after the write refuses the close.
-const dropScript = `mkdir -p $1/q && "$0" fs setQuota a/q 1MB &&
-	{ until [ -s $1/q/$2 ]; do sleep 0.01; done; "$0" fs setQuota a/q 1; } | { echo bytes; read -r said; true; } >$1/q/$2`
+// dropScript has a shell lose 6 bytes of $1/q/$2 without noticing: a quota that comes after the write refuses the close. They overwrite a
+// byte, since a timer would publish appended ones if the quota took long.
+const dropScript = `mkdir -p $1/q && "$0" fs setQuota a/q 1MB && printf x >$1/q/$2 &&
+	{ until [ $(stat -c %s $1/q/$2) = 6 ]; do sleep 0.01; done; "$0" fs setQuota a/q 1; } | { echo bytes; read -r said; true; } 1<>$1/q/$2`
 
 // oneLineOnStandIn is [newOneLine] with the stand-in of a bucket.
 func oneLineOnStandIn(t *testing.T) (*oneLine, *jobBucket) {

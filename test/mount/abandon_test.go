@@ -1,6 +1,7 @@
 package mount
 
 import (
+	"context"
 	"errors"
 	"os"
 	"syscall"
@@ -23,7 +24,9 @@ func TestAbandonedMountEndsWithoutPublishing(t *testing.T) {
 	_, err = f.WriteString("half")
 	check(t, err)
 
-	m.Abandon(t.Context())
+	hushed, stop := context.WithCancel(t.Context())
+	m.Abandon(hushed)
+	stop() // a process would exit now. This one waits for the mount's goroutines, and those may be about to notify the kernel
 	if err := os.Mkdir(dir+"/d", 0o755); !errors.Is(err, syscall.ENOTCONN) {
 		t.Fatalf("mkdir: %v, want ENOTCONN", err)
 	}

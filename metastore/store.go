@@ -99,6 +99,8 @@ type Store struct {
 
 	// Locks are taken in this order.
 	//
+	// walking is held for one page of the walk, see [Store.findUnfinished].
+	walking sync.Mutex
 	// flushing is held while the database is written: one flush at a time.
 	flushing sync.Mutex
 	// batch is held while a batch of commands is applied: the overlay is frozen

@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -14,6 +15,7 @@ import (
 type unfinished struct {
 	files      map[int64]int64 // by id: the length of a small one
 	smallBytes int64           // the sum of those
+	walkedTo   string          // the last key that the walk has seen
 	known      bool            // the walk is over
 
 	// These are found in the same way.
@@ -80,9 +82,10 @@ func (s *Store) Unfinished(ctx context.Context) ([]int64, error) {
 	return slices.Sorted(maps.Keys(s.mu.unfinished.files)), nil
 }
 
-// findUnfinished walks through the database, unless that has been done, or none says of the state that it would find nothing.
+// findUnfinished walks through the database, unless that has been done, or none says of the state that it would find nothing. All callers
+// take turns at one walk.
 func (s *Store) findUnfinished(ctx context.Context, none func(*state) bool) error {
-	for after := string(rune(entries)); ; {
+	for {
 		s.mu.RLock()
 		known := s.mu.unfinished.known || none(&s.mu.state)
 		s.mu.RUnlock()
@@ -92,47 +95,60 @@ func (s *Store) findUnfinished(ctx context.Context, none func(*state) bool) erro
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		var found []int64
-		var db *bbolt.DB
-		looked := 0
-		err := s.read(func(t *tree) error {
-			db = t.s.mu.db
-			for key, raw := range t.scan(string(rune(entries)), after) {
-				parent, name := splitEntryKey(key)
-				if n := decodeInode(parent, name, raw, nil); n.unfinished() || n.mayBeUnstored() || n.cacheOnly() {
-					found = append(found, n.ID)
-				}
-				after = key
-				if looked++; looked == unfinishedPage {
-					break
-				}
-			}
-			return nil
-		})
-		if err != nil {
+		if err := s.walkPage(); err != nil {
 			return err
-		}
-		if !s.learn(db, found, looked < unfinishedPage) {
-			after = string(rune(entries)) // a Restore replaced it: begin again
 		}
 	}
 }
 
-// learn takes in files that a walk through the database found unfinished, if they still are. It is false if the store has
-// another database by now.
-func (s *Store) learn(db *bbolt.DB, files []int64, last bool) bool {
+// walkedPage is what the walk has found in some inodes of a database.
+type walkedPage struct {
+	db      *bbolt.DB
+	files   []int64
+	lastKey string
+	final   bool
+}
+
+// walkPage looks at the next inodes.
+func (s *Store) walkPage() error {
+	s.walking.Lock()
+	defer s.walking.Unlock()
+	var page walkedPage
+	err := s.read(func(t *tree) error {
+		page.db, page.lastKey = t.s.mu.db, cmp.Or(t.s.mu.unfinished.walkedTo, string(rune(entries)))
+		looked := 0
+		for key, raw := range t.scan(string(rune(entries)), page.lastKey) {
+			parent, name := splitEntryKey(key)
+			if n := decodeInode(parent, name, raw, nil); n.unfinished() || n.mayBeUnstored() || n.cacheOnly() {
+				page.files = append(page.files, n.ID)
+			}
+			page.lastKey = key
+			if looked++; looked == unfinishedPage {
+				break
+			}
+		}
+		page.final = looked < unfinishedPage
+		return nil
+	})
+	if err == nil {
+		s.learn(page)
+	}
+	return err
+}
+
+// learn takes in the files of a page, if they still are unfinished. It does nothing if the store has another database by now.
+func (s *Store) learn(page walkedPage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.db != db || s.mu.closed {
-		return false
+	if s.mu.db != page.db || s.mu.closed {
+		return
 	}
-	t := s.treeLocked()
+	t, u := s.treeLocked(), &s.mu.unfinished
 	defer t.close()
-	for _, id := range files {
+	for _, id := range page.files {
 		if n := t.inode(id); n != nil {
-			s.mu.unfinished.account(n, 1)
+			u.account(n, 1)
 		}
 	}
-	s.mu.unfinished.known = s.mu.unfinished.known || last
-	return true
+	u.walkedTo, u.known = page.lastKey, u.known || page.final
 }

@@ -85,3 +85,38 @@ func TestUnfinished(t *testing.T) {
 	want = append(want, queued)
 	same("in another member's state")
 }
+
+// pageLimit is a context that ends after so many pages of a walk.
+type pageLimit struct {
+	context.Context
+	left int
+}
+
+func (c *pageLimit) Err() error {
+	if c.left--; c.left < 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+// A new leader has several callers. None repeats what another has walked through.
+func TestCallersShareOneWalk(t *testing.T) {
+	dir := t.TempDir()
+	s := open(t, dir)
+	commands := [][]byte{encode(AddMount{Path: "/", UFS: "mem://root"})}
+	const files = 3 * unfinishedPage / 2
+	for i := range files {
+		commands = append(commands, encode(CreateFile{Path: fmt.Sprint("/", i)}))
+	}
+	s.Apply(1, commands)
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s = open(t, dir)
+	if _, err := s.Unfinished(&pageLimit{t.Context(), 1}); !errors.Is(err, context.Canceled) {
+		t.Fatalf("after the first page: %v", err)
+	}
+	if got, err := s.Unfinished(&pageLimit{t.Context(), 1}); err != nil || len(got) != files {
+		t.Errorf("after the second page: %d files, %v", len(got), err)
+	}
+}

@@ -102,3 +102,17 @@ func TestTurns(t *testing.T) {
 		}
 	}
 }
+
+// Callers sort the members, also those of a log that has just ended.
+func TestLastStatusIsTheCallersOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		defer c.close()
+		l := c.leader()
+		c.kill(l.cfg.ID)
+		clear(l.Status().Members)
+		if members := l.Status().Members; len(members) != 3 || members[0].ID == 0 {
+			t.Errorf("the members are %v", members)
+		}
+	})
+}

@@ -1,6 +1,10 @@
 package raftlog
 
-import "go.etcd.io/raft/v3"
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3"
+)
 
 // Status describes the log as one member sees it.
 type Status struct {
@@ -26,7 +30,7 @@ type MemberStatus struct {
 	Learner bool // it has no vote
 }
 
-// Status returns the present state; after the end of the log the last one.
+// Status returns the present state; after the end of the log the last one. The caller may change it.
 func (l *Log) Status() Status {
 	answer := make(chan Status, 1)
 	l.post(func(r *replica) { answer <- r.status() })
@@ -36,7 +40,9 @@ func (l *Log) Status() Status {
 	case <-l.done:
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return l.mu.status
+		last := l.mu.status
+		last.Members = slices.Clone(last.Members)
+		return last
 	}
 }
 

@@ -81,15 +81,17 @@ func (s *Session) Older() bool { return s.older.Load() }
 // Retains reports whether the cluster keeps the bytes of open files.
 func (s *Session) Retains() bool { return s.retains.Load() }
 
-// deleteWait bounds the wait for a removal, which may itself wait for an under file system.
-const deleteWait = 5 * time.Second
+// deleteWait bounds the wait for a removal, which may itself wait for an under file system, as for the copy of a large file. An open that
+// has given up may lose its file.
+const deleteWait = time.Minute
 
 // Open says that a program is about to open a file. If the file is being removed, or a directory that above lists, it waits for the end of
-// that. Afterwards the caller checks that the file is still there: from then on its bytes stay until [Session.Close].
+// that, unless the file is open already and so is retained. Afterwards the caller checks that the file is still there: from then on its
+// bytes stay until [Session.Close].
 func (s *Session) Open(ctx context.Context, number int64, above func() []int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.beingDeletedLocked(number, above) {
+	if s.open[number] == 0 && s.beingDeletedLocked(number, above) {
 		s.awaitLocked(ctx, number, above)
 	}
 	s.countLocked(number, 1)

@@ -140,7 +140,8 @@
 // # Open files that are removed
 //
 // A removed or replaced file stays readable until its last close, or until its reader's host has been silent for 30 s. It is loaded into
-// the cache before the store drops it. Such files may take two thirds of a worker's cache.
+// the cache before the store drops it. Such files may take two thirds of a worker's cache. A host's first open of a file that is being
+// removed or replaced waits up to a minute for that to end. If it takes longer, the open or its reads may fail with ESTALE.
 //
 // If one does not fit, the removal from the source waits for the last close, and a call that waits for the source fails with EBUSY. A new
 // file of that name stays pending meanwhile, so it gets ENOSPC unless it fits into the cache. fsadmin report ufs names the open file.

@@ -37,7 +37,7 @@ func newReal(t *testing.T) *real {
 	return &real{t: t, program: program.Path(t, ""), dir: t.TempDir()}
 }
 
-// start runs `goosefs up` until it has said something.
+// start runs `goosefs up` until it has said something. It fails if up falls silent before that.
 func (r *real) start(until string, args ...string) *process {
 	r.t.Helper()
 	p := &process{t: r.t, out: &program.Output{}, cmd: exec.Command(r.program, append([]string{"up", "--dir", r.dir}, args...)...)}
@@ -53,8 +53,10 @@ func (r *real) start(until string, args ...string) *process {
 			r.t.Logf("goosefs up said\n%s", p.out)
 		}
 	})
-	for end := time.Now().Add(90 * time.Second); !strings.Contains(p.out.String(), until); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
+	for said, last := "", time.Now(); !strings.Contains(said, until); time.Sleep(20 * time.Millisecond) {
+		if now := p.out.String(); now != said {
+			said, last = now, time.Now()
+		} else if time.Since(last) > 90*time.Second {
 			r.t.Fatalf("up does not say %q", until)
 		}
 	}

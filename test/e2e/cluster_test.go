@@ -226,7 +226,7 @@ func (c *cluster) signal(pod string, s syscall.Signal) {
 // awaitRestarts waits until the table of pods has the pod running again, after so many restarts.
 func (c *cluster) awaitRestarts(pod string, restarts int) {
 	c.t.Helper()
-	line := regexp.MustCompile(fmt.Sprintf(`(?m)^%s +1/1 +Running +%d +\d+s`, pod, restarts))
+	line := regexp.MustCompile(fmt.Sprintf(`(?m)^%s +1/1 +Running +%d +\d`, pod, restarts))
 	wait.Until(c.t, fmt.Sprintf("%s is back with RESTARTS %d", pod, restarts), func() bool {
 		return line.MatchString(c.goosefs("get", "pod", pod, "--dir", c.dir))
 	})

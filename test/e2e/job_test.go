@@ -110,8 +110,10 @@ func TestRunOnOneHost(t *testing.T) {
 	killed.Await(t, "written\n")
 	must(t, killed.Signal(syscall.SIGKILL))
 	wait.Until(t, "no process remains", func() bool { return len(processesOf(home)) == 0 })
+	next := start("kill -USR1 $$")
+	next.Await(t, "an earlier mount has left 1 pending change") // a bucket that took it at once could have it before it is counted
 	bucket.refuses.Store(0)
-	expectExit(t, start("kill -USR1 $$"), 128+int(syscall.SIGUSR1), "an earlier mount has left")
+	expectExit(t, next, 128+int(syscall.SIGUSR1), "")
 	bucket.expect(t, "p/out2", []byte("input"))
 
 	const signed = `curl -sS --aws-sigv4 aws:amz:us-east-1:s3 -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY -H x-amz-content-sha256:UNSIGNED-PAYLOAD $AWS_ENDPOINT_URL_S3/bkt/`

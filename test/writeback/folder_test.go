@@ -147,7 +147,7 @@ func (c folderCase) run(r *folderRun) {
 	}
 }
 
-// folderRun is a cluster over a fatalFolder with the directories d and e.
+// folderRun is a cluster over a folder with the directories d and e.
 type folderRun struct {
 	t       *testing.T
 	ctx     context.Context
@@ -157,17 +157,25 @@ type folderRun struct {
 	fs      *client.FS
 }
 
+// newFolderRun starts one over a fatalFolder.
 func newFolderRun(t *testing.T, point int32) *folderRun {
-	r := &folderRun{t: t, ctx: client.WithDefaultWriteType(t.Context(), client.AsyncThrough), dir: t.TempDir(), reached: make(chan string, 1)}
-	r.must(os.Mkdir(filepath.Join(r.dir, "d"), 0o755))
-	r.must(os.Mkdir(filepath.Join(r.dir, "e"), 0o755))
 	var points atomic.Int32
 	points.Store(point)
+	reached := make(chan string, 1)
+	r := newFolderRunOver(t, func(u *file.UFS) ufs.UFS { return fatalFolder{u, &points, reached} })
+	r.reached = reached
+	return r
+}
+
+func newFolderRunOver(t *testing.T, wrap func(*file.UFS) ufs.UFS) *folderRun {
+	r := &folderRun{t: t, ctx: client.WithDefaultWriteType(t.Context(), client.AsyncThrough), dir: t.TempDir()}
+	r.must(os.Mkdir(filepath.Join(r.dir, "d"), 0o755))
+	r.must(os.Mkdir(filepath.Join(r.dir, "e"), 0o755))
 	r.cluster = rolestest.Start(t, rolestest.Options{
 		Simulated: true, Masters: 1, Workers: 1, Root: r.dir, BlockSize: 1 << 20,
 		OpenUFS: func(string, map[string]string) (ufs.UFS, string, error) {
 			u, err := file.New(r.dir, file.Options{})
-			return fatalFolder{u, &points, r.reached}, "local", err
+			return wrap(u), "local", err
 		},
 	})
 	r.fs = r.cluster.ClientOn(0, func(c *client.Config) { c.Node, c.NoShortCircuit, c.RetryFor = "", true, time.Minute })

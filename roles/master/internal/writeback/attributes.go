@@ -63,9 +63,13 @@ func (k *task) noteDescribed(info ufs.Info) {
 
 // setAttributes gives up where the store refuses, as a folder does for files of other owners. The namespace keeps the attributes.
 func (t *try) setAttributes(s store, k *task) error {
-	request := t.attributesRequest(s, k)
-	if request == nil || !k.Dir && k.Over.Version == "" {
+	stored := k.Over.Version != "" && k.Over.File == k.File // or the object is an older file, and the put of this one has the attributes
+	if !k.Dir && !stored {
 		return nil
+	}
+	request := t.attributesRequest(s, k)
+	if request == nil {
+		return t.noteUnchanged(s, k)
 	}
 	if err := t.confirm(k); err != nil {
 		return err
@@ -84,6 +88,21 @@ func (t *try) setAttributes(s store, k *task) error {
 		k.settled.Described = metastore.NamespaceOnly
 	}
 	t.Logger.Warn("an under file system keeps its own mode and time of a file", "path", t.pathOf(k.Record), "reason", err)
+	return t.noteUnchanged(s, k)
+}
+
+// noteUnchanged passes on to the log the version of an object that keeps its attributes, if it is still the known one. A withheld file
+// that replaces the object waits for that.
+func (t *try) noteUnchanged(s store, k *task) error {
+	if k.Dir {
+		return nil
+	}
+	info, err := s.Moved(t.ctx, k.Name, ufs.Version(k.Over.Version))
+	if err == nil {
+		k.settled.Version = string(info.Version)
+	} else if ufs.Retryable(err) {
+		return err
+	}
 	return nil
 }
 

@@ -84,7 +84,7 @@ func TestFreeWaitsForRoom(t *testing.T) {
 		c := newCrew(t)
 		c.says(1, true)
 		for range commandQueue {
-			c.FreeFiles([]int64{3})
+			c.free([]int64{3}, false)
 		}
 		freed := make(chan error, 1)
 		go func() { freed <- c.FreeAndWait(t.Context(), "/f", []int64{testFile}) }()

@@ -49,7 +49,7 @@ func (r *Registry) FreeOnHolders(files []int64) {
 	}
 }
 
-// MarkPersistedOnHolders is [Registry.MarkPersisted] for the workers that hold the files.
+// MarkPersistedOnHolders is [Registry.MarkPersistedOn] for the workers that hold the files.
 func (r *Registry) MarkPersistedOnHolders(files []int64) {
 	for s, held := range r.ByHolder(files) {
 		r.MarkPersistedOn(s, held)

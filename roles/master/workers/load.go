@@ -107,13 +107,8 @@ func planLoad(blocks []loadBlock, most int64, replicas int) (ranges []LoadRange)
 	return ranges
 }
 
-// AnotherLoader is a worker for a range that was given to one which is gone, and to others: that one only if it is back, and
+// AnotherLoaderOn is one of some workers, for a range that was given to one which is gone, and to others: that one only if it is back, and
 // nobody else is there. length is the file's. It is 0 if no worker lives, and -1 if all that do are among the others.
-func (r *Registry) AnotherLoader(block, length, gone int64, others []int64) int64 {
-	return r.AnotherLoaderOn(nil, block, length, gone, others)
-}
-
-// AnotherLoaderOn is [Registry.AnotherLoader] among some workers.
 func (r *Registry) AnotherLoaderOn(on Hosts, block, length, gone int64, others []int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -173,10 +168,7 @@ func (r *Registry) LoadersOn(on Hosts) (hosts map[int64]string, capacity int64) 
 	return hosts, capacity
 }
 
-// LoadCapacity is how many bytes those workers can hold below their high watermarks.
-func (r *Registry) LoadCapacity() (bytes int64) { return r.LoadCapacityOn(nil) }
-
-// LoadCapacityOn is [Registry.LoadCapacity] of some workers.
+// LoadCapacityOn is how many bytes some workers can hold below their high watermarks. Only those count that obey orders to load.
 func (r *Registry) LoadCapacityOn(on Hosts) (bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -188,10 +180,7 @@ func (r *Registry) LoadCapacityOn(on Hosts) (bytes int64) {
 	return bytes
 }
 
-// Uncached is how many bytes of a file no live worker holds, besides near copies.
-func (r *Registry) Uncached(file, length int64) int64 { return r.UncachedOn(nil, file, length) }
-
-// UncachedOn is [Registry.Uncached] among some workers.
+// UncachedOn is how many bytes of a file none of some live workers holds, besides near copies.
 func (r *Registry) UncachedOn(on Hosts, file, length int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()

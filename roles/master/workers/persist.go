@@ -54,11 +54,6 @@ func (r *Registry) OrderOn(worker int64, o *clusterpb.WorkerOrders) bool {
 	return w != nil && w.session != nil && w.session.sendLocked(o)
 }
 
-// PersistOn tells a worker of an older version to persist files.
-func (r *Registry) PersistOn(worker int64, files ...int64) {
-	r.OrderOn(worker, &clusterpb.WorkerOrders{Persist: files})
-}
-
 // CacheOn has the owner of a small file keep its content, unless that worker is behind with its orders.
 func (r *Registry) CacheOn(file *clusterpb.FileSource) {
 	r.mu.Lock()

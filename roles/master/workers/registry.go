@@ -370,9 +370,7 @@ func (r *Registry) ringLocked() *ring.Ring {
 // filesPerCommand is how many files one order names.
 const filesPerCommand = 50_000
 
-// FreeFiles tells all live workers to drop files.
-func (r *Registry) FreeFiles(files []int64) { r.free(files, false) }
-
+// free tells all live workers to drop files.
 func (r *Registry) free(files []int64, spareRetained bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

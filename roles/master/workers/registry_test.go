@@ -233,19 +233,19 @@ func TestOrders(t *testing.T) {
 	c.says(1, true)
 	c.says(2, true)
 	c.leaves(2)
-	c.FreeFiles(nil)
-	c.FreeFiles([]int64{1, 2})
+	c.free(nil, false)
+	c.free([]int64{1, 2}, false)
 	if got := c.orders(1); !slices.Equal(got, []string{"[1 2]"}) {
 		t.Errorf("orders %v", got)
 	}
 	// Many files come in several orders.
-	c.FreeFiles(make([]int64, filesPerCommand+1))
+	c.free(make([]int64, filesPerCommand+1), false)
 	if got := c.orders(1); len(got) != 2 || got[1] != "[0]" {
 		t.Errorf("%d orders", len(got))
 	}
 	// A worker that takes none is told to report anew: what it should have dropped is found then.
 	for range commandQueue + 10 {
-		c.FreeFiles([]int64{3})
+		c.free([]int64{3}, false)
 	}
 	if got := slices.Sorted(slices.Values(c.orders(1))); len(got) != commandQueue+1 || got[0] != "[3]" || got[len(got)-1] != "all" {
 		t.Errorf("%d orders, from %s to %s", len(got), got[0], got[len(got)-1])

@@ -87,7 +87,7 @@ func TestLoadFillsAllWorkers(t *testing.T) {
 	if held := tally.TakeHeld(11); given[11] != 9 || given[22] != 10 || given[33] != 30 || len(held) != 1 || len(tally.TakeHeld(11)) > 0 {
 		t.Errorf("given are %v, held %v", given, held)
 	}
-	if got := s.LoadCapacity(); got != 103*mb/2 {
+	if got := s.LoadCapacityOn(nil); got != 103*mb/2 {
 		t.Errorf("the capacity is %d", got)
 	}
 }

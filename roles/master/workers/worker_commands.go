@@ -73,22 +73,8 @@ func (r *Registry) sendToAll(order *clusterpb.WorkerOrders, told map[*Session]ui
 	return busy, r.mu.changed
 }
 
-// MarkPersisted tells all live workers that files are in the under file system: they need not keep them any more. Who misses it is
-// told when he next reports that he does.
-func (r *Registry) MarkPersisted(files []int64) {
-	if len(files) == 0 {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, w := range r.mu.workers {
-		if w.session != nil {
-			w.session.sendLocked(&clusterpb.WorkerOrders{LetGo: files})
-		}
-	}
-}
-
-// MarkPersistedOn is letGo of the worker on a stream.
+// MarkPersistedOn tells the worker on a stream that files are in the under file system: it need not keep them any more. A worker that
+// misses this is told when it next reports that it keeps them.
 func (r *Registry) MarkPersistedOn(s *Session, files []int64) {
 	if len(files) == 0 {
 		return

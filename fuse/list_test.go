@@ -24,14 +24,7 @@ func TestListingIsOneCall(t *testing.T) {
 	}
 	tree.mkdir("/big/sub")
 	dir, m := mounted(t, tree, Options{})
-	// What is learned before changes are heard is believed for a second only: that is the root, which is asked for once more.
-	wait.Until(t, "changes are heard", func() bool { return m.Stats().Watched })
 	before := tree.count("stat")
-	wait.Until(t, "the root is known for longer", func() bool {
-		_, err := os.Stat(dir)
-		return err == nil && tree.count("stat") > before
-	})
-	before = tree.count("stat")
 	seen := listLong(t, dir+"/big")
 	if len(seen) != n+1 || seen["file-00123"] != 3 || seen["file-00999"] != 3 {
 		t.Errorf("%d entries, want %d", len(seen), n+1)

@@ -155,10 +155,21 @@ func mounted(t testing.TB, tree Tree, o Options) (dir string, v *view) {
 	switch mt := tree.(type) {
 	case *memTree:
 		<-mt.began
+		confirmRoot(t, m.view())
 	case *diskTree:
 		<-mt.began
+		confirmRoot(t, m.view())
 	}
 	return dir, m.view()
+}
+
+// confirmRoot has a mount ask for its root again. The first answer came before the stream of invalidations, so it expires after a second,
+// and a test that counts requests would then see one more.
+func confirmRoot(t testing.TB, m *view) {
+	t.Helper()
+	if _, _, err := m.root().askByName(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func wantErrno(t testing.TB, what string, err error, want syscall.Errno) {

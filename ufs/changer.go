@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"io/fs"
+	"syscall"
 	"time"
 )
 
@@ -98,6 +99,14 @@ type Changer interface {
 
 	// Copies says that a move is a copy and a later removal, object by object.
 	Copies() bool
+}
+
+// ChangerOf returns u as a [Changer]. Every kind that can be written is one, so the error for any other is EROFS.
+func ChangerOf(u UFS) (Changer, error) {
+	if c, able := u.(Changer); able {
+		return c, nil
+	}
+	return nil, &Reason{Errno: syscall.EROFS, Text: "this kind of source can only be read"}
 }
 
 // MostRemoved is how many names one call of a [Changer] removes.

@@ -28,8 +28,8 @@ func CheckWritable(ctx context.Context, u UFS, name string) error {
 			return err
 		}
 	}
-	changer := ChangerOf(u)
-	if !changer.Copies() {
+	changer, able := u.(Changer)
+	if !able || !changer.Copies() {
 		return nil
 	}
 	draft := Draft{Name: name, Token: "check-" + rand.Text(), Size: -1}

@@ -109,3 +109,11 @@ func Ended(op, path string, cause error) error {
 	}
 	return &fs.PathError{Op: op, Path: path, Err: reason}
 }
+
+// WithoutPath is the cause of an outage as other callers may be told it: they may not know of the object that it came from.
+func WithoutPath(cause error) error {
+	if at, is := errors.AsType[*fs.PathError](cause); is {
+		return at.Err
+	}
+	return cause
+}

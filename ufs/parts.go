@@ -52,7 +52,11 @@ func (p Part) hidden() (string, error) { return StagedFor(Draft{Token: p.Token})
 func FillUpload(ctx context.Context, u UFS, name, handle string) (Filler, error) {
 	p, is := ParsePart(handle)
 	if !is {
-		return ChangerOf(u).Fill(ctx, name, handle)
+		c, err := ChangerOf(u)
+		if err != nil {
+			return nil, err
+		}
+		return c.Fill(ctx, name, handle)
 	}
 	if taker, able := u.(PartTaker); able {
 		return taker.FillPart(ctx, name, p.Upload, p.Number)
@@ -72,7 +76,11 @@ func FillUpload(ctx context.Context, u UFS, name, handle string) (Filler, error)
 func CancelUpload(ctx context.Context, u UFS, d Draft, handle string) error {
 	p, is := ParsePart(handle)
 	if !is {
-		return ChangerOf(u).Cancel(ctx, d, handle)
+		c, err := ChangerOf(u)
+		if err != nil {
+			return err
+		}
+		return c.Cancel(ctx, d, handle)
 	}
 	if _, able := u.(PartTaker); able {
 		return nil

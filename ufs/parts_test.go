@@ -9,9 +9,13 @@ import (
 	"goosefs/ufs/mem"
 )
 
-// A kind with no more than the plain calls keeps parts in hidden files, and they are read to be joined.
+// A kind that is no PartTaker keeps parts in hidden files, and they are read to be joined.
 func TestPartsInHiddenFiles(t *testing.T) {
-	ctx, u := t.Context(), struct{ ufs.UFS }{mem.New()}
+	ctx, inner := t.Context(), mem.New()
+	u := struct {
+		ufs.UFS
+		ufs.Changer
+	}{inner, inner}
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -30,7 +34,7 @@ func TestPartsInHiddenFiles(t *testing.T) {
 		handles, receipts = append(handles, handle), append(receipts, receipt)
 	}
 	draft := ufs.Draft{Name: "d/f", Token: "whole"}
-	upload, err := ufs.ChangerOf(u).Begin(ctx, draft)
+	upload, err := u.Begin(ctx, draft)
 	must(err)
 	whole, err := ufs.FillUpload(ctx, u, draft.Name, upload)
 	must(err)
@@ -48,12 +52,22 @@ func TestPartsInHiddenFiles(t *testing.T) {
 	}
 	receipt, err := whole.Finish(ctx)
 	must(err)
-	info, err := ufs.ChangerOf(u).Complete(ctx, draft, upload, receipt)
+	info, err := u.Complete(ctx, draft, upload, receipt)
 	must(err)
 	r, err := u.Open(ctx, draft.Name, info.Version, 0, info.Size)
 	must(err)
 	defer r.Close()
 	if got, err := io.ReadAll(r); string(got) != "onetwo" {
 		t.Errorf("the file has %q (%v)", got, err)
+	}
+}
+
+func TestUploadToAKindThatOnlyReads(t *testing.T) {
+	u := struct{ ufs.UFS }{mem.New()}
+	if _, err := ufs.FillUpload(t.Context(), u, "f", "upload"); ufs.Errno(err) != syscall.EROFS {
+		t.Errorf("filling: %v", err)
+	}
+	if err := ufs.CancelUpload(t.Context(), u, ufs.Draft{Name: "f"}, "upload"); ufs.Errno(err) != syscall.EROFS {
+		t.Errorf("canceling: %v", err)
 	}
 }

@@ -25,7 +25,6 @@ type Meter struct {
 	errors, throttled           atomic.Int64
 
 	directories atomic.Pointer[hotspots.Counter]
-	link        atomic.Pointer[Link]
 }
 
 // Counts returns what was counted so far.
@@ -44,8 +43,8 @@ func (m *Meter) Directories() *hotspots.Counter {
 	return m.directories.Load()
 }
 
-// CountRequest counts a request that is being sent.
-func (m *Meter) CountRequest(r *http.Request, listing func(*http.Request) bool) {
+// countRequest counts a request that is being sent.
+func (m *Meter) countRequest(r *http.Request, listing func(*http.Request) bool) {
 	counter := &m.other
 	switch {
 	case r.Method == http.MethodGet && listing(r):
@@ -60,8 +59,8 @@ func (m *Meter) CountRequest(r *http.Request, listing func(*http.Request) bool) 
 	counter.Add(1)
 }
 
-// CountAnswer counts the answer to a request, or nil for none.
-func (m *Meter) CountAnswer(r *http.Request, answer *http.Response) {
+// countAnswer counts the answer to a request, or nil for none.
+func (m *Meter) countAnswer(r *http.Request, answer *http.Response) {
 	switch {
 	case answer != nil && isBusy(answer.StatusCode):
 		m.throttled.Add(1)
@@ -75,25 +74,8 @@ func abandoned(ctx context.Context) bool {
 	return ctx.Err() == context.Canceled && context.Cause(ctx) != context.DeadlineExceeded
 }
 
-// Limits returns those of the link that counts here now.
-func (m *Meter) Limits() Limits {
-	if l := m.link.Load(); l != nil {
-		return l.options.Limits
-	}
-	return Limits{}
-}
-
 // CountOn has all requests counted on m. It must be called before the first of them.
-func (l *Link) CountOn(m *Meter) {
-	l.meter = m
-	m.link.Store(l)
-}
-
-// Pay counts bytes that passed outside of a transfer, and waits as long as the limit on bandwidth says.
-func (l *Link) Pay(ctx context.Context, received, sent int) {
-	l.pay(ctx, down, received)
-	l.pay(ctx, up, sent)
-}
+func (l *Link) CountOn(m *Meter) { l.meter = m }
 
 // pay takes the bandwidth in small steps, so that a small read does not wait for whole buffers of others.
 func (l *Link) pay(ctx context.Context, d direction, n int) {

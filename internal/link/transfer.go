@@ -14,8 +14,8 @@ import (
 const (
 	warmUp = 256 << 10 // bytes of a body that may come at once, out of buffers
 
-	// MaxHoldOff is the longest that one Retry-After stops all requests.
-	MaxHoldOff = 10 * time.Second
+	// maxHoldOff is the longest that one Retry-After stops all requests.
+	maxHoldOff = 10 * time.Second
 )
 
 // state says whom a transfer waits for.
@@ -141,7 +141,7 @@ func (t *Transfer) Answered(err error) {
 		if t.class.demand() {
 			t.who.call.refused = &w.throttle
 		}
-		l.next = latest(l.next, now.Add(min(reason.RetryAfter, MaxHoldOff)))
+		l.next = latest(l.next, now.Add(min(reason.RetryAfter, maxHoldOff)))
 	}
 	if t.accepted {
 		w.throttle.accepted()

@@ -50,13 +50,13 @@ func (p *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		return nil, err
 	}
-	p.Link.meter.CountRequest(r, p.Listing)
+	p.Link.meter.countRequest(r, p.Listing)
 	if p.Directory != nil {
 		p.countByDirectory(r)
 	}
 	x := &exchange{Transport: p, transfer: t, caller: r.Context(), host: r.URL.Hostname()}
 	answer, err := x.send(r.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GetConn: x.getConn, GotConn: x.gotConn})))
-	if p.Link.meter.CountAnswer(r, answer); err != nil {
+	if p.Link.meter.countAnswer(r, answer); err != nil {
 		x.failed()
 		t.End()
 		return nil, t.explainStall(err)

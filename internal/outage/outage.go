@@ -8,7 +8,7 @@ import (
 
 	"goosefs/internal/link"
 	"goosefs/secrets"
-	"goosefs/ufs/limit"
+	"goosefs/ufs"
 )
 
 // reportAfter is longer than the retries of a single stall or error take.
@@ -25,7 +25,7 @@ func Cause(s link.Status) string {
 // Describe returns the text of a source's error without the path or URL, which may be another user's or carry a signature.
 func Describe(err error) string {
 	request := regexp.MustCompile(`\w+ "https?://(\\.|[^"\\])*": `) // as url.Error prints it; sources may keep only its text
-	return request.ReplaceAllString(limit.WithoutPath(err).Error(), "")
+	return request.ReplaceAllString(ufs.WithoutPath(err).Error(), "")
 }
 
 // Log writes two lines for each outage of one source. It is not safe for concurrent use.

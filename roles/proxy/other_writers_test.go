@@ -22,6 +22,7 @@ import (
 // watched is a source that calls after when it has looked up a name, with the last part of that.
 type watched struct {
 	ufs.UFS
+	ufs.Changer
 	after func(ctx context.Context, name string) error
 }
 
@@ -36,7 +37,8 @@ func (w watched) Stat(ctx context.Context, name string) (ufs.Info, error) {
 func watching(after func(context.Context, string) error) rolestest.Options {
 	return rolestest.Options{OpenUFS: func(uri string, options map[string]string) (ufs.UFS, string, error) {
 		u, kind, err := scheme.Open(uri, options)
-		return watched{u, after}, kind, err
+		changer, _ := u.(ufs.Changer)
+		return watched{u, changer, after}, kind, err
 	}}
 }
 

@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/internal/outage"
 	"goosefs/ufs"
-	"goosefs/ufs/limit"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -55,7 +55,7 @@ const (
 func scopeOf(uri string, err error) failureScope {
 	reason, _ := errors.AsType[*ufs.Reason](err)
 	switch errno := ufs.Errno(err); {
-	case errors.Is(err, limit.ErrTurn), errors.Is(err, context.Canceled), errno == syscall.ECANCELED, ufs.Throttled(err) > 0, err == errRetired:
+	case errors.Is(err, link.ErrTurn), errors.Is(err, context.Canceled), errno == syscall.ECANCELED, ufs.Throttled(err) > 0, err == errRetired:
 		return scopeNone
 	case reason != nil && reason.Source, ufs.Retryable(err) && (reason == nil || !reason.Object):
 		return scopeSource

@@ -25,14 +25,22 @@ import (
 // moody is an under file system that takes no new files while it is told to.
 type moody struct {
 	ufs.UFS
+	ufs.Changer
 	sick *atomic.Bool
 }
 
-func (m moody) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
+func (m moody) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
 	if m.sick.Load() {
-		return nil, &fs.PathError{Op: "create", Path: name, Err: syscall.EIO}
+		return ufs.Info{}, &fs.PathError{Op: "create", Path: d.Name, Err: syscall.EIO}
 	}
-	return m.UFS.Create(ctx, name, mode)
+	return m.Changer.PutFile(ctx, d, content)
+}
+
+func (m moody) Begin(ctx context.Context, d ufs.Draft) (string, error) {
+	if m.sick.Load() {
+		return "", &fs.PathError{Op: "create", Path: d.Name, Err: syscall.EIO}
+	}
+	return m.Changer.Begin(ctx, d)
 }
 
 // startMoody is a cluster on an under file system that can be made sick.
@@ -41,7 +49,7 @@ func startMoody(t *testing.T, o rolestest.Options) (*rolestest.Cluster, *atomic.
 	sick := new(atomic.Bool)
 	o.OpenUFS = func(uri string, options map[string]string) (ufs.UFS, string, error) {
 		u, kind, err := scheme.Open(uri, options)
-		return moody{u, sick}, kind, err
+		return moody{u, u.(ufs.Changer), sick}, kind, err
 	}
 	return rolestest.Start(t, o), sick
 }

@@ -51,7 +51,7 @@ func TestUploadOfADeadWorker(t *testing.T) {
 	first, filled := new(atomic.Bool), make(chan struct{})
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, OpenUFS: func(uri string, options map[string]string) (ufs.UFS, string, error) {
 		u, kind, err := scheme.Open(uri, options)
-		return stalling{u, ufs.ChangerOf(u), first, filled}, kind, err
+		return stalling{u, u.(ufs.Changer), first, filled}, kind, err
 	}})
 	f, data := c.Client(), randomBytes(1, 2<<20)
 	put(t, f, "/tmp/out", data, client.CreateOptions{Recursive: true, Type: client.AsyncThrough})

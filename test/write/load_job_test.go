@@ -42,7 +42,7 @@ func newTollgate(free int) *tollgate {
 // open opens under file systems behind the gate.
 func (g *tollgate) open(uri string, options map[string]string) (ufs.UFS, string, error) {
 	u, kind, err := scheme.Open(uri, options)
-	return &gated{u, ufs.ChangerOf(u), g}, kind, err
+	return &gated{u, u.(ufs.Changer), g}, kind, err
 }
 
 type gated struct {

@@ -60,7 +60,7 @@ func startForgetful(t *testing.T) (*rolestest.Cluster, *atomic.Int64) {
 	return rolestest.Start(t, rolestest.Options{Masters: 3, Workers: 2, BlockSize: blockSize,
 		OpenUFS: func(uri string, options map[string]string) (ufs.UFS, string, error) {
 			u, kind, err := scheme.Open(uri, options)
-			return forgetful{u, ufs.ChangerOf(u), times}, kind, err
+			return forgetful{u, u.(ufs.Changer), times}, kind, err
 		}}), times
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -195,14 +194,17 @@ func TestSecondHostMakesRoom(t *testing.T) {
 }
 
 // congested is an under file system that does not get on with the files of the folder backlog.
-type congested struct{ ufs.UFS }
+type congested struct {
+	ufs.UFS
+	ufs.Changer
+}
 
-func (c congested) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	if strings.Contains(name, "backlog/") {
+func (c congested) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
+	if strings.Contains(d.Name, "backlog/") {
 		<-ctx.Done()
-		return nil, ctx.Err()
+		return ufs.Info{}, ctx.Err()
 	}
-	return c.UFS.Create(ctx, name, mode)
+	return c.Changer.PutFile(ctx, d, content)
 }
 
 // A second host is full when the backlog is long. The file that waits for the source instead must not wait for that backlog.
@@ -212,7 +214,7 @@ func TestFileWithOneCopyPassesTheBacklog(t *testing.T) {
 		Masters: 1, Workers: 2, BlockSize: blockSize, DurableCopies: 2, Quota: 8 * mib,
 		OpenUFS: func(uri string, options map[string]string) (ufs.UFS, string, error) {
 			u, kind, err := scheme.Open(uri, options)
-			return congested{u}, kind, err
+			return congested{u, u.(ufs.Changer)}, kind, err
 		},
 	})
 	fillSecondHost(t, c, client.MustCache)

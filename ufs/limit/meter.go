@@ -29,8 +29,6 @@ type Metered interface {
 	CountOn(m *Meter)
 }
 
-var _ Metered = (*Line)(nil)
-
 // Meters are those of the mounts of one process, by the number of the mount. A mount that is opened anew, with other options
 // for example, goes on with its meter.
 type Meters struct {

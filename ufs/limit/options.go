@@ -1,3 +1,5 @@
+// Package limit reads the [Limits] that a mount's options set, and counts its requests on a [Meter]. The sources keep to those limits
+// by a link (internal/link).
 package limit
 
 import (

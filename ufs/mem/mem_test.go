@@ -1,10 +1,8 @@
 package mem_test
 
 import (
-	"context"
 	"testing"
 
-	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
 )
@@ -62,41 +60,6 @@ func TestChangerBehindFaults(t *testing.T) {
 	ufstest.RunChanger(t, func(*testing.T) ufstest.Fixture {
 		f := fixture(mem.New())
 		f.UFS = ufstest.Faulty(f.UFS)
-		return f
-	})
-}
-
-// basic has only the calls that every kind has, and a Changer that is made of them.
-type basic struct {
-	ufs.UFS
-	ufs.Changer
-}
-
-// moving can replace a file, and tell what a rename has made of a version.
-type moving struct{ ufs.UFS }
-
-func (m moving) Move(ctx context.Context, from, to string, v ufs.Version) (ufs.Info, error) {
-	return m.UFS.(ufs.Changer).MoveFile(ctx, ufs.Object{Name: from, Version: v}, ufs.Object{Name: to})
-}
-
-func (m moving) Replace(ctx context.Context, from, to string, old ufs.Version) error {
-	source, err := m.Stat(ctx, from)
-	if err == nil {
-		_, err = m.UFS.(ufs.Changer).MoveFile(ctx, ufs.Object{Name: from, Version: source.Version}, ufs.Object{Name: to, Version: old})
-	}
-	return err
-}
-
-func (m moving) Moved(ctx context.Context, to string, v ufs.Version) (ufs.Info, error) {
-	return m.UFS.(ufs.Changer).Moved(ctx, to, v)
-}
-
-func TestChangerOfBasicCalls(t *testing.T) {
-	ufstest.RunChanger(t, func(*testing.T) ufstest.Fixture {
-		f := fixture(mem.New())
-		f.Cannot = map[string]string{"RemoveDirs": "the basic calls do not show the hidden files of others", "UploadFollows": "an upload stays beside the name that it was begun for"}
-		plain := moving{f.UFS}
-		f.UFS = basic{plain, ufs.ChangerOf(plain)}
 		return f
 	})
 }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7"
@@ -115,7 +114,7 @@ func TestCauseOfAnOutageNamesNoKey(t *testing.T) {
 	_, lookup := u.Stat(t.Context(), "SECRET")
 	_, read := ufstest.Read(t.Context(), u, "SECRET", pin{size: 10, etag: "e"}.version(), 0, 10)
 	for _, err := range []error{lookup, read} {
-		if cause := limit.WithoutPath(err); cause == nil || strings.Contains(cause.Error(), "SECRET") || !strings.Contains(cause.Error(), u.Endpoint()) {
+		if cause := ufs.WithoutPath(err); cause == nil || strings.Contains(cause.Error(), "SECRET") || !strings.Contains(cause.Error(), u.Endpoint()) {
 			t.Error(cause)
 		}
 	}

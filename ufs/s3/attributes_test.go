@@ -38,7 +38,7 @@ func testAttributes(t *testing.T, mount func() ufs.UFS) {
 		_, err := ufs.KeeperOf(u).PutDirWith(ctx, dir, ufs.Attributes{Mode: 0o700, HasMode: true})
 		check(err)
 	}
-	_, err := ufs.ChangerOf(u).PutFile(ctx, ufs.Draft{Name: "d/e/link", Token: "t", Attributes: &ufs.Attributes{Link: "x"}}, []byte("x"))
+	_, err := u.(ufs.Changer).PutFile(ctx, ufs.Draft{Name: "d/e/link", Token: "t", Attributes: &ufs.Attributes{Link: "x"}}, []byte("x"))
 	check(err)
 	if got := describe("d/e/link").Attributes; got == nil || got.Link != "x" {
 		t.Errorf("the link has %+v", got)
@@ -46,7 +46,7 @@ func testAttributes(t *testing.T, mount func() ufs.UFS) {
 
 	before := map[string]ufs.Info{}
 	for name, size := range map[string]int{"empty": 0, "small": 1, "large": 2 << 20} {
-		_, err := ufs.ChangerOf(u).PutFile(ctx, ufs.Draft{Name: name, Token: "t"}, make([]byte, size))
+		_, err := u.(ufs.Changer).PutFile(ctx, ufs.Draft{Name: name, Token: "t"}, make([]byte, size))
 		check(err)
 		before[name] = describe(name)
 	}

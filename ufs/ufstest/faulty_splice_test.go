@@ -1,6 +1,7 @@
 package ufstest_test
 
 import (
+	"context"
 	"syscall"
 	"testing"
 
@@ -9,13 +10,16 @@ import (
 	"goosefs/ufs/ufstest"
 )
 
+// wholeFiles is a source whose fillers do not splice.
+type wholeFiles struct{ *mem.UFS }
+
+func (u wholeFiles) Fill(ctx context.Context, name, upload string) (ufs.Filler, error) {
+	w, err := u.UFS.Fill(ctx, name, upload)
+	return struct{ ufs.Filler }{w}, err
+}
+
 func TestFaultySplicesIfItsInnerDoes(t *testing.T) {
-	plain := struct{ ufs.UFS }{mem.New()}
-	basic := struct {
-		ufs.UFS
-		ufs.Changer
-	}{plain, ufs.ChangerOf(plain)}
-	for want, inner := range map[bool]ufs.UFS{true: mem.New(), false: basic} {
+	for want, inner := range map[bool]ufs.UFS{true: mem.New(), false: wholeFiles{mem.New()}} {
 		u := ufstest.Faulty(inner)
 		upload, err := u.Begin(t.Context(), ufstest.Draft("f", ""))
 		if err != nil {

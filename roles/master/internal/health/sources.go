@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/ufs/limit"
+	"goosefs/ufs"
 )
 
 const (
@@ -109,5 +109,5 @@ func (s *sources) try(ctx context.Context, m metastore.Mount) (failure string) {
 	if err == nil {
 		return ""
 	}
-	return limit.WithoutPath(err).Error()
+	return ufs.WithoutPath(err).Error()
 }

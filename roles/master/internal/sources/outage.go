@@ -10,7 +10,7 @@ import (
 
 	"goosefs/internal/link"
 	"goosefs/metastore"
-	"goosefs/ufs/limit"
+	"goosefs/ufs"
 )
 
 const (
@@ -70,7 +70,7 @@ func (src *Source) unlessFailing(ctx context.Context, lookUp func(context.Contex
 // outage returns the failure of a source that has had nothing else for a while.
 func (src *Source) outage() error {
 	if status := src.status(); status.Outage >= optionalOutage {
-		return src.Failure(fmt.Errorf("the under file system of %s keeps failing: %w", src.mount.Path, limit.WithoutPath(status.Err)))
+		return src.Failure(fmt.Errorf("the under file system of %s keeps failing: %w", src.mount.Path, ufs.WithoutPath(status.Err)))
 	}
 	return nil
 }

@@ -22,12 +22,12 @@ func (k *Look) Confirm(ctx context.Context, dir metastore.Resolution, c *metasto
 	if m.ID == 0 || k.l.Store.LastRecord() == 0 {
 		return nil
 	}
-	return k.l.use(m, func(s store) error {
-		late := k.l.lagging(dir.Mount.ID, s.plain)
+	return k.l.Leader.UseSource(m, func(u ufs.UFS) error {
+		late := k.l.lagging(dir.Mount.ID, u)
 		if late == nil {
 			return nil
 		}
-		x := &confirmation{log: k.l, ctx: ctx, dir: dir, plain: s.plain, late: late}
+		x := &confirmation{log: k.l, ctx: ctx, dir: dir, plain: u, late: late}
 		c.Gone = slices.DeleteFunc(c.Gone, x.stillThere)
 		c.Entries = slices.DeleteFunc(c.Entries, x.outdated)
 		if ufs.Retryable(x.err) {

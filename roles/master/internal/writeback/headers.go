@@ -7,7 +7,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/ufs"
-	"goosefs/ufs/limit"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -68,7 +67,7 @@ func (l *Log) CheckHeaders(ctx context.Context, file string, d *clusterpb.Object
 	} else if errno != syscall.EOPNOTSUPP {
 		errno = syscall.EINVAL
 	}
-	return errorf(file, errno, "cannot store %s with these tags and headers: %v", file, limit.WithoutPath(refusal))
+	return errorf(file, errno, "cannot store %s with these tags and headers: %v", file, ufs.WithoutPath(refusal))
 }
 
 // implied reports whether the store needs nothing of the directory of a task but the keys below it.

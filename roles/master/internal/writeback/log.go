@@ -211,11 +211,15 @@ func (l *Log) mountOf(id int64) metastore.Mount {
 	return metastore.Mount{}
 }
 
-// use calls do with the store of a mount.
+// use calls do with the store of a mount. It fails with EROFS for a kind that can only be read.
 func (l *Log) use(m metastore.Mount, do func(store) error) error {
 	return l.Leader.UseSource(m, func(u ufs.UFS) error {
 		l.lagging(m.ID, u)
-		return do(store{ufs.ChangerOf(u), u})
+		c, err := ufs.ChangerOf(u)
+		if err != nil {
+			return err
+		}
+		return do(store{c, u})
 	})
 }
 

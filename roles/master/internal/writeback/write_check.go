@@ -11,7 +11,6 @@ import (
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
-	"goosefs/ufs/limit"
 	"goosefs/wire/clusterpb"
 )
 
@@ -91,7 +90,7 @@ func (l *Log) ask(ctx context.Context, c *writeCheck, m metastore.Mount, file st
 		return nil
 	})
 	if refusal != nil {
-		c.refusal.dir, c.refusal.until, c.refusal.err = dir, time.Now().Add(refusedFor), limit.WithoutPath(refusal)
+		c.refusal.dir, c.refusal.until, c.refusal.err = dir, time.Now().Add(refusedFor), ufs.WithoutPath(refusal)
 		return c.refusal.err
 	}
 	if dir == m.Path {

@@ -44,9 +44,6 @@ type Options struct {
 	// Pack has files below 1 MiB that are put at once share one file in each directory. Packs that exist are read in any case.
 	Pack bool
 
-	// Deprecated: Use SharedFiles. Handouts counts where that is 0.
-	Handouts int
-
 	// Memory are the paths of those directories that a restart of the host empties. Those on tmpfs need not be named.
 	Memory []string
 	// Spool takes durable files if all directories are in memory, see [Cache.CreateDurable]. Without a path there is none. A quota of 0 is

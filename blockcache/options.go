@@ -33,7 +33,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.OpenFiles == 0 {
 		o.OpenFiles = defaultOpenFiles
 	}
-	o.SharedFiles = cmp.Or(o.SharedFiles, o.Handouts, defaultSharedFiles)
+	o.SharedFiles = cmp.Or(o.SharedFiles, defaultSharedFiles)
 	if o.IndexMemory <= 0 {
 		o.IndexMemory = memory.Default().Worker().Index
 	}

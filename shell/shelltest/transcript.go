@@ -22,9 +22,8 @@ import (
 // program's name.
 type Program func(args []string) (app *cli.App, rest []string)
 
-// Play runs the transcript at path. run runs a command line, whose first word is the one after goosefs. A [Program]
-// in its place is deprecated: pass a function that calls [Run].
-func Play[R runner | Program | program](t *testing.T, path string, run R, directive func(t *testing.T, d *datadriven.TestData) string) {
+// Play runs the transcript at path. run runs a command line, whose first word is the one after goosefs.
+func Play(t *testing.T, path string, run func(words ...string) (stdout, stderr string, code int), directive func(t *testing.T, d *datadriven.TestData) string) {
 	datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 		if d.Cmd != "goosefs" {
 			return directive(t, d)
@@ -42,7 +41,7 @@ func Play[R runner | Program | program](t *testing.T, path string, run R, direct
 			if strings.Count(d.Input, "\n") > 0 {
 				b.WriteString("$ " + strings.TrimSpace(line) + "\n")
 			}
-			stdout, stderr, code := runnerOf(run)(words...)
+			stdout, stderr, code := run(words...)
 			if lines := strings.SplitAfter(stdout, "\n"); most > 0 && len(lines) > most+1 {
 				stdout = strings.Join(lines[:most], "") + "…\n"
 			}

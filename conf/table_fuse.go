@@ -25,8 +25,6 @@ func fuseProperties() []Property {
 			Meaning: "Not in GooseFS. The minimum size of a file for passthrough. Smaller files are read through the mount, so their pages stay in the kernel's cache, which is faster for them."},
 		{Name: "goosefs.fuse.no.open.enabled", Type: Bool, Default: "false", Scope: Client,
 			Meaning: "Not in GooseFS. Whether the kernel opens and closes files without a request to the mount. This about doubles the speed of reads of small cached files. The mount is then read-only, and no file is passed through."},
-		{Name: "goosefs.fuse.no.open.after.files", Type: Int, Sign: ZeroToo, Scope: Client,
-			Ignored: "No effect: a mount never switches by itself. See goosefs.fuse.no.open.enabled.", Meaning: "No effect: a mount never switches by itself. See goosefs.fuse.no.open.enabled."},
 		{Name: "goosefs.fuse.prefetch.enabled", Type: Bool, Default: "true", Scope: Client,
 			Meaning: "Not in GooseFS. Whether workers prefetch the files of up to 4MB in a tree that a program reads through the mount, in any order. Each file that is read from the source lets them fetch four more, and up to 64 if the source is over 16 ms away."},
 		{Name: "goosefs.fuse.memory.bytes.max", Type: Size, Default: "256MB", Scope: Client,

@@ -34,7 +34,7 @@ import (
 var version = "2.1.0-dev"
 
 // release is this program's own version, as in CHANGELOG.md. Builds of releases set it: -ldflags "-X main.release=…".
-var release = "0.7.0-dev"
+var release = "0.8.0-dev"
 
 // commit and date are set by make. Without them, what the Go toolchain notes of a git clone counts.
 var commit, date string

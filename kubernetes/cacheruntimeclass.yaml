@@ -16,7 +16,7 @@ topology:
         securityContext: {runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}
         containers:
           - name: master
-            image: goosefs:0.7.0-dev
+            image: goosefs:0.8.0-dev
             command: [goosefs-operator, cache-runtime, start]
             env: &pod
               - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -30,7 +30,7 @@ topology:
         securityContext: {runAsUser: 0, runAsGroup: 0}
         containers:
           - name: worker
-            image: goosefs:0.7.0-dev
+            image: goosefs:0.8.0-dev
             command: [goosefs-operator, cache-runtime, start]
             env: *pod
             volumeMounts: [{name: state, mountPath: /var/lib/goosefs}]
@@ -40,7 +40,7 @@ topology:
       spec:
         containers:
           - name: client
-            image: goosefs:0.7.0-dev
+            image: goosefs:0.8.0-dev
             command: [goosefs-operator, cache-runtime, start]
             env: *pod
             securityContext: {privileged: true, runAsUser: 0, runAsGroup: 0}

@@ -1,5 +1,5 @@
 # The image of the operator, and of the clusters.
-image: goosefs:0.7.0-dev
+image: goosefs:0.8.0-dev
 # The folder of the kubelet on the nodes.
 kubelet: /var/lib/kubelet
 # Runtimes may use folders of the nodes below these only. {namespace} stands for the namespace of the runtime.

@@ -18,7 +18,7 @@ spec:
       containers:
         - name: operator
           # The clusters run this image, too.
-          image: goosefs:0.7.0-dev
+          image: goosefs:0.8.0-dev
           command: [/usr/bin/goosefs-operator]
           # Runtimes may use folders of the nodes below these only.
           args: ["--host-paths=/mnt,/dev/shm"]

@@ -27,7 +27,7 @@ spec:
       automountServiceAccountToken: false
       containers:
         - name: driver
-          image: goosefs:0.7.0-dev
+          image: goosefs:0.8.0-dev
           command: [goosefs, csi, --kubelet=/var/lib/kubelet, --mounts=/run/goosefs, "--namespace=$(POD_NAMESPACE)", --grants=/etc/goosefs-grants/annotations]
           env:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}

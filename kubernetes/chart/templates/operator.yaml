@@ -20,7 +20,7 @@ chart's value of that name is set. */ -}}
 {{- $text = replace $from "" $text }}
 {{- end }}
 {{- end }}
-{{- $text = $text | replace "goosefs-system" $.Release.Namespace | replace "goosefs:0.7.0-dev" $.Values.image | replace "/var/lib/kubelet" $.Values.kubelet | replace "/mnt,/dev/shm" (join "," $.Values.hostPaths) }}
+{{- $text = $text | replace "goosefs-system" $.Release.Namespace | replace "goosefs:0.8.0-dev" $.Values.image | replace "/var/lib/kubelet" $.Values.kubelet | replace "/mnt,/dev/shm" (join "," $.Values.hostPaths) }}
 {{- range $line := regexFindAll "# value [a-zA-Z]+: [a-zA-Z]+" $text -1 }}
 {{- $words := splitList " " $line }}
 {{- with index $values (last $words) }}

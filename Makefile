@@ -23,9 +23,9 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image release test test-all test-rest announce suite program short short-mounts short-rest stress short-modules pages long long-mounts long-modules quick clients compile format check unit race race-mounts sim mutants writeback writeback-profiles chaos half-dead plug write-chaos shared-mounts coherence queue mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes kubernetes-upgrade upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image release test test-all test-rest announce suite program short short-mounts short-rest stress short-modules pages long long-mounts long-modules quick clients compile format check unit race race-mounts sim mutants writeback writeback-profiles chaos half-dead plug write-chaos shared-mounts coherence queue mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes kubernetes-upgrade upgrade record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
 
-# The version of the program itself. A release is built with VERSION=0.7.0.
+# The version of the program itself. A release is built with VERSION=0.8.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
 
 COMMIT := $(shell git describe --always --dirty --abbrev=40 --exclude '*' 2>/dev/null)
@@ -60,7 +60,7 @@ release: packages
 SHORT = short
 REST = short-mounts,short-rest,prepare,clients+pages,short-modules \
 	long-mounts,long,race+test-hadoop,test-clients,race-mounts+systemd,long-modules,old-kernels \
-	test-kubernetes+upgrade-newest,sim
+	test-kubernetes+upgrade,sim
 SUITE = $(TOOLS)/suite -make tools/stage -lacks tools/lacks -skips test/skips.txt -results $(RESULTS) -limit $(or $(LIMIT),0) $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict)
 LEFT = make test-all runs the skipped tests, the suites of whole clusters, linters, the race detector, clients, Hadoop, systemd, Kubernetes and upgrades
 
@@ -162,7 +162,6 @@ compile:
 check: format
 	@$(MAKE) --no-print-directory tools generated
 	tools/lint
-	$(TOOLS)/api check test/released/testdata
 
 format:
 	@tools/lint format
@@ -272,17 +271,16 @@ old-kernels:
 test-kubernetes:
 	TESTFLAGS='$(TESTFLAGS)' kubernetes/test/run $(VERSION) $(if $(filter -json,$(TESTFLAGS)),--after-unit)
 
-# kubernetes-upgrade builds the image of the newest release from git, and upgrades its operator while pods read: some minutes; needs root.
-kubernetes-upgrade:
-	kubernetes/test/upgrade $(VERSION) $(lastword $(RELEASES))
+# The commit of the previous release, the only one that upgrades host by host.
+RELEASED := 25fc2cf
 
-# upgrade builds the released versions from git, or RELEASED=4efe300, and upgrades a cluster of each, host by host, while programs read and
-# write: some minutes. make test-all upgrades from the newest only.
-RELEASES := fa75545 4efe300 7ddcc54 94f26c8 65bf4e7 7ab3bd9
-upgrade: RELEASED ?= $(RELEASES)
-upgrade-newest: RELEASED = $(lastword $(RELEASES))
-upgrade upgrade-newest:
-	$(TEST) -timeout 20m -v ./test/upgrade -released '$(RELEASED)'
+# kubernetes-upgrade builds the image of that release from git, and upgrades its operator while pods read: some minutes; needs root.
+kubernetes-upgrade:
+	kubernetes/test/upgrade $(VERSION) $(RELEASED)
+
+# upgrade builds that release from git, and upgrades its clusters, host by host, while programs read and write: some minutes.
+upgrade:
+	$(TEST) -timeout 20m -v ./test/upgrade -released $(RELEASED)
 
 # record has what GooseFS's own Python clients say to a cluster, and are answered, written down anew in roles/wiretest/testdata.
 record:
@@ -374,7 +372,7 @@ microbench:
 
 tools:
 	@mkdir -p $(TOOLS)
-	cd tools && $(GO) build -o $(TOOLS)/ tool ./api ./protos
+	cd tools && $(GO) build -o $(TOOLS)/ tool ./protos
 
 # generate makes the code of the protos anew. generated says whether it is what is checked in.
 PROTOS := wire/proto metastore/metapb

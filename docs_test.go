@@ -55,14 +55,14 @@ func pages(t *testing.T) map[string]string {
 func TestPagesNameReleasesByNumber(t *testing.T) {
 	const table = "docs/operate/upgrade.md"
 	changelog, err := os.ReadFile("CHANGELOG.md")
-	records, _ := filepath.Glob("test/released/testdata/*/surface.txt")
+	records, _ := filepath.Glob("test/released/testdata/*")
 	if err != nil || len(records) == 0 {
 		t.Fatalf("found %v, %v", records, err)
 	}
 	texts := pages(t)
 	texts["CHANGELOG.md"] = string(changelog)
 	for _, record := range records {
-		commit := filepath.Base(filepath.Dir(record))
+		commit := filepath.Base(record)
 		row := regexp.MustCompile(`(?m)^\| \d+\.[\d.]+ \| ` + commit + ` \|`).FindString(texts[table])
 		if row == "" {
 			t.Errorf("the table of releases in %s lacks %s", table, commit)

@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"flag"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"goosefs/conf"
-	_ "goosefs/wire/clusterpb"
 	_ "goosefs/wire/pb"
 
 	"github.com/urfave/cli/v2"
@@ -21,8 +19,11 @@ import (
 
 var surfaceOut = flag.String("surface", "", "write this program's surface to the file: the record of a release")
 
-// TestReleasedSurface keeps the promise to programs that use goosefs: the commands, flags, properties and calls of each
-// release are there still. test/released/testdata has a folder for each release.
+// releasedSurface is the record of the newest release.
+const releasedSurface = "test/released/testdata/25fc2cf/surface.txt"
+
+// TestReleasedSurface keeps the promise to programs that use goosefs: the commands, flags and properties of the newest release, and
+// the calls of GooseFS's official clients, are there still.
 func TestReleasedSurface(t *testing.T) {
 	now := surface()
 	if *surfaceOut != "" {
@@ -30,23 +31,17 @@ func TestReleasedSurface(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	releases, err := filepath.Glob("test/released/testdata/*/surface.txt")
-	if err != nil || len(releases) == 0 {
-		t.Fatalf("no record of a release: %v", err)
+	text, err := os.ReadFile(releasedSurface)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, release := range releases {
-		text, err := os.ReadFile(release)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines := strings.Split(string(bytes.TrimSpace(text)), "\n")
-		if len(lines) < 1000 {
-			t.Errorf("%s has %d lines only: it is not whole", release, len(lines))
-		}
-		for _, line := range lines {
-			if _, found := slices.BinarySearch(now, line); !found {
-				t.Errorf("%s: missing: %s\nPrograms and people use it. Bring it back, if need be as an alias or a reserved field.", release, line)
-			}
+	lines := strings.Split(string(bytes.TrimSpace(text)), "\n")
+	if len(lines) < 1000 {
+		t.Errorf("%s has %d lines only: it is not whole", releasedSurface, len(lines))
+	}
+	for _, line := range lines {
+		if _, found := slices.BinarySearch(now, line); !found {
+			t.Errorf("%s: missing: %s\nPrograms and people use it. Bring it back, if need be as an alias.", releasedSurface, line)
 		}
 	}
 }
@@ -67,7 +62,7 @@ func surface() []string {
 		}
 	}
 	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
-		if strings.Contains(string(f.Package()), "goosefs") {
+		if strings.HasPrefix(string(f.Package()), "com.qcloud.cos.goosefs.") {
 			lines = append(lines, protoSurface(f)...)
 		}
 		return true

@@ -20,7 +20,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the upgrade tests build the released commits
+          fetch-depth: 0 # the upgrade tests build the previous release
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:

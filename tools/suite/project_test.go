@@ -98,7 +98,7 @@ func TestAStageDependsOnWhatItsTestsImport(t *testing.T) {
 	listSources(t, ".", sources)
 	listSources(t, "kubernetes", sources)
 	tested := map[string][]string{"test-kubernetes": {"kubernetes/test"}}
-	for _, stage := range strings.Fields("short-mounts short-rest race race-mounts sim upgrade-newest test-clients test-hadoop systemd old-kernels") {
+	for _, stage := range strings.Fields("short-mounts short-rest race race-mounts sim upgrade test-clients test-hadoop systemd old-kernels") {
 		for _, word := range strings.Fields(output(t, "make", "--dry-run", stage)) {
 			if _, ok := sources[path.Clean(word)]; ok && word[0] == '.' {
 				tested[stage] = append(tested[stage], path.Clean(word))

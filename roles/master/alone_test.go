@@ -175,6 +175,7 @@ func wantNames(t *testing.T, f *client.FS, p string, sync bool, want ...string) 
 // it opens.
 type gate struct {
 	ufs.UFS
+	ufs.Changer
 	op, name string
 	armed    atomic.Bool
 	reached  chan bool // a call is held
@@ -182,7 +183,7 @@ type gate struct {
 }
 
 func newGate(u ufs.UFS, op, name string) *gate {
-	return &gate{UFS: u, op: op, name: name, reached: make(chan bool, 100), open: make(chan bool)}
+	return &gate{UFS: u, Changer: u.(ufs.Changer), op: op, name: name, reached: make(chan bool, 100), open: make(chan bool)}
 }
 
 func (g *gate) hold(op, name string) {
@@ -198,22 +199,24 @@ func (g *gate) Stat(ctx context.Context, name string) (ufs.Info, error) {
 	return info, err
 }
 
-func (g *gate) Remove(ctx context.Context, name string) error {
-	err := g.UFS.Remove(ctx, name)
-	g.hold("remove", name)
-	return err
+func (g *gate) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
+	errs := g.Changer.RemoveFiles(ctx, files)
+	for _, f := range files {
+		g.hold("remove", f.Name)
+	}
+	return errs
 }
 
-func (g *gate) Mkdir(ctx context.Context, name string, mode fs.FileMode) error {
-	err := g.UFS.Mkdir(ctx, name, mode)
+func (g *gate) PutDir(ctx context.Context, name string, mode fs.FileMode) error {
+	err := g.Changer.PutDir(ctx, name, mode)
 	g.hold("mkdir", name)
 	return err
 }
 
-func (g *gate) Rename(ctx context.Context, from, to string) error {
-	err := g.UFS.Rename(ctx, from, to)
-	g.hold("rename", from)
-	return err
+func (g *gate) MoveFile(ctx context.Context, from, to ufs.Object) (ufs.Info, error) {
+	info, err := g.Changer.MoveFile(ctx, from, to)
+	g.hold("rename", from.Name)
+	return info, err
 }
 
 // outage is an error of a source that is out of reach.

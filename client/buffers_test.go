@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -35,7 +36,7 @@ func (p *poisoned) Put(buf *[]byte) {
 // between: nobody reads from a buffer that went back to the pool.
 func TestNoBufferIsReadAfterItsTime(t *testing.T) {
 	for _, size := range []int{1500, 100_000, 1 << 20} {
-		t.Run(fmt.Sprint(size), func(t *testing.T) {
+		simulate(t, fmt.Sprint(size), func(t *testing.T) {
 			p := newPlay(t, 1, 1)
 			p.lead(0)
 			f := p.client(func(c *Config) { c.ReadAhead = 4 << 20 })
@@ -84,7 +85,9 @@ func TestNoBufferIsReadAfterItsTime(t *testing.T) {
 }
 
 // A worker that ends early, or sends too much, fails no read as long as another has the bytes; what came of it is kept.
-func TestStreamsOfWrongLength(t *testing.T) {
+func TestStreamsOfWrongLength(t *testing.T) { synctest.Test(t, testStreamsOfWrongLength) }
+
+func testStreamsOfWrongLength(t *testing.T) {
 	p := newPlay(t, 1, 2)
 	p.lead(0)
 	f := p.client()

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/wire"
@@ -27,6 +28,12 @@ type play struct {
 	masters []*actor
 	workers []*prompter
 	stops   []func()
+}
+
+// simulate runs a subtest in simulated time. The client has many timeouts of a second or less, which a busy machine can exceed.
+func simulate(t *testing.T, name string, test func(*testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
 func newPlay(t testing.TB, masters, workers int) *play {

@@ -6,12 +6,15 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/wire/pb"
 )
 
 // What a worker says about the source is final: no other is asked.
-func TestFinalAnswers(t *testing.T) {
+func TestFinalAnswers(t *testing.T) { synctest.Test(t, testFinalAnswers) }
+
+func testFinalAnswers(t *testing.T) {
 	for errno, isFinal := range map[syscall.Errno]bool{
 		syscall.EIO: true, syscall.ESTALE: true, syscall.EACCES: true, syscall.ENOENT: true, syscall.ERANGE: true, syscall.EINVAL: true,
 		syscall.EAGAIN: false, syscall.ETIMEDOUT: false, syscall.ENOSPC: false, syscall.ECANCELED: false,
@@ -37,7 +40,9 @@ func TestFinalAnswers(t *testing.T) {
 }
 
 // A worker knows a file that was deleted by its id alone: the reader is told which one it is.
-func TestAnswerNamesFile(t *testing.T) {
+func TestAnswerNamesFile(t *testing.T) { synctest.Test(t, testAnswerNamesFile) }
+
+func testAnswerNamesFile(t *testing.T) {
 	p := newPlay(t, 1, 1)
 	p.lead(0)
 	f := p.client()

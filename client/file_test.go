@@ -37,7 +37,9 @@ func mustRead(t *testing.T, x *File, data []byte, off, n int64) {
 }
 
 // Reads of all kinds give the bytes of the file.
-func TestReadAt(t *testing.T) {
+func TestReadAt(t *testing.T) { synctest.Test(t, testReadAt) }
+
+func testReadAt(t *testing.T) {
 	p := newPlay(t, 1, 2)
 	p.lead(0)
 	for _, ahead := range []int64{0, -1} {
@@ -68,7 +70,9 @@ func TestReadAt(t *testing.T) {
 }
 
 // Several threads on one handle, and several handles.
-func TestManyReaders(t *testing.T) {
+func TestManyReaders(t *testing.T) { synctest.Test(t, testManyReaders) }
+
+func testManyReaders(t *testing.T) {
 	p := newPlay(t, 1, 2)
 	p.lead(0)
 	f := p.client()
@@ -93,7 +97,9 @@ func TestManyReaders(t *testing.T) {
 }
 
 // What a worker is asked for: reads here and there cost what they ask for, and so does a range that is announced.
-func TestWhatIsAsked(t *testing.T) {
+func TestWhatIsAsked(t *testing.T) { synctest.Test(t, testWhatIsAsked) }
+
+func testWhatIsAsked(t *testing.T) {
 	p := newPlay(t, 1, 1)
 	p.lead(0)
 	data, x := p.file(p.client(), 64<<20)
@@ -168,7 +174,7 @@ func TestNextWorker(t *testing.T) {
 			}
 		}},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		simulate(t, c.name, func(t *testing.T) {
 			p := newPlay(t, 1, 2)
 			p.lead(0)
 			data, x := p.file(p.client(func(c *Config) { c.StreamTimeout = time.Second }), 8<<20)
@@ -204,7 +210,9 @@ func TestSlowWorker(t *testing.T) {
 }
 
 // Workers that are gone, that say too much, and no worker at all.
-func TestNoWorker(t *testing.T) {
+func TestNoWorker(t *testing.T) { synctest.Test(t, testNoWorker) }
+
+func testNoWorker(t *testing.T) {
 	p := newPlay(t, 1, 1)
 	p.lead(0)
 	_, x := p.file(p.client(func(c *Config) { c.ReadRetryFor = 50 * time.Millisecond }), 1<<20)
@@ -233,7 +241,9 @@ func TestNoWorker(t *testing.T) {
 }
 
 // A page that failed is asked for anew by the next read.
-func TestPageFails(t *testing.T) {
+func TestPageFails(t *testing.T) { synctest.Test(t, testPageFails) }
+
+func testPageFails(t *testing.T) {
 	p := newPlay(t, 1, 1)
 	p.lead(0)
 	data, x := p.file(p.client(), 8<<20)
@@ -253,7 +263,9 @@ func TestPageFails(t *testing.T) {
 }
 
 // When a version is gone, the masters are made to look again: once for a handle, in the background.
-func TestStaleVersion(t *testing.T) {
+func TestStaleVersion(t *testing.T) { synctest.Test(t, testStaleVersion) }
+
+func testStaleVersion(t *testing.T) {
 	p := newPlay(t, 1, 1)
 	p.lead(0)
 	_, x := p.file(p.client(), 1<<20)
@@ -279,7 +291,9 @@ func TestStaleVersion(t *testing.T) {
 }
 
 // Close ends reads that run, on pages and direct, and those that follow.
-func TestCloseDuringReads(t *testing.T) {
+func TestCloseDuringReads(t *testing.T) { synctest.Test(t, testCloseDuringReads) }
+
+func testCloseDuringReads(t *testing.T) {
 	p := newPlay(t, 1, 1)
 	p.lead(0)
 	_, x := p.file(p.client(), 8<<20)
@@ -316,7 +330,9 @@ func TestCloseDuringReads(t *testing.T) {
 }
 
 // Loading asks the workers for every piece, tells progress, and passes over those that fail.
-func TestLoad(t *testing.T) {
+func TestLoad(t *testing.T) { synctest.Test(t, testLoad) }
+
+func testLoad(t *testing.T) {
 	p := newPlay(t, 1, 2)
 	p.lead(0)
 	f := p.client()
@@ -355,7 +371,9 @@ func TestLoad(t *testing.T) {
 }
 
 // Whom a read asks, in order.
-func TestCandidates(t *testing.T) {
+func TestCandidates(t *testing.T) { synctest.Test(t, testCandidates) }
+
+func testCandidates(t *testing.T) {
 	p := newPlay(t, 1, 3)
 	p.lead(0)
 	f := p.client(func(c *Config) { c.Host = "w2" })
@@ -396,7 +414,9 @@ func TestCandidates(t *testing.T) {
 }
 
 // A worker that has no room says so. No other is asked then: what it holds would not be looked for there.
-func TestLoadWithoutRoom(t *testing.T) {
+func TestLoadWithoutRoom(t *testing.T) { synctest.Test(t, testLoadWithoutRoom) }
+
+func testLoadWithoutRoom(t *testing.T) {
 	p := newPlay(t, 1, 2)
 	f := p.client()
 	_, x := p.file(f, 1<<20)

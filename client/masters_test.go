@@ -24,7 +24,9 @@ import (
 )
 
 // The leader is looked for in the order of the configuration, found by a hint, and asked first from then on.
-func TestLeaderDiscovery(t *testing.T) {
+func TestLeaderDiscovery(t *testing.T) { synctest.Test(t, testLeaderDiscovery) }
+
+func testLeaderDiscovery(t *testing.T) {
 	p := newPlay(t, 3, 0)
 	p.lead(2)
 	f := p.client()
@@ -60,7 +62,9 @@ func TestLeaderDiscovery(t *testing.T) {
 }
 
 // A change that is tried again keeps its operation id; another change has another.
-func TestOneOperation(t *testing.T) {
+func TestOneOperation(t *testing.T) { synctest.Test(t, testOneOperation) }
+
+func testOneOperation(t *testing.T) {
 	p := newPlay(t, 2, 0)
 	p.lead(0)
 	f := p.client()
@@ -84,7 +88,9 @@ func TestOneOperation(t *testing.T) {
 }
 
 // What a leader answers is final, whatever it is.
-func TestAnswerIsFinal(t *testing.T) {
+func TestAnswerIsFinal(t *testing.T) { synctest.Test(t, testAnswerIsFinal) }
+
+func testAnswerIsFinal(t *testing.T) {
 	p := newPlay(t, 2, 0)
 	p.lead(0)
 	f := p.client()
@@ -232,7 +238,9 @@ func TestLeaderlessMasterIsNotBelieved(t *testing.T) {
 }
 
 // A call ends with its context, and with the client.
-func TestCallEnds(t *testing.T) {
+func TestCallEnds(t *testing.T) { synctest.Test(t, testCallEnds) }
+
+func testCallEnds(t *testing.T) {
 	p := newPlay(t, 2, 0) // none leads
 	f := p.client(func(c *Config) { c.RetryFor = time.Hour })
 	for name, call := range map[string]func(context.Context) error{
@@ -277,7 +285,9 @@ func TestCallEnds(t *testing.T) {
 }
 
 // A listing whose master dies in the middle goes on at the next, each name once.
-func TestListGoesOn(t *testing.T) {
+func TestListGoesOn(t *testing.T) { synctest.Test(t, testListGoesOn) }
+
+func testListGoesOn(t *testing.T) {
 	p := newPlay(t, 2, 0)
 	p.lead(0)
 	f := p.client()
@@ -313,7 +323,9 @@ func TestListGoesOn(t *testing.T) {
 }
 
 // What was listed before a master died, and has changed since, makes no listing with what comes then.
-func TestListDoesNotMix(t *testing.T) {
+func TestListDoesNotMix(t *testing.T) { synctest.Test(t, testListDoesNotMix) }
+
+func testListDoesNotMix(t *testing.T) {
 	for what, story := range map[string]struct {
 		before, after []*pb.FileInfo // in place of the first entry
 		fails         bool
@@ -400,6 +412,10 @@ func (c lateContext) Deadline() (time.Time, bool) { return c.deadline, true }
 
 // A call that ends during an attempt still says what it has waited for.
 func TestTimeoutKeepsTheReasonOfEarlierAttempts(t *testing.T) {
+	synctest.Test(t, testTimeoutKeepsTheReasonOfEarlierAttempts)
+}
+
+func testTimeoutKeepsTheReasonOfEarlierAttempts(t *testing.T) {
 	f := newPlay(t, 1, 0).client()
 	ended, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()

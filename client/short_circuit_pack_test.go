@@ -9,6 +9,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/internal/pack"
@@ -33,9 +34,9 @@ type packLender struct {
 	}
 }
 
-func newPackLender(t *testing.T) *packLender {
-	l := &packLender{}
-	l.play, l.lender, l.data, l.x = lentFile(t, 100<<10)
+func newPackLender(t *testing.T, socket *lender) *packLender {
+	l := &packLender{lender: socket}
+	l.play, l.data, l.x = lentFile(t, socket, 100<<10)
 	id, header := l.x.info.ID, pack.Header{Salt: 5}
 	l.records = l.file(t, "records", header.Encode())
 	w, err := os.OpenFile(l.records.Name(), os.O_WRONLY, 0)
@@ -87,8 +88,10 @@ func (l *packLender) borrowed() []*borrowedPack {
 	return l.x.fs.packs.list()
 }
 
-func TestReadsFromAPack(t *testing.T) {
-	l := newPackLender(t)
+func TestReadsFromAPack(t *testing.T) { withLender(t, testReadsFromAPack) }
+
+func testReadsFromAPack(t *testing.T, socket *lender) {
+	l := newPackLender(t, socket)
 	const opens = 100
 	for range opens {
 		l.read(t)
@@ -116,15 +119,19 @@ func TestReadsFromAPack(t *testing.T) {
 	}
 }
 
-func TestTheLastUsesAreToldAtClose(t *testing.T) {
-	l := newPackLender(t)
+func TestTheLastUsesAreToldAtClose(t *testing.T) { withLender(t, testTheLastUsesAreToldAtClose) }
+
+func testTheLastUsesAreToldAtClose(t *testing.T, socket *lender) {
+	l := newPackLender(t, socket)
 	l.read(t)
 	l.read(t)
 	l.x.fs.Close()
 	wait.Until(t, "the use is reported", func() bool { return len(l.play.workers[0].uses()) == 1 })
 }
 
-func TestUsesAreReportedInParts(t *testing.T) {
+func TestUsesAreReportedInParts(t *testing.T) { synctest.Test(t, testUsesAreReportedInParts) }
+
+func testUsesAreReportedInParts(t *testing.T) {
 	p := newPlay(t, 1, 1)
 	f, to := p.client(), useTarget{worker: "w0:9203"}
 	f.uses.files = map[useTarget][]int64{} // no report is scheduled
@@ -156,21 +163,27 @@ func TestABadPackIsNotRead(t *testing.T) {
 		"refused":      func(l *packLender) error { l.told.Lock(); defer l.told.Unlock(); l.told.gone = true; return nil },
 	} {
 		t.Run(what, func(t *testing.T) {
-			l := newPackLender(t)
-			if err := damage(l); err != nil {
-				t.Fatal(err)
-			}
-			l.read(t)
-			if _, own := l.counts(); own != 1 {
-				t.Errorf("%d requests for a file of its own", own)
-			}
+			withLender(t, func(t *testing.T, socket *lender) {
+				l := newPackLender(t, socket)
+				if err := damage(l); err != nil {
+					t.Fatal(err)
+				}
+				l.read(t)
+				if _, own := l.counts(); own != 1 {
+					t.Errorf("%d requests for a file of its own", own)
+				}
+			})
 		})
 	}
 }
 
 // The ids in a pack mean something only while its worker is of our cluster.
 func TestAPackIsReadOnlyWhileTheWorkerConfirmsIt(t *testing.T) {
-	l := newPackLender(t)
+	withLender(t, testAPackIsReadOnlyWhileTheWorkerConfirmsIt)
+}
+
+func testAPackIsReadOnlyWhileTheWorkerConfirmsIt(t *testing.T, socket *lender) {
+	l := newPackLender(t, socket)
 	l.read(t)
 	b := l.borrowed()[0]
 	l.told.Lock() // no report is answered

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/test/wait"
 	"goosefs/wire"
@@ -58,6 +59,13 @@ func newLender(t *testing.T) *lender {
 		}
 	})
 	return l
+}
+
+// withLender runs a test in simulated time. The lender is outside the bubble, so the clock stands still while the client waits on its socket.
+func withLender(t *testing.T, test func(*testing.T, *lender)) {
+	t.Helper()
+	l := newLender(t)
+	synctest.Test(t, func(t *testing.T) { test(t, l) })
 }
 
 func (l *lender) serve(over context.Context, conn *net.UnixConn) {
@@ -111,14 +119,13 @@ func (l *lender) file(t *testing.T, name string, data []byte) *os.File {
 }
 
 // lentFile is a file of which a worker on this host lends what it has.
-func lentFile(t *testing.T, size int64) (p *play, l *lender, data []byte, x *File) {
+func lentFile(t *testing.T, l *lender, size int64) (p *play, data []byte, x *File) {
 	p = newPlay(t, 1, 1)
 	p.lead(0)
 	f := p.client()
-	l = newLender(t)
 	data, x = p.file(f, size)
 	x.info.Blocks[0].Locations[0].Socket = l.path
-	return p, l, data, x
+	return p, data, x
 }
 
 func wantRead(t *testing.T, x *File, data []byte, off, n int64) {
@@ -130,8 +137,10 @@ func wantRead(t *testing.T, x *File, data []byte, off, n int64) {
 }
 
 // What is ready is read without a question, and no stream is opened.
-func TestReadsWhatIsLent(t *testing.T) {
-	p, l, data, x := lentFile(t, 6<<20)
+func TestReadsWhatIsLent(t *testing.T) { withLender(t, testReadsWhatIsLent) }
+
+func testReadsWhatIsLent(t *testing.T, l *lender) {
+	p, data, x := lentFile(t, l, 6<<20)
 	file := l.file(t, "one", data)
 	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 		reply := &clusterpb.HandoutReply{Ready: min(1<<20, 6<<20-req.GetOffset()), Lent: 7, Here: req.GetLent() != 7}
@@ -173,26 +182,32 @@ func TestStreamsWhereNothingIsLent(t *testing.T) {
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
-			p, l, data, x := lentFile(t, 2<<20)
-			l.says(func(*clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) { return answer(t, l, data) })
-			wantRead(t, x, data, 0, 4096)
-			wantRead(t, x, data, 1<<20, 4096)
-			if len(l.did()) != 1 || len(p.workers[0].did()) == 0 {
-				t.Errorf("asked %v, streams %v", l.did(), p.workers[0].did())
-			}
+			withLender(t, func(t *testing.T, l *lender) {
+				p, data, x := lentFile(t, l, 2<<20)
+				l.says(func(*clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) { return answer(t, l, data) })
+				wantRead(t, x, data, 0, 4096)
+				wantRead(t, x, data, 1<<20, 4096)
+				if len(l.did()) != 1 || len(p.workers[0].did()) == 0 {
+					t.Errorf("asked %v, streams %v", l.did(), p.workers[0].did())
+				}
+			})
 		})
 	}
-	p, l, data, x := lentFile(t, 2<<20)
-	x.info.Blocks[0].Locations[0].Socket = l.path + "-of-another-host"
-	wantRead(t, x, data, 0, 2<<20)
-	if len(p.workers[0].did()) == 0 {
-		t.Error("who gave the bytes?")
-	}
+	withLender(t, func(t *testing.T, l *lender) {
+		p, data, x := lentFile(t, l, 2<<20)
+		x.info.Blocks[0].Locations[0].Socket = l.path + "-of-another-host"
+		wantRead(t, x, data, 0, 2<<20)
+		if len(p.workers[0].did()) == 0 {
+			t.Error("who gave the bytes?")
+		}
+	})
 }
 
 // A cache file that gets shorter under the reader costs it nothing but the descriptor.
-func TestALentFileIsCutOff(t *testing.T) {
-	p, l, data, x := lentFile(t, 2<<20)
+func TestALentFileIsCutOff(t *testing.T) { withLender(t, testALentFileIsCutOff) }
+
+func testALentFileIsCutOff(t *testing.T, l *lender) {
+	p, data, x := lentFile(t, l, 2<<20)
 	file := l.file(t, "one", data)
 	l.says(func(*clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 		return &clusterpb.HandoutReply{Here: true, Ready: 2 << 20, Lent: 1}, file
@@ -208,8 +223,10 @@ func TestALentFileIsCutOff(t *testing.T) {
 }
 
 // The worker dropped the file and lends another one: both are right, and the first is closed.
-func TestTheNextLentFile(t *testing.T) {
-	_, l, data, x := lentFile(t, 2<<20)
+func TestTheNextLentFile(t *testing.T) { withLender(t, testTheNextLentFile) }
+
+func testTheNextLentFile(t *testing.T, l *lender) {
+	_, data, x := lentFile(t, l, 2<<20)
 	one, two := l.file(t, "one", append(bytes.Clone(data[:1<<20]), make([]byte, 1<<20)...)), l.file(t, "two", append(make([]byte, 1<<20), data[1<<20:]...))
 	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 		if req.GetOffset() < 1<<20 {
@@ -231,7 +248,8 @@ func TestTheNextLentFile(t *testing.T) {
 
 // Close gives descriptors back, also while somebody reads, and a silent worker holds no reader for ever.
 func TestCloseGivesBack(t *testing.T) {
-	_, l, data, x := lentFile(t, 4<<20)
+	l := newLender(t) // in real time, in which the test can poll while others read
+	_, data, x := lentFile(t, l, 4<<20)
 	file := l.file(t, "one", data)
 	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 		return &clusterpb.HandoutReply{Here: req.GetLent() == 0, Ready: 4<<20 - req.GetOffset(), Lent: 1}, map[bool]*os.File{true: file}[req.GetLent() == 0]
@@ -295,8 +313,10 @@ func TestExtents(t *testing.T) {
 }
 
 // A miss goes to a stream at once, and the worker's disk is tried again for the next read.
-func TestMissesAreStreamed(t *testing.T) {
-	p, l, data, x := lentFile(t, 2<<20)
+func TestMissesAreStreamed(t *testing.T) { withLender(t, testMissesAreStreamed) }
+
+func testMissesAreStreamed(t *testing.T, l *lender) {
+	p, data, x := lentFile(t, l, 2<<20)
 	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 		return &clusterpb.HandoutReply{Partial: req.GetCachedOnly()}, nil
 	})
@@ -308,8 +328,10 @@ func TestMissesAreStreamed(t *testing.T) {
 }
 
 // A worker closes connections that are idle for long, and all of them when it ends. That costs nobody a stream.
-func TestTheWorkerHungUp(t *testing.T) {
-	p, l, data, x := lentFile(t, 2<<20)
+func TestTheWorkerHungUp(t *testing.T) { withLender(t, testTheWorkerHungUp) }
+
+func testTheWorkerHungUp(t *testing.T, l *lender) {
+	p, data, x := lentFile(t, l, 2<<20)
 	l.once = true
 	file := l.file(t, "one", data)
 	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
@@ -325,33 +347,37 @@ func TestTheWorkerHungUp(t *testing.T) {
 
 // Several ask at the same time: what all were told is known, in one descriptor.
 func TestManyAskAtOnce(t *testing.T) {
-	p, l, data, x := lentFile(t, 2<<20)
-	file := l.file(t, "one", data)
-	var all sync.WaitGroup
+	var all sync.WaitGroup // of the lender, so outside the bubble
 	all.Add(4)
-	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
-		if len(l.did()) <= 4 {
-			all.Done()
-			all.Wait()
+	withLender(t, func(t *testing.T, l *lender) {
+		p, data, x := lentFile(t, l, 2<<20)
+		file := l.file(t, "one", data)
+		l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
+			if len(l.did()) <= 4 {
+				all.Done()
+				all.Wait()
+			}
+			return &clusterpb.HandoutReply{Here: true, Ready: 4096, Lent: 1}, file
+		})
+		var readers sync.WaitGroup
+		for i := range int64(4) {
+			readers.Go(func() { wantRead(t, x, data, i*100_000, 4096) })
 		}
-		return &clusterpb.HandoutReply{Here: true, Ready: 4096, Lent: 1}, file
+		readers.Wait()
+		for i := range int64(4) {
+			wantRead(t, x, data, i*100_000, 4096)
+		}
+		if asked, reads := l.did(), p.workers[0].did(); len(asked) != 4 || len(reads) != 0 {
+			t.Errorf("asked %v, streams %v", asked, reads)
+		}
 	})
-	var readers sync.WaitGroup
-	for i := range int64(4) {
-		readers.Go(func() { wantRead(t, x, data, i*100_000, 4096) })
-	}
-	readers.Wait()
-	for i := range int64(4) {
-		wantRead(t, x, data, i*100_000, 4096)
-	}
-	if asked, reads := l.did(), p.workers[0].did(); len(asked) != 4 || len(reads) != 0 {
-		t.Errorf("asked %v, streams %v", asked, reads)
-	}
 }
 
 // A descriptor shows whatever is on the disk. Bytes that are written again must not come from there.
-func TestACheckedFileBorrowsNothing(t *testing.T) {
-	_, l, data, plain := lentFile(t, 1000)
+func TestACheckedFileBorrowsNothing(t *testing.T) { withLender(t, testACheckedFileBorrowsNothing) }
+
+func testACheckedFileBorrowsNothing(t *testing.T, l *lender) {
+	_, data, plain := lentFile(t, l, 1000)
 	rotten := l.file(t, "rotten", make([]byte, len(data)))
 	l.says(func(*clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 		return &clusterpb.HandoutReply{Here: true, Ready: int64(len(data)), Lent: 1}, rotten

@@ -60,7 +60,9 @@ func ask(ctx context.Context, f *FS, n int) []error {
 }
 
 // Callers that come while messages are under way share the next. What that cannot tell is asked for alone.
-func TestStatsShareMessages(t *testing.T) {
+func TestStatsShareMessages(t *testing.T) { synctest.Test(t, testStatsShareMessages) }
+
+func testStatsShareMessages(t *testing.T) {
 	p := newPlay(t, 1, 0)
 	p.lead(0)
 	f := p.client()
@@ -95,6 +97,10 @@ func TestStatsShareMessages(t *testing.T) {
 }
 
 func TestKnownPathsDoNotWaitForASource(t *testing.T) {
+	synctest.Test(t, testKnownPathsDoNotWaitForASource)
+}
+
+func testKnownPathsDoNotWaitForASource(t *testing.T) {
 	p := newPlay(t, 1, 0)
 	p.lead(0)
 	f := p.client()
@@ -136,7 +142,7 @@ func TestStatsWithoutABatch(t *testing.T) {
 			return nil
 		},
 	} {
-		t.Run(what, func(t *testing.T) {
+		simulate(t, what, func(t *testing.T) {
 			p := newPlay(t, 1, 0)
 			p.lead(0)
 			f := p.client()
@@ -198,7 +204,9 @@ func TestSilentMasterIsAvoided(t *testing.T) {
 }
 
 // Who waits for a shared message can leave, by himself or with the client.
-func TestStatsEnd(t *testing.T) {
+func TestStatsEnd(t *testing.T) { synctest.Test(t, testStatsEnd) }
+
+func testStatsEnd(t *testing.T) {
 	p := newPlay(t, 1, 0)
 	p.lead(0)
 	f := p.client()

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -12,7 +13,9 @@ import (
 )
 
 // Each change says which client it comes from, and which write type that wishes.
-func TestChangesCarryTheWish(t *testing.T) {
+func TestChangesCarryTheWish(t *testing.T) { synctest.Test(t, testChangesCarryTheWish) }
+
+func testChangesCarryTheWish(t *testing.T) {
 	type heard struct {
 		client string
 		wish   wire.WriteWish

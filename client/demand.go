@@ -9,8 +9,6 @@ import (
 
 // Holder is an [Observer] that holds changes back. Other clients wait for its methods.
 type Holder interface {
-	// Announce returns when the masters have heard of all new files. Only leaders up to release 0.6 demand that.
-	Announce(ctx context.Context)
 	// Yield returns when the changes that a demand means are published, unless it declines a timed one.
 	Yield(ctx context.Context, d Demand) (declined bool)
 }
@@ -37,11 +35,7 @@ func demandOf(d *clusterpb.Demand) Demand {
 // meet carries out a demand, and answers the leader.
 func (c *sessionStream) meet(ctx context.Context, d *clusterpb.Demand) {
 	r := &clusterpb.SessionReport{Met: d.GetId()}
-	switch h, holds := c.observer.(Holder); {
-	case !holds:
-	case d.GetFile() == 0:
-		h.Announce(ctx)
-	default:
+	if h, holds := c.observer.(Holder); holds {
 		r.Declined = h.Yield(ctx, demandOf(d))
 	}
 	c.send(r, false)

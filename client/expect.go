@@ -11,7 +11,7 @@ import (
 const ErrMoved = syscall.EREMCHG
 
 // Expect ties the calls under the context to the file or directory with a number, which was at a path. If it has been moved, a change
-// fails with [ErrMoved], and so does a call that finds nothing. Older masters go by the path alone.
+// fails with [ErrMoved], and so does a call that finds nothing.
 func Expect(ctx context.Context, path string, number int64) context.Context {
 	return wire.Expect(ctx, wire.Expected{Path: path, Number: number})
 }

@@ -45,7 +45,7 @@ type FeedChange struct {
 // happens to a caller that reads too slowly.
 func (f *FS) Feed(ctx context.Context, path string, o FeedOptions) iter.Seq2[FeedBatch, error] {
 	return func(yield func(FeedBatch, error) bool) {
-		for cursor := o.Cursor; ; sleep(ctx, watchPause) {
+		for cursor := o.Cursor; ; sleep(ctx, reconnectPause) {
 			req := &clusterpb.FeedRequest{Path: path, Cursor: cursor, Cached: o.Cached}
 			s, err := callLeader(ctx, f, "watch", path, func(ctx context.Context, conn *grpc.ClientConn) (*feedStream, error) {
 				return openFeed(ctx, conn, req)

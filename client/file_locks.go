@@ -20,7 +20,7 @@ type LockReply struct {
 	File     LockedFile
 	Conflict *filelock.Lock // somebody has this one
 	Starting bool           // the masters do not know yet who has which lock: ask again
-	// Fence: what others changed before the lock was taken is known when [FS.Watch] has told of this path; empty: it is known.
+	// Fence: what others changed before the lock was taken is known when the [Session] has told of this path; empty: it is known.
 	Fence string
 }
 

@@ -252,7 +252,7 @@ func testCallEnds(t *testing.T) {
 			}
 			return last
 		},
-		"watch": func(ctx context.Context) error { return f.Watch(ctx, func([]string, bool) {}) },
+		"session": f.NewSession(1, nil).Run,
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(20*time.Millisecond, cancel)

@@ -24,7 +24,7 @@ func (f *FS) Mkdir(ctx context.Context, path string, o MkdirOptions) error {
 }
 
 // NewDirectory is Mkdir of one directory that must not exist, and tells what was made. The Info is zero if the masters do not say.
-// The caller of [FS.Watch] need not hear of it, if there is only one.
+// The [Session] need not hear of it, if there is only one.
 func (f *FS) NewDirectory(ctx context.Context, path string, mode uint32) (Info, error) {
 	req := f.mkdirRequest(path, MkdirOptions{Mode: mode})
 	reply, err := callLeader(f.changing(f.quietly(ctx)), f, "mkdir", path, func(ctx context.Context, conn *grpc.ClientConn) (*pb.GetStatusPResponse, error) {
@@ -56,7 +56,7 @@ func (f *FS) mkdirRequest(path string, o MkdirOptions) *pb.CreateDirectoryPReque
 	}}
 }
 
-// quietly is the context of a change that the caller of [FS.Watch] makes itself.
+// quietly is the context of a change that the mount of a [Session] makes itself.
 func (f *FS) quietly(ctx context.Context) context.Context {
 	if f.watches.Load() != 1 {
 		return ctx

@@ -59,7 +59,7 @@ type Patched struct {
 	Unstored   error // why the under file system has not got the file, if its write type waits for that
 }
 
-// Patch changes a part of a file. The caller of [FS.Watch] does not hear of it, if there is only one.
+// Patch changes a part of a file. The [Session] does not hear of it, if there is only one.
 //
 // ENOENT says that the file is gone, EIDRM that it is only kept for those who have it open. EAGAIN says that the id is used, E2BIG to write
 // the bytes to workers, ENODATA to write the file's bytes anew first, by a patch that is Same. Older clusters answer

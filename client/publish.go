@@ -91,10 +91,9 @@ type Publication struct {
 
 	Directory    int64  // id of the directory of a new file, which gets it wherever it is by now; 0: not known
 	Owner, Group string // of a new file, if this client is a superuser; its own by default
-	Claim        string // id of the claim under which a mount of an earlier release has made the file
 
 	Unfinished bool // another version follows soon: the under file system can wait for it
-	Quiet      bool // the caller of [FS.Watch] need not hear of it, if there is only one
+	Quiet      bool // the [Session] need not hear of it, if there is only one
 
 	Withholding Withholding // of a new file, or of one that replaces itself
 }
@@ -108,7 +107,7 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	req := &clusterpb.PublishRequest{
 		Path: p.Path, Operation: randomID(), Id: p.Written.ID, Length: p.Written.Length, Over: clusterpb.PublishRequest_Over(p.Over),
 		Replaces: p.Replaces, Mode: p.Mode, WriteType: int32(cmp.Or(f.cfg.Writes, p.Default)), Unfinished: p.Unfinished, Content: p.Content,
-		Claim: p.Claim, Directory: p.Directory, Owner: p.Owner, Group: p.Group, Quiet: p.Quiet && f.watches.Load() == 1, Withholding: uint32(p.Withholding),
+		Directory: p.Directory, Owner: p.Owner, Group: p.Group, Quiet: p.Quiet && f.watches.Load() == 1, Withholding: uint32(p.Withholding),
 	}
 	if !p.Modified.IsZero() {
 		req.ModifiedMs, req.ModifiedNanos = p.Modified.UnixMilli(), nanos(p.Modified)

@@ -23,7 +23,7 @@ func (f *FS) Replace(ctx context.Context, src, dst string) error {
 }
 
 // RenameFile is Rename, or Replace, of what is not a directory, and tells what has the new name. The Info is zero if the masters do not
-// say. The caller of [FS.Watch] need not hear of it, if there is only one.
+// say. The [Session] need not hear of it, if there is only one.
 func (f *FS) RenameFile(ctx context.Context, src, dst string, replace bool) (info Info, err error) {
 	err = f.renameBy(f.quietly(ctx), src, dst, replace, func(ctx context.Context, conn *grpc.ClientConn, req *pb.RenamePRequest) error {
 		reply, err := clusterpb.NewWritesClient(conn).RenameFile(ctx, req)

@@ -14,14 +14,16 @@ import (
 
 // Observer is what a [Session] notifies of changes.
 type Observer interface {
-	// Changed is called as [FS.Watch] calls its function. files are the numbers of files and directories that changed. It must not wait.
+	// Changed is called from one goroutine with the paths that have changed, and the numbers of such files and directories. A directory stands
+	// for what is in it too, unless it directly follows one of its entries. Any call without lost says that the stream is up. lost says that it
+	// has broken, so that anything may have changed. It must not wait.
 	Changed(paths []string, files []int64, lost bool)
 	// Settle returns when nothing is shown any more of what Changed has named so far. Other clients wait for that.
 	Settle(ctx context.Context)
 }
 
-// Session is [FS.Watch] for a mount. The masters answer a change only when the mount has taken note of it, or its lease has ended. And they
-// keep the bytes of the files that it says are open. With older masters it is only a Watch.
+// Session tells a mount of the changes that it has subscribed to. The masters answer a change only when the mount has taken note of it, or its
+// lease has ended. And they keep the bytes of the files that it says are open.
 type Session struct {
 	fs       *FS
 	id       uint64
@@ -31,8 +33,6 @@ type Session struct {
 
 	leased   atomic.Int64 // until when, as a duration since began
 	unbroken atomic.Int64 // since when the lease has had no gap, likewise
-	older    atomic.Bool  // the leader knows no sessions
-	retains  atomic.Bool
 
 	mu          sync.Mutex
 	open        map[int64]int  // how often, by number
@@ -43,7 +43,7 @@ type Session struct {
 	current     *sessionStream // nil: there is none
 
 	// See subscriptions.go and session_writers.go. The leader has confirmed these on the current stream, or gets them in the first report.
-	interest    *Interest // nil: everything concerns the mount. It does not change once the session runs
+	interest    Interest // it does not change once the session runs
 	subscribed  coherence.Set
 	writing     map[int64]time.Time // when each file was last seen open, by number
 	created     []int64             // of those, the ones that only their create has registered
@@ -60,26 +60,20 @@ func (f *FS) NewSession(id uint64, o Observer) *Session {
 	return s
 }
 
-// Leased reports whether the masters still wait for this mount before they answer a change. Older ones never do: then it is always true.
+// Leased reports whether the masters still wait for this mount before they answer a change.
 func (s *Session) Leased() bool {
-	return s.older.Load() || time.Since(s.began) < time.Duration(s.leased.Load())
+	return time.Since(s.began) < time.Duration(s.leased.Load())
 }
 
 // LeasedSince reports whether [Session.Leased] has been true all the time since a moment.
 func (s *Session) LeasedSince(t time.Time) bool {
-	return s.older.Load() || s.Leased() && t.Sub(s.began) >= time.Duration(s.unbroken.Load())
+	return s.Leased() && t.Sub(s.began) >= time.Duration(s.unbroken.Load())
 }
 
 // LeasedWithin reports whether the mount has had a lease at most so long ago. A new session counts as having had one at its start.
 func (s *Session) LeasedWithin(d time.Duration) bool {
 	return time.Since(s.began) < time.Duration(s.leased.Load())+d
 }
-
-// Older reports whether the leader is of a version without sessions.
-func (s *Session) Older() bool { return s.older.Load() }
-
-// Retains reports whether the cluster keeps the bytes of open files.
-func (s *Session) Retains() bool { return s.retains.Load() }
 
 // deleteWait bounds the wait for a removal, which may itself wait for an under file system, as for the copy of a large file. An open that
 // has given up may lose its file.
@@ -182,7 +176,7 @@ func (s *Session) wakeOpensLocked() {
 func (s *Session) Sync(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, silentLeader)
 	defer stop()
-	for ; ctx.Err() == nil && !s.older.Load(); sleep(ctx, watchPause/4) {
+	for ; ctx.Err() == nil; sleep(ctx, reconnectPause/4) {
 		s.mu.Lock()
 		c := s.current
 		s.mu.Unlock()

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -19,24 +18,36 @@ const (
 	renewEvery   = time.Second
 	silentLeader = 5 * time.Second // without a notice, after which the leader is looked for again
 	goodbyeWait  = time.Second
+
+	reconnectPause = 200 * time.Millisecond
 )
 
 // Run keeps the session until ctx ends, and then ends it.
 func (s *Session) Run(ctx context.Context) error {
 	s.fs.watches.Add(1)
 	defer s.fs.watches.Add(-1)
-	return s.fs.keepWatching(ctx, func() { s.observer.Changed(nil, nil, true) }, func(leader string, up func()) error {
-		err := s.serve(ctx, leader, up)
-		if !errors.Is(wire.FromStatus("watch", "/", err), errors.ErrUnsupported) {
-			return err
+	up := true // so that the first failure is told
+	barred := false
+	for f := s.fs; ctx.Err() == nil; sleep(ctx, reconnectPause) {
+		leader, err := f.Leader(ctx)
+		if err == nil {
+			err = s.serve(ctx, leader, func() { up = true })
+			f.binding.Observe(f.passOverStray(err))
 		}
-		s.older.Store(true)
-		s.retains.Store(false)
-		return s.fs.watchLeader(ctx, leader, func(paths []string) {
-			up()
-			s.observer.Changed(paths, nil, false)
-		})
-	})
+		if ctx.Err() != nil {
+			break
+		}
+		was := barred
+		if barred = wire.CertificateRefused(err); barred && !was {
+			f.cfg.Log.Error("calls fail until there is a new certificate", "err", err)
+		}
+		if up {
+			f.cfg.Log.Debug("invalidation stream is down", "leader", leader, "err", err)
+			up = false
+			s.observer.Changed(nil, nil, true)
+		}
+	}
+	return ctx.Err()
 }
 
 // sessionStream is a session's connection to one leader.
@@ -51,9 +62,8 @@ type sessionStream struct {
 	renewals []renewal // that are not granted yet
 	asked    uint64    // the last of them
 
-	requests   map[uint64]chan bool // that are not confirmed yet; each gets [clusterpb.Confirmation.Missed], or is closed
-	requested  uint64               // the last of them
-	broadcasts bool                 // the leader is older, and sends everything to every mount
+	requests  map[uint64]chan bool // that are not confirmed yet; each gets [clusterpb.Confirmation.Missed], or is closed
+	requested uint64               // the last of them
 }
 
 type renewal struct {
@@ -62,7 +72,7 @@ type renewal struct {
 	granted chan struct{}
 }
 
-// serve runs one stream, and returns why it has ended.
+// serve runs one stream, and returns why it has ended. It calls up when the stream works.
 func (s *Session) serve(ctx context.Context, leader string, up func()) error {
 	ctx, err := s.fs.pin(ctx, "watch", "/")
 	if err != nil {
@@ -119,7 +129,8 @@ func (c *sessionStream) begin() {
 	c.mu.Lock()
 	clear(c.unreported)
 	r := &clusterpb.SessionReport{Session: c.id, Opened: slices.Collect(maps.Keys(c.open)), Renewal: c.askLocked().number}
-	r.Declares, r.Writing = c.interest != nil, slices.Collect(maps.Keys(c.writing))
+	r.Writing = slices.Collect(maps.Keys(c.writing))
+	r.Declares = true // or a leader of release 0.7 pushes every change
 	for sub := range c.subscribed.All() {
 		r.Subscribe = append(r.Subscribe, subscriptionMessage(sub))
 	}
@@ -140,10 +151,6 @@ func (c *sessionStream) end() {
 	c.current, c.deleting = nil, nil
 	c.dropped.Disconnect()
 	c.wakeOpensLocked()
-	c.dropRequestsLocked()
-}
-
-func (c *sessionStream) dropRequestsLocked() {
 	for _, reply := range c.requests {
 		close(reply)
 	}
@@ -154,7 +161,7 @@ func (c *sessionStream) dropRequestsLocked() {
 // there is no stream, so the caller has to put the same into the next first report. A stream whose leader does not answer is ended: its
 // lease would otherwise vouch for what the leader has not got.
 func (s *Session) requestLocked(ctx context.Context, r *clusterpb.SessionReport) (missed bool, err error) {
-	for c := s.current; c != nil && !c.broadcasts; c = s.current {
+	for c := s.current; c != nil; c = s.current {
 		c.requested++
 		report, reply := proto.CloneOf(r), make(chan bool, 1)
 		report.Request, c.requests[c.requested] = c.requested, reply
@@ -253,20 +260,18 @@ func (c *sessionStream) acknowledge(ctx context.Context, unsettled <-chan uint64
 // receive applies a notice. Pending deletes end, requests are confirmed and the lease goes on only after the observer has the changes
 // before them.
 func (c *sessionStream) receive(n *clusterpb.SessionNotice) {
-	c.older.Store(false)
-	c.retains.Store(n.GetRetains())
 	c.mu.Lock()
 	c.nameChanges = n.GetNameChanges() // before the observer trusts this stream: another leader counts differently
 	c.mu.Unlock()
 	c.observer.Changed(n.GetPaths(), n.GetFiles(), false)
 	c.dropped.End(n.GetEndedDrops())
 	for _, d := range n.GetUnderWay() {
-		if c.interest != nil && c.interest.UnderWay != nil {
+		if c.interest.UnderWay != nil {
 			c.interest.UnderWay(demandOf(d))
 		}
 	}
 	for _, tree := range n.GetRecalled() {
-		if c.interest != nil && c.interest.Recalled != nil {
+		if c.interest.Recalled != nil {
 			c.interest.Recalled(tree)
 		}
 	}
@@ -277,10 +282,6 @@ func (c *sessionStream) receive(n *clusterpb.SessionNotice) {
 			reply <- confirmed.GetMissed()
 			delete(c.requests, confirmed.GetRequest())
 		}
-	}
-	c.broadcasts = !n.GetConfirms()
-	if c.broadcasts {
-		c.dropRequestsLocked()
 	}
 	if len(c.deleting) > 0 {
 		c.wakeOpensLocked()

@@ -15,7 +15,7 @@ const writerLinger = 3 * time.Second
 func (s *Session) OpenForWriting(number int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, registered := s.writing[number]; registered || s.interest == nil {
+	if _, registered := s.writing[number]; registered {
 		return
 	}
 	_, _ = s.requestLocked(context.Background(), &clusterpb.SessionReport{Writing: []int64{number}}) // only a context can make it fail
@@ -27,10 +27,8 @@ func (s *Session) OpenForWriting(number int64) {
 func (s *Session) Created(number int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.interest != nil {
-		s.writing[number] = time.Now()
-	}
-	if s.interest != nil && s.current != nil {
+	s.writing[number] = time.Now()
+	if s.current != nil {
 		s.created = append(s.created, number)
 	}
 }

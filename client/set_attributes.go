@@ -15,7 +15,7 @@ type Attributes struct {
 
 	Modified, Accessed *time.Time
 
-	Quiet bool // the caller of [FS.Watch] need not hear of it, if there is only one
+	Quiet bool // the [Session] need not hear of it, if there is only one
 }
 
 // SetAttributes changes owner, group, permission bits and times of path. The under file system gets the bits and the time of

@@ -24,7 +24,7 @@ type Interest struct {
 	Recalled func(tree string)
 }
 
-// Declare limits the session to the changes that it subscribes to. It is called before [Session.Run].
+// Declare subscribes to the root of a mount. It is called before [Session.Run].
 //
 // The caller must then get all that it caches through [Session.Lookup] and [Session.List], or after [Session.Subscribe]. It must call
 // [Session.OpenForWriting] or [Session.Created] before it holds back a change of a file. Without a stream these calls do not wait, so
@@ -32,7 +32,7 @@ type Interest struct {
 func (s *Session) Declare(i Interest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.interest = &i
+	s.interest = i
 	s.subscribed.Add(coherence.Subscription{Dir: path.Clean("/" + i.Root), Scope: coherence.Entries})
 }
 
@@ -54,8 +54,7 @@ func (s *Session) SubscribeTree(ctx context.Context, dir string) error {
 func (s *Session) Lookup(ctx context.Context, at string, ask func() (Info, error)) (Info, error) {
 	for {
 		s.mu.Lock()
-		covered, since := s.interest == nil || at != "" && s.subscribed.CoversAttributes(at), s.nameChanges
-		declared := s.interest != nil
+		covered, since := at != "" && s.subscribed.CoversAttributes(at), s.nameChanges
 		s.mu.Unlock()
 		if !covered && at != "" {
 			if err := s.Subscribe(ctx, path.Dir(at)); err != nil {
@@ -64,7 +63,7 @@ func (s *Session) Lookup(ctx context.Context, at string, ask func() (Info, error
 		}
 		info, err := ask()
 		switch {
-		case err != nil || info.Gone || !declared:
+		case err != nil || info.Gone:
 			return info, err
 		case info.Path != at:
 			at = info.Path
@@ -114,7 +113,7 @@ func (s *Session) List(ctx context.Context, dir string, list iter.Seq2[Info, err
 func (s *Session) subscribe(ctx context.Context, want coherence.Subscription, since *uint64) (missed bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.interest == nil || since == nil && s.subscribed.Covers(want) {
+	if since == nil && s.subscribed.Covers(want) {
 		return false, nil
 	}
 	wide := s.subscribed.Widen(want)
@@ -132,7 +131,7 @@ func (s *Session) subscribe(ctx context.Context, want coherence.Subscription, si
 
 // subscribeKnown adds the directories that the mount knows, for the first report of the next stream. There is no stream meanwhile.
 func (s *Session) subscribeKnown() {
-	if s.interest == nil || s.interest.Directories == nil {
+	if s.interest.Directories == nil {
 		return
 	}
 	dirs := s.interest.Directories()

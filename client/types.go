@@ -213,7 +213,7 @@ type MkdirOptions struct {
 type RemoveOptions struct {
 	Recursive, CacheOnly, Unchecked bool
 
-	Quiet bool // the caller of [FS.Watch] need not hear of it, if there is only one
+	Quiet bool // the [Session] need not hear of it, if there is only one
 }
 
 // MountOptions of a new mount.

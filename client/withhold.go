@@ -1,7 +1,7 @@
 package client
 
 // Withholding keeps a file that is new, or is written anew, from its under file system. Other clients see it. It lasts until the writer
-// publishes the file without it, or its [Session] ends. Older masters ignore it.
+// publishes the file without it, or its [Session] ends.
 type Withholding uint8
 
 // The states.

@@ -28,8 +28,6 @@ type changes struct {
 
 	emptying emptying // not in the journal, see overtaken.go
 
-	Inherited bool `json:",omitempty"` // an older process has made those below Least, see older_process.go
-
 	Released extent.Spans `json:",omitempty"` // of Written: only an upload has them, see through.go
 
 	OnlyMapped extent.Spans `json:",omitempty"` // of Written: no write call has changed them, see mapped.go
@@ -165,9 +163,6 @@ func (c *changes) rest(from int64) changes {
 	left.Unchanged = c.Unchanged.near(left.Written...)
 	if left.Dirty = len(left.Written) > 0; left.Dirty {
 		left.Edited = len(left.Written) > 1 || left.Written[0].From != from
-		if left.Inherited = c.Inherited && from < c.Least; left.Inherited {
-			left.Least = c.Least
-		}
 		if c.Tail != nil {
 			left.Tail, left.Records = new(max(*c.Tail, from)), c.Records[c.recordsBelow(from):]
 		}

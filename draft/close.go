@@ -52,12 +52,11 @@ func (f *File) free(cause error) {
 		return
 	}
 	f.reportDrop(cause)
-	refused := f.Unannounced() || f.refusal() != nil && f.info.ID == f.number // the masters have never had it
+	refused := f.refusal() != nil && f.info.ID == f.number // the masters have never had it
 	switch {
 	case f.stage == removed: // no version has what was written, and programs may still read it
 		return
 	case refused:
-		f.unannounced.Store(nil)
 		f.step(lostName)
 		f.forgetRefusal()
 	}
@@ -69,8 +68,7 @@ func (f *File) dropChanges() {
 	f.endUpload()
 	data := f.data
 	f.changes, f.rewriting, f.doubt, f.time = changes{}, nil, nil, f.info.Modified
-	f.data, f.held, f.space, f.sent, f.mapped = nil, 0, space{}, 0, false
-	f.dropped, f.outdated = false, false
+	f.data, f.held, f.space, f.sent, f.mapped, f.dropped = nil, 0, space{}, 0, false, false
 	f.mappable.Store(false)
 	f.given.keep(nil)
 	f.sums.cut(0)

@@ -56,8 +56,7 @@ func (f *File) hasChanges() bool {
 }
 
 func (f *File) copyInTurn(ctx context.Context, from client.Info, off, end int64) (err error) {
-	if f.announce(ctx) != nil || off != f.size() || off != f.kept(f.info.Length) || !f.onlyTruncated() ||
-		off > 0 && f.copied != (storedCopy{from.ID, f.info.ID}) {
+	if off != f.size() || off != f.kept(f.info.Length) || !f.onlyTruncated() || off > 0 && f.copied != (storedCopy{from.ID, f.info.ID}) {
 		return errors.ErrUnsupported
 	}
 	info := f.info
@@ -81,5 +80,5 @@ func (f *File) copyInTurn(ctx context.Context, from client.Info, off, end int64)
 // onlyTruncated reports whether the file is the latest version that is known, or the beginning of that.
 func (f *File) onlyTruncated() bool {
 	return f.stage != removed && len(f.Written) == 0 && f.transfer == nil && f.upload == nil && f.doubt == nil && f.sent == 0 && f.newer == nil && !f.Behind &&
-		!f.emptying.overtaken && !f.unnumbered && !f.outdated
+		!f.emptying.overtaken
 }

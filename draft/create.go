@@ -13,10 +13,6 @@ type NewFile struct {
 	Owner, Group string // if they are not those of the client; the masters may ignore them
 	// Replace says that it is made to be written anew, as with O_TRUNC and without O_EXCL.
 	Replace bool
-
-	// Processes up to release 0.6 have noted these in the journal.
-	Claim   string `json:",omitempty"`
-	Changed bool   `json:",omitempty"`
 }
 
 // Create makes an empty file at a path, which must not exist, and opens it.

@@ -13,9 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The segments of a [dataFile] have names only if they are to outlive this process. The first is called NUMBER, as the only data file of
-// releases up to 0.5. Before there is a second one, or a worker may adopt it, all are called NUMBER.OFFSET. So an older program that takes
-// over finds no data and fails the file, instead of reading holes or changing a cached block.
+// The segments of a [dataFile] have names only if they are to outlive this process. The first is called NUMBER. Before there is a second
+// one, or a worker may adopt it, all are called NUMBER.OFFSET. So the next process knows by the name that a segment may be a cached block.
 //
 // To make and remove a file costs more than to write a small one, so short ones are used again, as spares. The bytes that they still have
 // are never read: they are outside of the written ranges.

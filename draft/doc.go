@@ -7,7 +7,7 @@
 //	truncate.go            changes of the length; superseded.go and overtaken.go are for those that come late
 //	rival.go               two hosts that each write all of a file
 //	create.go, queue.go    new files; small ones go into the mount's queue of changes with their bytes
-//	publish.go, patch.go   one publication at a time; apply.go has its conditions, and whole.go is for older clusters
+//	publish.go, patch.go   one publication at a time; apply.go has its conditions, and replace.go is for a file that its source has replaced
 //	transfer.go, spill.go  the way to the workers, and files that fit nowhere; fillings.go gives back what a dead process has left there
 //	segments.go            the bytes on this host, which its worker adopts; data_file.go names the files
 //	upload.go, through.go  the upload to a bucket while a file is written, also past a full cache
@@ -17,7 +17,7 @@
 //	mapped.go              what mappings write; shared_pages.go and unclear.go are for pages that other hosts write too
 //	timer.go, yield.go     open files that are published without being asked
 //	withhold.go, stage.go  which versions the source gets
-//	journal.go, resume.go  what outlives the process; older_process.go and unannounced.go are for the upgrade of a mount
+//	journal.go, resume.go  what outlives the process; old_journal.go recognizes what it cannot take over
 //
 // # Decisions
 //
@@ -146,23 +146,4 @@
 // If one does not fit, the removal from the source waits for the last close, and a call that waits for the source fails with EBUSY. A new
 // file of that name stays pending meanwhile, so it gets ENOSPC unless it fits into the cache. fsadmin report ufs names the open file.
 // Writes that were not published before the removal stay on their host.
-//
-// # Takeover from release 0.2
-//
-// Open files stay open, with these exceptions:
-//
-// If at the upgrade a file
-//
-//   - has unpublished writes: they are published before another host's write. They are dropped if another host has changed the file before
-//     the upgrade, truncates it, or publishes at the same moment. Until the file is emptied or its last descriptor is closed, fsync, close
-//     and writes in place then fail with ESTALE. Later appends are kept.
-//   - has been emptied, and that is not published: it replaces what other hosts have written before the upgrade, and a rewrite of theirs
-//     after it.
-//   - is open, and another host has changed it since it was opened: it may be a different file by now. Then reads return its old bytes or
-//     ESTALE, and what is written to it fails with ESTALE at fsync or close. Changed pages of a mapping fail with EIO or ESTALE. Restart
-//     such programs, also those that use SQLite.
-//   - is open in a read-only mount, or by passthrough: it may not follow later changes: reads return its old bytes or ESTALE.
-//   - is known to the kernel: it may keep another inode number than on other hosts, until the kernel forgets it.
-//
-// The first takeover waits up to 2 s for the masters, to learn the numbers of the open files.
 package draft

@@ -45,7 +45,7 @@ func (f *File) lacksWrites() bool {
 // droppedWrite describes those bytes.
 func (f *File) droppedWrite(path string, cause error) dropped.Write {
 	w := dropped.Write{Path: cmp.Or(path, f.info.Path), Bytes: f.unpublishedBytes(), Reason: cause.Error()}
-	if !f.Unannounced() && f.refusal() == nil {
+	if f.refusal() == nil {
 		w.Number, w.Revision = f.info.FileNumber(), f.latest().Revision
 	}
 	return w
@@ -128,9 +128,5 @@ func (x *Files) dropEarlier(number int64, s *state, cause error) {
 }
 
 func (s *state) droppedWrite(cause error) dropped.Write {
-	w := dropped.Write{Path: s.Published.Path, Reason: cause.Error()}
-	if s.Unannounced == nil {
-		w.Number, w.Revision = s.Published.info().FileNumber(), s.Published.Revision
-	}
-	return w
+	return dropped.Write{Path: s.Published.Path, Reason: cause.Error(), Number: s.Published.info().FileNumber(), Revision: s.Published.Revision}
 }

@@ -18,10 +18,7 @@ type File struct {
 	files   *Files
 	number  int64
 	resumed bool // see [File.Resumed]
-	older   bool // see [File.NotesRequests]
 	made    bool // by this process
-
-	unannounced atomic.Pointer[NewFile] // see unannounced.go; changed with mu held
 
 	lacksCopy atomic.Bool // some bytes do, so the next close or sync waits for the under file system; see [client.Writer.LacksCopy]
 
@@ -44,10 +41,6 @@ type File struct {
 	newer   *client.Info // a later version, which cannot be used yet; nil: none
 	foreign int64        // see [File.Foreign]
 	cuts    uint32       // see [File.Cuts]
-
-	// For what an older process has left, see older_process.go.
-	unnumbered bool // info lacks number and revision
-	outdated   bool // its changes were dropped
 
 	changes
 	data      *dataFile // what was written; nil: nothing
@@ -75,7 +68,7 @@ type File struct {
 	fillings fillings
 	space    space
 
-	// For masters that take only whole files, see whole.go.
+	// See replace.go.
 	whole bool  // nothing of what others wrote is in it
 	sent  int64 // id that was to be published, if it is not known whether that was done; 0: none
 }

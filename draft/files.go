@@ -5,10 +5,10 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/dropped"
 )
 
 // Options say how files are written.
@@ -17,19 +17,15 @@ type Options struct {
 	Type client.WriteType // where bytes go if the namespace says nothing; [client.AsyncThrough] by default
 
 	Queue Queue // nil: each new file and each publication is a call
-
-	// Deprecated: AnnounceAfter has no effect. The queue decides when the masters hear of a new file.
-	AnnounceAfter time.Duration
 }
 
 // Files are the files that one mount writes, or has written.
 type Files struct {
 	fs        *client.FS
 	opts      Options
-	published func(*File)     // see [Files.OnPublished]; nil: nobody is told
-	session   *client.Session // see [Files.UseSession]; nil: none
-	journal   *journal        // nil: files end with this process
-	refusedAt atomic.Int64    // when the masters last took no patch, Unix nanoseconds
+	published func(*File) // see [Files.OnPublished]; nil: nobody is told
+	session   Session     // see [Files.UseSession]; nil: none
+	journal   *journal    // nil: files end with this process
 	shared    sharedPages
 
 	mu struct {
@@ -59,8 +55,14 @@ func New(fs *client.FS, o Options) *Files {
 // OnPublished has tell called for each file that gets another version from here, without the file's lock. It is called before any file is opened.
 func (x *Files) OnPublished(tell func(*File)) { x.published = tell }
 
+// Session is what files need of a [client.Session].
+type Session interface {
+	LeasedSince(time.Time) bool
+	Dropped() *dropped.Ledger
+}
+
 // UseSession names the session by which the leader demands what is held back here. It is called before any file is opened.
-func (x *Files) UseSession(s *client.Session) { x.session = s }
+func (x *Files) UseSession(s Session) { x.session = s }
 
 // Open opens the file that info describes.
 func (x *Files) Open(info client.Info) *File {
@@ -142,7 +144,8 @@ func (x *Files) Excess(most int) (numbers []int64) {
 	return numbers[:min(len(numbers), len(x.mu.numbers)-most*3/4)]
 }
 
-// identity is what the masters know a file by. The number differs from the one that programs see only after older masters, or an older process.
+// identity is what the masters know a file by. The number differs from the one that programs see if the file has replaced another, see
+// replace.go.
 type identity struct{ number, version int64 }
 
 func identityOf(info client.Info) identity { return identity{info.FileNumber(), info.ID} }
@@ -159,7 +162,7 @@ func (x *Files) unknowLocked(f *File) {
 	}
 }
 
-// identified notes what the masters know a file by. An older process may have taken it for two files: then it is the one that has the version.
+// identified notes what the masters know a file by. If two drafts stand for it, it is the one that has the version.
 func (x *Files) identified(f *File, now identity) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

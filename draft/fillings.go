@@ -63,11 +63,7 @@ func (x *Files) free(f filling) error {
 
 // left returns the fillings of a file whose process has died. The next process repeats the patch that names those in doubt.
 func (s *state) left() (unused, inDoubt fillings) {
-	all := slices.Clone(s.Fillings)
-	if s.Filling != nil {
-		all = append(all, *s.Filling)
-	}
-	for _, f := range all {
+	for _, f := range s.Fillings {
 		f.Size = cmp.Or(f.Size, s.Length)
 		if s.Doubt != nil && s.Doubt.Bytes.ID == f.ID {
 			inDoubt = append(inDoubt, f)

@@ -18,9 +18,6 @@ func (f *File) observe(info client.Info) {
 	if info.Gone {
 		f.step(lostName)
 	}
-	if f.unnumbered {
-		f.takeNumber(info)
-	}
 	f.dropRefused(info)
 	switch {
 	case info.ID == f.info.ID:
@@ -39,9 +36,6 @@ func (f *File) latest() client.Info { return *cmp.Or(f.newer, &f.info) }
 
 // catchUp uses the later version, if there is one and that is possible.
 func (f *File) catchUp() {
-	if f.newer != nil && f.turn == nil && f.doubt == nil {
-		f.dropOutdated(*f.newer)
-	}
 	switch n := f.newer; {
 	case n == nil:
 	case n.Revision < f.info.Revision:
@@ -153,9 +147,6 @@ const reloads = 100
 func (f *File) reload(ctx context.Context, version int64, try int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.identify(ctx) != nil {
-		return false
-	}
 	if f.awaitTurn(); f.info.ID != version || try >= reloads {
 		return try < reloads
 	}

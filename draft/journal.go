@@ -40,7 +40,7 @@ type journal struct {
 type entry struct {
 	File      int64        // its number
 	Now       *state       `json:",omitempty"` // all but Opens
-	New       *state       `json:",omitempty"` // the same of an unannounced file, see unannounced.go
+	New       *state       `json:",omitempty"` // see old_journal.go
 	Opens     *int         `json:",omitempty"`
 	Written   *extent.Span `json:",omitempty"` // and so the last change was at Time
 	Appended  bool         `json:",omitempty"` // by Request
@@ -66,24 +66,10 @@ type state struct {
 	Doubt    *doubt        `json:",omitempty"`
 	Appended uint64        `json:",omitempty"`
 	Fillings fillings      `json:",omitempty"`
-	Filling  *filling      `json:",omitempty"` // release 0.6 and before have noted only one
 	Streamed *upload.Saved `json:",omitempty"`
+	Length   int64         `json:",omitempty"` // of the file
 
-	// Length is that of the file, and Based how much it has of its version. Older programs noted no other changes than Written: Patches
-	// is false then.
-	Based, Length int64 `json:",omitempty"`
-	Patches       bool  `json:",omitempty"`
-
-	Unnumbered, Outdated bool `json:",omitempty"` // see [File]
-
-	Unannounced *NewFile `json:",omitempty"`
-}
-
-func (s *state) entry(file int64) entry {
-	if s.Unannounced != nil {
-		return entry{File: file, New: s}
-	}
-	return entry{File: file, Now: s}
+	form
 }
 
 // version is a [client.Info] without what the masters tell anew.
@@ -116,9 +102,7 @@ func (e entry) apply(files map[int64]*state) {
 	s := files[e.File]
 	switch {
 	case e.Now != nil || e.New != nil:
-		s = cmp.Or(e.Now, e.New)
-		s.dropPublished()
-		files[e.File] = s
+		files[e.File] = cmp.Or(e.Now, e.New)
 	case s == nil:
 	case e.Opens != nil:
 		s.Opens = *e.Opens
@@ -237,7 +221,7 @@ func (j *journal) rewrite() error {
 	}
 	lines := json.NewEncoder(&text)
 	for number, s := range open {
-		if err := errors.Join(lines.Encode(s.entry(number)), lines.Encode(entry{File: number, Opens: &s.Opens})); err != nil {
+		if err := errors.Join(lines.Encode(entry{File: number, Now: s}), lines.Encode(entry{File: number, Opens: &s.Opens})); err != nil {
 			return err
 		}
 	}

@@ -10,9 +10,6 @@ import (
 func (f *File) WriteInside(p []byte, off int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.identify(context.Background()); err != nil {
-		return err
-	}
 	inside := func() []byte { return p[:max(0, min(int64(len(p)), f.mappedEnd()-off))] }
 	if p = inside(); len(p) == 0 {
 		return nil

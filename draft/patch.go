@@ -29,11 +29,8 @@ type doubt struct {
 	Inline bool  // its bytes go along
 }
 
-// patch publishes the changes as patches: usually one. [errors.ErrUnsupported] says to publish the file as a whole.
+// patch publishes the changes as patches: usually one. [errReplaced] says to publish the file as a whole.
 func (f *File) patch(ctx context.Context, path string, why occasion) error {
-	if f.files.refusedLately() {
-		return errors.ErrUnsupported
-	}
 	upTo, short := f.turn.frozen, room.Shortage{}
 	var failing time.Time // since when
 	for try := 1; f.stage != removed && (f.doubt != nil || f.Dirty); try++ {
@@ -48,9 +45,6 @@ func (f *File) patch(ctx context.Context, path string, why occasion) error {
 			f.step(lostName)
 		case errors.Is(err, syscall.ENOENT):
 			return f.gone(ctx, path)
-		case errors.Is(err, errors.ErrUnsupported):
-			f.files.refused()
-			return err
 		case try >= patchTries && len(f.Unchanged) == 0, try >= pageTries, errors.Is(err, errOvertaken):
 			return err
 		case errors.Is(err, errShared):
@@ -142,7 +136,6 @@ func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 	if p.Bytes, err = f.send(ctx, from, spans, !p.Exact); err != nil {
 		return err
 	}
-	p.Exact = p.Exact || f.Inherited
 	p.Early = f.takeUpload(f.Written.Common(p.Writes))
 	f.doubt = &doubt{Patch: p, UpTo: upTo, Inline: len(p.Bytes.Content) > 0}
 	f.noteIfPossible()
@@ -211,7 +204,7 @@ func (f *File) lookAgain(ctx context.Context) (err error) {
 	if f.unlocked(func() { info, err = f.files.fs.Find(ctx, number) }); err != nil {
 		return err
 	}
-	if f.dropOutdated(info); f.Tail != nil && (f.kept(info.Length) != f.kept(f.info.Length) || f.supersededBy(info)) {
+	if f.Tail != nil && (f.kept(info.Length) != f.kept(f.info.Length) || f.supersededBy(info)) {
 		return fmt.Errorf("%s was changed in too many places, and appended to, while another host changed its length: %w", info.Path, syscall.ESTALE)
 	}
 	if f.supersededBy(info) {
@@ -229,15 +222,15 @@ func (f *File) gone(ctx context.Context, path string) (err error) {
 	at := cmp.Or(path, f.info.Path)
 	f.unlocked(func() { _, err = f.files.fs.Stat(ctx, at, client.StatOptions{}) })
 	switch {
-	case errors.Is(err, syscall.ENOENT) && f.files.session != nil && !f.files.session.Older(): // a client's removal would have kept it
+	case errors.Is(err, syscall.ENOENT) && f.files.session != nil: // a client's removal would have kept it
 		return fmt.Errorf("%s was removed from its under file system while it was written here: %w", at, syscall.ESTALE)
 	case errors.Is(err, syscall.ENOENT):
 		f.step(lostName)
 		return nil
 	case err != nil:
 		return err
-	case f.whole && path != "" || f.sent != 0:
-		return errors.ErrUnsupported
+	case (f.whole && path != "" || f.sent != 0) && f.doubt == nil && !f.Behind:
+		return errReplaced
 	}
 	return fmt.Errorf("%s was replaced in its under file system while it was changed here: %w", at, syscall.ESTALE)
 }

@@ -56,7 +56,7 @@ const (
 	closing    occasion = iota // a program closes it
 	syncing                    // a program wants it durable, and keeps it open
 	placing                    // the mount needs that before it can go on: no program waits for the under file system
-	shortening                 // a program has cut off published bytes. For this and timed, older masters get nothing
+	shortening                 // a program has cut off published bytes. This and timed replace no other file, see replace.go
 	timed                      // it has been appended to for a while, and programs go on with that meanwhile
 )
 
@@ -96,11 +96,6 @@ func (f *File) publish(ctx context.Context, path string, why occasion) error {
 
 func (f *File) publishWith(ctx context.Context, path string, why occasion, by closer) (err error) {
 	defer func() { f.reportPublication(path, why, err) }()
-	if f.Dirty {
-		if err := f.identify(ctx); err != nil {
-			return err
-		}
-	}
 	done := f.takeTurn(why == timed)
 	was := f.info.ID
 	f.turn.closer = by
@@ -121,10 +116,7 @@ func (f *File) publishWith(ctx context.Context, path string, why occasion, by cl
 
 // loss says why some writes were dropped since the file was opened.
 func (f *File) loss() error {
-	switch {
-	case f.outdated:
-		return errOutdated
-	case f.dropped:
+	if f.dropped {
 		return errUnclear
 	}
 	return f.refusal()
@@ -132,16 +124,13 @@ func (f *File) loss() error {
 
 func (f *File) publishInTurn(ctx context.Context, path string, why occasion) error {
 	closedBefore := f.closedAt
-	if err := f.announce(ctx); err != nil {
-		return err
-	}
 	dirty := f.Dirty || f.doubt != nil
 	if dirty && f.stage != removed {
 		queued, err := f.enqueueContent(ctx, path, why)
 		if !queued && err == nil {
 			err = f.patch(ctx, path, why)
 		}
-		if !queued && errors.Is(err, errors.ErrUnsupported) && why < shortening {
+		if errors.Is(err, errReplaced) && why < shortening {
 			err = f.publishWhole(ctx, path)
 		}
 		if err != nil {

@@ -2,6 +2,7 @@ package draft
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,12 +26,17 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 	if err != nil {
 		return err
 	}
+	for number, s := range files {
+		if known[number] && s.isOld() && (s.Opens > 0 || s.Dirty || s.Removed) {
+			return errors.Join(fmt.Errorf("%s: %w", s.Published.Path, ErrOldDraft), j.close())
+		}
+	}
 	x.opts.Dir, x.journal = dir, j
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for number, s := range files {
 		unused, inDoubt := s.left()
-		if !known[number] {
+		if !known[number] || s.isOld() {
 			for _, left := range slices.Concat(unused, inDoubt) {
 				go x.free(left)
 			}
@@ -52,9 +58,6 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 		if f.sent != 0 {
 			x.mu.versions[f.sent] = f // it may be published
 		}
-		if f.older { // what follows in the journal is of this program
-			f.noteIfPossible()
-		}
 		f.resumeThrough(s.Streamed)
 	}
 	x.removeUnusedDataLocked(names)
@@ -64,22 +67,16 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 // resume is the file that an earlier process wrote. Without its bytes there is none.
 func (x *Files) resume(number int64, s *state, names []string) (*File, error) {
 	f := newFile(x, s.Published.info())
-	if f.older = !s.Patches; f.older {
-		s.upgrade()
-	}
-	f.number, f.opens, f.resumed, f.sent, f.unnumbered = number, s.Opens, s.Opens > 0, s.Sent, s.Unnumbered
+	f.number, f.opens, f.resumed, f.sent, f.dropped = number, s.Opens, s.Opens > 0, s.Sent, s.Dropped
 	f.changes, f.doubt, f.appended, f.whole, f.time = s.changes, s.Doubt, s.Appended, s.Whole, s.Time
-	f.dropped, f.outdated = s.Dropped, s.Outdated
 	f.mappable.Store(f.resumed) // it may be
 	f.cached.addAll()
 	if f.Anew {
 		f.rewriting = &rewriting{}
 	}
-	switch f.unannounced.Store(s.Unannounced); {
+	switch {
 	case s.Removed:
 		f.stage = removed
-	case s.Unannounced != nil:
-		f.stage = unfinished
 	case f.resumed: // it may be withheld
 		f.stage, f.closedAt = unfinished, time.Now()
 	}
@@ -92,9 +89,6 @@ func (x *Files) resume(number int64, s *state, names []string) (*File, error) {
 
 // Resumed says whether an earlier process had the file open, and this one goes on with it.
 func (f *File) Resumed() bool { return f.resumed }
-
-// NotesRequests is false if the earlier process was of a version that did not note which request appended, see [File.Append].
-func (f *File) NotesRequests() bool { return !f.older }
 
 // End removes what [Files.Resume] would go on with: no program has a file open any more.
 func (x *Files) End() error {
@@ -119,10 +113,10 @@ func (f *File) noteAs(info client.Info, c changes) error {
 	}
 	s := &state{
 		Published: versionOf(info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Dropped: f.dropped, Time: f.time,
-		changes: c, Doubt: f.doubt, Appended: f.appended, Based: c.kept(info.Length), Length: c.length(info.Length), Patches: true,
-		Unannounced: f.unannounced.Load(), Fillings: f.fillings, Streamed: f.upload.Save(c.Released), Unnumbered: f.unnumbered, Outdated: f.outdated,
+		changes: c, Doubt: f.doubt, Appended: f.appended, Length: c.length(info.Length), form: form{Patches: true},
+		Fillings: f.fillings, Streamed: f.upload.Save(c.Released),
 	}
-	return f.files.journal.note(s.entry(f.number))
+	return f.files.journal.note(entry{File: f.number, Now: s})
 }
 
 // noteIfPossible is for changes that cannot be taken back. If the journal is not written, they are lost only if this process is killed.

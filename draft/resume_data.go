@@ -37,7 +37,7 @@ func (d *dataFile) resume(names []string, written extent.Spans) (err error) {
 		}
 	}()
 	plain := d.files.nameOf(d.number)
-	d.split = !slices.Contains(names, plain) // an older program may have made it, and has not removed the others
+	d.split = !slices.Contains(names, plain)
 	for _, name := range names {
 		if start, _ := strconv.ParseInt(strings.TrimPrefix(name, plain+"."), 10, 64); name == d.nameOf(start) {
 			if err := d.reopen(start); err != nil {

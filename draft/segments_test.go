@@ -98,15 +98,12 @@ func TestSegmentsOfAnEarlierProcess(t *testing.T) {
 	}{
 		"killed while it copies": {func(name string) error { return os.WriteFile(name+".0.copy", nil, 0o600) }, 3},
 		"one is missing":         {func(name string) error { return os.Remove(name + ".1048576") }, 0},
-		"one file of release 0.5": {func(name string) error {
-			return errors.Join(os.WriteFile(name, want, 0o600), os.Truncate(name+".1048576", 1))
-		}, 1},
 	} {
 		t.Run(what, func(t *testing.T) {
 			dir := t.TempDir()
 			writeTo(t, resumed(t, dir).Open(client.Info{ID: 1, Number: 1, BlockSize: testBlock}), want, 0)
 			if _, err := os.Stat(dir + "/1"); err == nil {
-				t.Error("an older program would take the first segment for the whole file")
+				t.Error("the first segment has no offset in its name")
 			}
 			must(t, c.change(dir+"/1"))
 			f := resumed(t, dir).Number(1)

@@ -86,7 +86,7 @@ func (f *File) stored() bool { return f.info.Persistence != "NOT_PERSISTED" }
 
 // maySpill says whether there is something to publish early.
 func (f *File) maySpill() bool {
-	return f.unsent().Bytes() >= leastPiece && f.stage != removed && !f.files.refusedLately()
+	return f.unsent().Bytes() >= leastPiece && f.stage != removed
 }
 
 func (f *File) spill() error { return f.publish(context.Background(), "", placing) }

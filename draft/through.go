@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -164,20 +163,6 @@ func (f *File) uploadRefused(named *uploads.Early, err error) bool {
 	}
 	f.upload.End(err)
 	return true
-}
-
-// PublishStreamed publishes the files at and below a path that have released bytes.
-//
-// Deprecated: an upload follows its file, so a rename needs no such call.
-func (x *Files) PublishStreamed(ctx context.Context, path string) (err error) {
-	for _, f := range x.openFiles() {
-		f.mu.Lock()
-		if len(f.Released) > 0 && strings.HasPrefix(f.info.Path+"/", path+"/") {
-			err = cmp.Or(err, f.publish(ctx, "", placing))
-		}
-		f.mu.Unlock()
-	}
-	return err
 }
 
 func (f *File) resumeThrough(s *upload.Saved) {

@@ -33,7 +33,7 @@ func (x *Files) Run(ctx context.Context, failed func(path string, err error)) {
 		}
 		for _, f := range x.openFiles() {
 			running.Go(func() {
-				if err := cmp.Or(f.publishIfDue(ctx), f.reopenIfDue(ctx)); err != nil && ctx.Err() == nil && !errors.Is(err, errors.ErrUnsupported) {
+				if err := cmp.Or(f.publishIfDue(ctx), f.reopenIfDue(ctx)); err != nil && ctx.Err() == nil && !errors.Is(err, errReplaced) {
 					failed(f.Published().Path, err)
 				}
 			})

@@ -10,9 +10,6 @@ import (
 func (f *File) Truncate(length int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.identify(context.Background()); err != nil {
-		return err
-	}
 	if f.newer != nil && length > 0 { // the length counts in what others have published
 		if err := f.makeWay(context.Background()); err != nil {
 			return err
@@ -21,13 +18,10 @@ func (f *File) Truncate(length int64) error {
 	if err := f.awaitResizable(length); err != nil {
 		return err
 	}
-	if f.outdated && length > 0 {
-		return errOutdated
-	}
 	if length == 0 {
 		f.endUpload()
 		f.Anew, f.AnewAt, f.emptying = true, f.latest().Revision, emptying{began: time.Now()}
-		f.whole, f.mapped, f.rewriting, f.Inherited, f.outdated = true, false, &rewriting{}, false, false
+		f.whole, f.mapped, f.rewriting = true, false, &rewriting{}
 	}
 	if length == f.size() && f.Cut == nil {
 		return nil
@@ -46,14 +40,14 @@ func (f *File) Extend(length int64) error {
 }
 
 // ShareCut is [File.Share] of a file that has lost a part of its published bytes. At a later time that would also cut off what others have
-// written meanwhile. A file that has lost all of them waits for its new contents, and so does any file with older masters.
+// written meanwhile. A file that has lost all of them waits for its new contents.
 func (f *File) ShareCut(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.Cut == nil || *f.Cut == 0 {
 		return nil
 	}
-	if err := f.publish(ctx, "", shortening); !errors.Is(err, errors.ErrUnsupported) {
+	if err := f.publish(ctx, "", shortening); !errors.Is(err, errReplaced) {
 		return err
 	}
 	return nil

@@ -19,8 +19,7 @@ const (
 
 // inOrder reports whether the file is written without a gap, for an under file system.
 func (f *File) inOrder() bool {
-	return len(f.Written) == 1 && f.Written[0].From <= f.kept(f.info.Length) && f.Tail == nil && !f.Behind && f.stored() &&
-		f.stage != removed && !f.Unannounced()
+	return len(f.Written) == 1 && f.Written[0].From <= f.kept(f.info.Length) && f.Tail == nil && !f.Behind && f.stored() && f.stage != removed
 }
 
 // considerUpload is called after a write.

@@ -81,7 +81,7 @@ func (f *File) reopenIfDue(ctx context.Context) error {
 	return nil
 }
 
-// sendWithholding changes the state of the published version. EAGAIN says that the version is gone, or that the masters are older.
+// sendWithholding changes the state of the published version. EAGAIN says that the version is gone.
 func (f *File) sendWithholding(ctx context.Context, at string, w client.Withholding) (err error) {
 	p := client.Publication{
 		Path: at, Written: f.info, Over: client.OverThisFile, Replaces: f.info.ID, Default: f.files.opts.Type,

@@ -89,8 +89,6 @@ func (f *File) awaitWritable(at *int64, n int64) error {
 		switch {
 		case f.turn != nil && (off < f.turn.frozen || inTail), at == nil && f.followers > 0:
 			f.changed.Wait()
-		case f.outdated && at != nil:
-			return errOutdated
 		case f.stage == removed && inTail:
 			return f.moveTail()
 		case f.stage == removed:
@@ -137,29 +135,4 @@ func (f *File) SetTime(t time.Time) bool {
 		return false
 	}
 	return f.note() == nil
-}
-
-// Keep brings all of the file to this host, for a moment when a cluster that retains no open files loses it: its path is about to be
-// removed or replaced.
-func (f *File) Keep(ctx context.Context) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.awaitTurn()
-	kept := f.kept(f.info.Length)
-	buf := make([]byte, min(kept, piece))
-	for at := int64(0); at < kept; {
-		to, here := f.Written.Next(at, kept)
-		if !here {
-			to = min(to, at+int64(len(buf)))
-			if _, err := f.base().ReadAt(ctx, buf[:to-at], at); err != nil {
-				return err
-			}
-			if err := f.writeData(buf[:to-at], at); err != nil {
-				return err
-			}
-			f.Written = f.Written.Add(at, to)
-		}
-		at = to
-	}
-	return f.note()
 }

@@ -15,7 +15,7 @@ func (f *File) Yield(ctx context.Context, d client.Demand) (declined bool, err e
 	due := time.Now().Add(coherence.YieldWithin)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for f.stage != removed && !f.emptying.overtaken && (f.precedes(d, f.info.Length) || f.wouldOutdate(d)) && !f.allIn(d.Applied) {
+	for f.stage != removed && !f.emptying.overtaken && f.precedes(d, f.info.Length) && !f.allIn(d.Applied) {
 		if d.Timed && f.replaces(f.info) {
 			return true, nil
 		}

@@ -52,7 +52,7 @@ func (m *view) byPaths(ctx context.Context, nodes []node, call func(ctx context.
 			if paths[i], err = n.placed(ctx); err != nil {
 				return err
 			}
-			if n.numbered() && m.follows() {
+			if n.numbered() {
 				expecting = client.Expect(expecting, paths[i], n.number())
 			}
 		}
@@ -78,7 +78,7 @@ func (n node) byPath(ctx context.Context, call func(ctx context.Context, at stri
 func (n node) changeByPath(ctx context.Context, call func(ctx context.Context, at string) error) error {
 	err := n.byPath(ctx, call)
 	switch gone := err == syscall.ESTALE || errnoOf(err) == syscall.ENOENT; {
-	case !gone || !n.m.follows():
+	case !gone:
 		return err
 	case n.isOpen():
 		return nil

@@ -20,3 +20,5 @@ type binder interface {
 func (t clientTree) bind(b *history.Binding) Tree { return clientTree{t.Bind(b)} }
 
 func (t clientTree) OpenInfo(info client.Info) File { return t.FS.OpenInfo(info) }
+
+func (t clientTree) NewSession(id uint64, o client.Observer) Session { return t.FS.NewSession(id, o) }

@@ -153,17 +153,16 @@ func Serve(ctx context.Context, tree Tree, c *Connection, o Options) (*Mounted, 
 func (m *view) takeOver(ctx context.Context) error {
 	m.freeAbandonedDrafts()
 	m.removeOutdatedDrafts()
-	m.resumeDrafts()
+	if err := m.resumeDrafts(); err != nil {
+		return err
+	}
 	for _, node := range m.nodes.nodes() {
 		m.inodes.remember(node)
 	}
-	defer m.kept.numbered.Store(true)
 	if m.handles.process == 1 {
 		return m.findRoot(ctx)
 	}
-	if m.inherit(ctx); !m.kept.numbered.Load() {
-		m.identifyOpen(ctx)
-	}
+	m.inherit(ctx)
 	return nil // masters may be away
 }
 

@@ -156,11 +156,9 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 func (m *view) holdNew(ctx context.Context) (hold func(number int64), release func()) {
 	var held []int64
 	hold = func(number int64) {
-		if m.session != nil {
-			m.session.Open(ctx, number, nil)
-			m.session.Created(number)
-			held = append(held, number)
-		}
+		m.session.Open(ctx, number, nil)
+		m.session.Created(number)
+		held = append(held, number)
 	}
 	return hold, func() {
 		for _, number := range held {

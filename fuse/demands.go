@@ -17,9 +17,6 @@ func (m *view) observer() client.Observer {
 // writingObserver is that of a mount that takes writes. It publishes them early if another host's change has to come after them.
 type writingObserver struct{ *invalidator }
 
-// Announce implements [client.Holder].
-func (o writingObserver) Announce(ctx context.Context) { o.m.changes.files.Announce(ctx) }
-
 // Yield implements [client.Holder].
 func (o writingObserver) Yield(ctx context.Context, d client.Demand) (declined bool) {
 	o.m.sharePages(ctx, d)

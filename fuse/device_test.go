@@ -65,8 +65,8 @@ func TestNextMountAtThePathIsLeftAlone(t *testing.T) {
 	}
 }
 
-// Older versions record no device number.
-func TestDeviceOfAnOlderMount(t *testing.T) {
+// The process that mounted may not have recorded the device number.
+func TestDeviceThatIsNotRecorded(t *testing.T) {
 	needFuse(t)
 	needRoot(t)
 	dir := emptyDir(t)

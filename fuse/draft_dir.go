@@ -2,12 +2,11 @@ package fuse
 
 import (
 	"cmp"
-	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"goosefs/draft"
 
@@ -15,9 +14,6 @@ import (
 )
 
 const draftsPrefix = "goosefs-drafts-"
-
-// announceWait is how long a takeover waits for the masters to make the new files of an older process. Otherwise their close does.
-const announceWait = 2 * time.Second
 
 // draftDirName returns the name of the folder that has the view's drafts, and the prefix of those of all its mount's views. They are named
 // after the shared memory, which is the mount's as long as there is one.
@@ -51,10 +47,11 @@ func (m *view) draftDir(name string) string {
 	return filepath.Join(m.opts.DraftDir, name)
 }
 
-// resumeDrafts has the view's drafts outlive this process, and goes on with those of an earlier one.
-func (m *view) resumeDrafts() {
+// resumeDrafts has the view's drafts outlive this process, and goes on with those of an earlier one. An error leaves the mount to the
+// previous program.
+func (m *view) resumeDrafts() error {
 	if m.changes == nil || !m.outlives {
-		return
+		return nil
 	}
 	known := make(map[int64]bool)
 	for _, node := range m.nodes.nodes() {
@@ -64,12 +61,13 @@ func (m *view) resumeDrafts() {
 	if err == nil {
 		err = m.changes.files.Resume(m.draftDir(name), known)
 	}
+	if errors.Is(err, draft.ErrOldDraft) {
+		return fmt.Errorf("cannot take over the mount at %s: %w; close the file and try again, or unmount and mount again", m.at.point, err)
+	}
 	if err != nil {
 		m.log.Error("files that are being written end with this process", "at", m.at.point, "err", err)
 	}
-	ctx, stop := context.WithTimeout(m.serving, announceWait)
-	defer stop()
-	m.changes.files.Announce(ctx)
+	return nil
 }
 
 // freeAbandonedDrafts gives back the room in the cache that mounts have left which were killed.

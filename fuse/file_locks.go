@@ -1,8 +1,8 @@
 package fuse
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"maps"
 	"slices"
 	"sync"
@@ -126,10 +126,8 @@ func (l *fileLocks) lockOf(in *gofuse.LkIn) filelock.Lock {
 	}
 }
 
-const (
-	lockWait = time.Second          // for others, in one call to the masters
-	lockPoll = 2 * time.Millisecond // where the masters cannot do the waiting
-)
+// lockWait is how long one call to the masters waits for others.
+const lockWait = time.Second
 
 // closingWait is how long a call that does not want to wait does so all the same. The holder may have closed its file: the kernel tells its mount
 // of that only after close has returned. Most locks by fcntl end before that, so only those of this mount get a moment.
@@ -213,32 +211,13 @@ func (l *fileLocks) takeNow(ctx context.Context, n node, in *gofuse.LkIn, want f
 	return reply, nil
 }
 
-// ask asks the masters for a lock. Those that are older than this mount know none: then it holds among the programs of this mount.
+// ask asks the masters for a lock.
 func (l *fileLocks) ask(ctx context.Context, n node, want filelock.Lock, test bool, wait time.Duration) (client.LockReply, error) {
 	at, file := l.place(n)
-	reply, err := l.masters.LockNumber(ctx, at, n.number(), file, want, test, wait)
-	if errnoOf(err) != syscall.ENOTSUP {
-		return reply, err
-	}
-	reply = client.LockReply{File: file}
-	for {
-		l.mu.Lock()
-		if f := l.mu.files[n.id]; f != nil {
-			reply.Conflict = nil
-			if conflict, is := filelock.Conflict(f.locks, want); is {
-				reply.Conflict = &conflict
-			}
-		}
-		l.mu.Unlock()
-		if wait -= lockPoll; reply.Conflict == nil || wait <= 0 || ctx.Err() != nil {
-			return reply, nil
-		}
-		time.Sleep(lockPoll)
-	}
+	return l.masters.LockNumber(ctx, at, n.number(), file, want, test, wait)
 }
 
-// place is what the masters know a file by: what they called it when it was locked before, or its path. Where files are not retained, one
-// without a name is known to this mount only.
+// place is what the masters know a file by: what they called it when it was locked before, or its path.
 func (l *fileLocks) place(n node) (at string, file client.LockedFile) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -246,14 +225,7 @@ func (l *fileLocks) place(n node) (at string, file client.LockedFile) {
 	if f := l.mu.files[n.id]; f != nil {
 		file = f.file
 	}
-	if at == "" {
-		at = l.m.opts.Root
-		if file == "" && (l.m.session == nil || !l.m.session.Retains()) {
-			b := binary.BigEndian.AppendUint64(nil, l.mu.session)
-			file = client.LockedFile(binary.BigEndian.AppendUint64(b, n.id))
-		}
-	}
-	return at, file
+	return cmp.Or(at, l.m.opts.Root), file
 }
 
 // giveUp gives up what a program has in a range, in any case. It returns the error of [fileLocks.share].
@@ -270,7 +242,7 @@ func (l *fileLocks) giveUp(n node, lock filelock.Lock) syscall.Errno {
 	}
 	l.mu.set(n.id, f, filelock.Without(f.locks, lock.Owner, lock.First, lock.Last))
 	l.mu.Unlock()
-	if err := l.masters.Unlock(l.m.serving, at, f.file, lock); err != nil && errnoOf(err) != syscall.ENOTSUP {
+	if err := l.masters.Unlock(l.m.serving, at, f.file, lock); err != nil {
 		l.m.log.Debug("cannot give up a lock yet", "path", at, "err", err)
 		l.tellAgain()
 	}
@@ -346,7 +318,7 @@ func (l *fileLocks) tell(ctx context.Context) {
 	for file, locks := range lost {
 		l.lose(file, locks)
 	}
-	l.told.Store(err != nil && errnoOf(err) != syscall.ENOTSUP || len(all) > 0)
+	l.told.Store(err != nil || len(all) > 0)
 }
 
 // lose takes note that others have locks which programs here believe to have: this mount could not reach the masters for too long.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -14,61 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// withoutLocks are masters that are older than the mount.
-type withoutLocks struct{ *memTree }
-
-var _ locker = withoutLocks{}
-
-func (withoutLocks) LockNumber(context.Context, string, int64, client.LockedFile, filelock.Lock, bool, time.Duration) (client.LockReply, error) {
-	return client.LockReply{}, syscall.ENOTSUP
-}
-
-func (withoutLocks) Unlock(context.Context, string, client.LockedFile, filelock.Lock) error {
-	return syscall.ENOTSUP
-}
-
-func (withoutLocks) KeepLocks(context.Context, uint64, map[client.LockedFile][]filelock.Lock) (map[client.LockedFile][]filelock.Lock, error) {
-	return nil, syscall.ENOTSUP
-}
-
-// Locks hold among the programs of one mount whatever the masters know.
-func TestLocksWithOlderMasters(t *testing.T) {
-	tree := newMemTree()
-	tree.put("/f", []byte("x"))
-	dir, _ := mounted(t, withoutLocks{tree}, Options{})
-	open := func() int {
-		f, err := os.Open(dir + "/f")
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { f.Close() })
-		return int(f.Fd())
-	}
-	a, b := open(), open()
-	for i, step := range []struct {
-		fd, how int
-		want    error
-	}{
-		{a, unix.LOCK_EX, nil}, {b, unix.LOCK_SH | unix.LOCK_NB, unix.EWOULDBLOCK}, {a, unix.LOCK_SH, nil}, {b, unix.LOCK_SH, nil},
-		{a, unix.LOCK_EX | unix.LOCK_NB, unix.EWOULDBLOCK}, {b, unix.LOCK_UN, nil}, {a, unix.LOCK_EX, nil},
-	} {
-		if err := unix.Flock(step.fd, step.how); err != step.want {
-			t.Errorf("step %d: %v, want %v", i, err, step.want)
-		}
-	}
-	got := make(chan error)
-	go func() { got <- unix.Flock(b, unix.LOCK_EX) }()
-	if err := unix.Flock(a, unix.LOCK_UN); err != nil {
-		t.Error(err)
-	}
-	if err := <-got; err != nil {
-		t.Errorf("whoever waits gets it: %v", err)
-	}
-}
-
 // closingHolder are masters that hear of the end of another host's flock only while a call waits for that.
 type closingHolder struct {
-	withoutLocks
+	*memTree
 	ended atomic.Bool
 }
 
@@ -80,11 +27,19 @@ func (m *closingHolder) LockNumber(_ context.Context, _ string, _ int64, _ clien
 	return client.LockReply{Conflict: &l}, nil
 }
 
+func (*closingHolder) Unlock(context.Context, string, client.LockedFile, filelock.Lock) error {
+	return nil
+}
+
+func (*closingHolder) KeepLocks(context.Context, uint64, map[client.LockedFile][]filelock.Lock) (map[client.LockedFile][]filelock.Lock, error) {
+	return nil, nil
+}
+
 // HDF5 closes a locked file on one host, and then tries the lock once on another.
 func TestLockOfAClosedFileIsFree(t *testing.T) {
 	tree := newMemTree()
 	tree.put("/f", []byte("x"))
-	dir, _ := mounted(t, &closingHolder{withoutLocks: withoutLocks{tree}}, Options{})
+	dir, _ := mounted(t, &closingHolder{memTree: tree}, Options{})
 	f, err := os.Open(dir + "/f")
 	if err != nil {
 		t.Fatal(err)

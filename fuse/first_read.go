@@ -47,10 +47,9 @@ func (h *handle) firstRead(ctx context.Context) error {
 	if errnoOf(err) != syscall.ESTALE {
 		return err
 	}
-	if m.follows() { // the tree would show the version of a draft, which is the old one until its publication has returned
-		if now, findErr := m.sharer.Find(ctx, h.inode.number); findErr == nil && (now.ID != info.ID || now.Percent == 100) {
-			return nil // a client has written it, or other workers have all of it by now. Reads follow both
-		}
+	// Stat would show the version of a draft, which is the old one until its publication has returned.
+	if now, findErr := m.tree.Find(ctx, h.inode.number); findErr == nil && (now.ID != info.ID || now.Percent == 100) {
+		return nil // a client has written it, or other workers have all of it by now. Reads follow both
 	}
 	if p := h.n.path(); p != "" {
 		if now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true}); statErr == nil && now.ID != info.ID {

@@ -16,24 +16,15 @@ import (
 // A node is a file, whatever its name and version are. What others do to a file that is open here, or to a directory, is followed: the
 // mount asks for it by its number, and has the kernel drop the pages of an earlier revision.
 
-// sharer is the ability of a [Tree] to be shared with other mounts. Without it a file that has changed is another file.
-type sharer interface {
-	NewSession(id uint64, o client.Observer) *client.Session
-	Find(ctx context.Context, number int64) (client.Info, error)
-}
-
-// follows says whether files can be asked for by their numbers.
-func (m *view) follows() bool { return m.session != nil && !m.session.Older() }
-
 // leased says whether the masters are there. Calls on open files do not wait for masters that are away, but see [view.awaitLease].
-func (m *view) leased() bool { return m.follows() && m.session.Leased() }
+func (m *view) leased() bool { return m.session.Leased() }
 
 // leaderWait is for how long after the loss of its lease a mount expects another leader, and leaderPoll how often it looks.
 const leaderWait, leaderPoll = 10 * time.Second, 20 * time.Millisecond
 
 // awaitLease waits for the masters as long as they are needed, unless they have been away for long.
 func (m *view) awaitLease(ctx context.Context, needed func() bool) {
-	for m.follows() && !m.session.Leased() && m.session.LeasedWithin(leaderWait) && needed() && ctx.Err() == nil {
+	for !m.session.Leased() && m.session.LeasedWithin(leaderWait) && needed() && ctx.Err() == nil {
 		time.Sleep(leaderPoll)
 	}
 }
@@ -72,7 +63,7 @@ const locateTries = 4
 
 // locate asks what the node is and where, by its number. ESTALE says that it is gone.
 func (n node) locate(ctx context.Context) (client.Info, error) {
-	if !n.m.follows() || !n.numbered() {
+	if !n.numbered() {
 		return client.Info{}, syscall.ESTALE
 	}
 	for try := 1; ; try++ {
@@ -82,7 +73,7 @@ func (n node) locate(ctx context.Context) (client.Info, error) {
 			n.noteMove()
 			n.m.nodes.unname(n.id) // or calls in it would reach the next directory of that name
 		}
-		if errors.Is(err, syscall.ENOENT) || errors.Is(err, errors.ErrUnsupported) {
+		if errors.Is(err, syscall.ENOENT) {
 			err = syscall.ESTALE
 		}
 		if err != nil {
@@ -90,7 +81,7 @@ func (n node) locate(ctx context.Context) (client.Info, error) {
 		}
 		info = n.m.shown(info)
 		twin := n.isTwin(info)
-		if info.Number = int64(n.ino()); twin { // see older_process.go
+		if info.Number = int64(n.ino()); twin {
 			return info, nil
 		}
 		if n.path() != before && try < locateTries { // this mount has renamed it meanwhile, or removed it
@@ -100,6 +91,21 @@ func (n node) locate(ctx context.Context) (client.Info, error) {
 		n.learn(info, asked, time.Now())
 		return info, nil
 	}
+}
+
+// find asks the masters for a node by its number. That is not the node's own if its draft has replaced another file.
+func (n node) find(ctx context.Context) (client.Info, error) {
+	info, err := n.m.tree.Find(ctx, n.number())
+	if number := info.FileNumber(); err == nil && number != int64(n.ino()) && n.isOpen() {
+		n.holdAs(ctx, number)
+	}
+	return info, err
+}
+
+// isTwin says whether another node stands for the file that this mount shows so. Only that one hears of this mount's writes, so this one
+// must not be found by the name again.
+func (n node) isTwin(shown client.Info) bool {
+	return n.m.changes != nil && !shown.Dir && inoOf(shown) != n.ino()
 }
 
 // moveTo gives the node the name that it has by now, in directories of which the kernel may never have heard.
@@ -231,7 +237,7 @@ func (n node) certain() bool {
 
 // certainly is [node.cached] for an answer that must have all of them.
 func (n node) certainly() (last *names.Entry, left time.Duration) {
-	if last, left = n.cached(); left > 0 && n.m.follows() && !n.m.trust.confirmed(last.Asked) {
+	if last, left = n.cached(); left > 0 && !n.m.trust.confirmed(last.Asked) {
 		left = 0
 	}
 	return last, left

@@ -57,7 +57,7 @@ func (n node) attributes(ctx context.Context, open bool, thread uint32) (client.
 		return n.current(ctx)
 	}
 	info, left, err := n.wherever(ctx)
-	if err == syscall.ESTALE && last != nil && n.m.follows() && (n.retried(thread) || n.m.handles.hasDir(n)) {
+	if err == syscall.ESTALE && last != nil && (n.retried(thread) || n.m.handles.hasDir(n)) {
 		info, err = last.Info, nil
 		info.Gone = true
 	}

@@ -34,9 +34,6 @@ func newInvalidator(m *view) *invalidator {
 	return &invalidator{m: m, nodes: newStage(), names: newStage(), doubts: newStage(), expiries: newExpiries(m.expire)}
 }
 
-// changed is what Watch calls.
-func (f *invalidator) changed(paths []string, lost bool) { f.Changed(paths, nil, lost) }
-
 // Changed implements [client.Observer].
 func (f *invalidator) Changed(paths []string, files []int64, lost bool) {
 	back := false
@@ -53,7 +50,7 @@ func (f *invalidator) Changed(paths []string, files []int64, lost bool) {
 		back = f.m.trust.alive()
 	}
 	var nodes []uint64
-	if back && f.m.follows() { // what is open may have changed meanwhile
+	if back { // what is open may have changed meanwhile
 		nodes = f.m.openNodes.all()
 	}
 	for _, number := range files {

@@ -44,12 +44,12 @@ type kept struct {
 	session  atomic.Uint64 // the mount, to masters who keep its locks
 	locks    [lockSlots]keptLock
 	device   [device.Size]byte // see device.go
-	numbered atomic.Bool       // a process has called files by their numbers, see older_process.go
+	_        atomic.Bool       // release 0.7 uses it
 
 	histories atomic.Uint32 // that have ended
 	history   [64]byte      // the name of the present one, padded with zeros; empty: not known yet
 
-	// Only processes of release 0.4 set these. The kernel cannot be switched back.
+	// A mount that release 0.7 has taken over may have these set. The kernel cannot be switched back.
 	noOpenAfter atomic.Int32 // not 0: the kernel keeps the locks
 	noOpen      atomic.Bool  // it sends no more OPEN requests
 

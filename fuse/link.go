@@ -36,8 +36,6 @@ func (s *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 		info, err = s.m.changes.fs.Stat(ctx, at, client.StatOptions{})
 	}
 	switch {
-	case errors.Is(err, errors.ErrUnsupported):
-		return gofuse.EPERM // of an older cluster: programs copy instead
 	case errors.Is(err, syscall.EIDRM):
 		return gofuse.ENOENT
 	case err != nil:

@@ -20,7 +20,7 @@ func (n node) list(ctx context.Context, each func(listed) bool) {
 	err := n.byPath(ctx, func(ctx context.Context, at string) error {
 		return n.m.list(ctx, names.Dir{Path: at, Number: n.ino()}, names.Listed, each)
 	})
-	if err == syscall.ESTALE && n.m.follows() && n.path() == "" {
+	if err == syscall.ESTALE && n.path() == "" {
 		err = syscall.ENOENT // as of any directory that has been removed while it is open
 	}
 	if err != nil {

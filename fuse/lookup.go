@@ -91,7 +91,7 @@ func (n node) askName(ctx context.Context, name string) (e names.Entry, at strin
 		}
 		return err
 	})
-	if last := n.lastEntry(); last != nil && n.m.follows() && earnsListing(misses, last.Info.Length) {
+	if last := n.lastEntry(); last != nil && earnsListing(misses, last.Info.Length) {
 		n.m.listUpTo(ctx, n.asDir(), names.Complete, misses*namesPerMiss)
 	}
 	return e, at, err
@@ -140,7 +140,7 @@ func (n node) tellAsOf(e names.Entry, name string, asOf moment, out *gofuse.Entr
 	}
 	confirmed, age := n.confirms(asOf) && n.m.trust.confirmed(e.Asked) && pushed(info), time.Since(e.Learned)
 	attributes, entry := remaining(n.m.opts.AttrTimeout, age, confirmed), remaining(n.m.opts.EntryTimeout, age, confirmed)
-	if n.m.follows() && (n.overtaken(asOf) || child.overtaken(e.Asked)) { // the change may have been answered already
+	if n.overtaken(asOf) || child.overtaken(e.Asked) { // the change may have been answered already
 		attributes, entry = 0, 0
 	}
 	child.fillEntry(info, attributes, entry, out)

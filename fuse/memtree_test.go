@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -30,8 +31,8 @@ type memTree struct {
 	entered chan string              // if set, receives "operation path" of held calls
 	workers []client.Worker
 	changed func(paths []string, lost bool)
-	began   chan struct{} // closed when Watch was called
-	silent  bool          // Watch never says that the stream lives
+	began   chan struct{} // closed when the session runs
+	silent  bool          // the session never says that the stream lives
 	grants  bool          // a listing makes its directory complete
 }
 
@@ -243,7 +244,25 @@ func (t *memTree) Workers(ctx context.Context) ([]client.Worker, error) {
 	return t.workers, nil
 }
 
-func (t *memTree) Watch(ctx context.Context, changed func([]string, bool)) error {
+func (t *memTree) Find(ctx context.Context, number int64) (client.Info, error) {
+	if err := t.call(ctx, "find", ""); err != nil {
+		return client.Info{}, err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, info := range t.infos {
+		if info.FileNumber() == number {
+			return info, nil
+		}
+	}
+	return client.Info{}, syscall.ENOENT
+}
+
+func (t *memTree) NewSession(id uint64, o client.Observer) Session {
+	return newMemSession(id, o, t.watch)
+}
+
+func (t *memTree) watch(ctx context.Context, changed func([]string, bool)) error {
 	t.changed = changed
 	if !t.silent {
 		changed(nil, false)
@@ -255,6 +274,30 @@ func (t *memTree) Watch(ctx context.Context, changed func([]string, bool)) error
 	<-ctx.Done()
 	return ctx.Err()
 }
+
+// memSession is a client's session with a function in place of the leader's stream. It has a lease while that is up.
+type memSession struct {
+	*client.Session
+	observer client.Observer
+	stream   func(ctx context.Context, changed func(paths []string, lost bool)) error
+	up       atomic.Bool
+}
+
+func newMemSession(id uint64, o client.Observer, stream func(context.Context, func([]string, bool)) error) Session {
+	return &memSession{Session: new(client.FS).NewSession(id, o), observer: o, stream: stream}
+}
+
+func (s *memSession) Run(ctx context.Context) error {
+	defer s.up.Store(false)
+	return s.stream(ctx, func(paths []string, lost bool) {
+		s.up.Store(!lost)
+		s.observer.Changed(paths, nil, lost)
+	})
+}
+
+func (s *memSession) Sync(context.Context)            {}
+func (s *memSession) Leased() bool                    { return s.up.Load() }
+func (s *memSession) LeasedWithin(time.Duration) bool { return s.up.Load() }
 
 func (t *memTree) OpenInfo(info client.Info) File {
 	_ = t.call(context.Background(), "open", info.Path) // only counted: an open cannot fail

@@ -39,7 +39,7 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 	if err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.EEXIST) {
 		return status(dir.refuseChange("mkdir", in.Pid, at, err))
 	}
-	if !info.Dir { // older masters do not say what they have made
+	if !info.Dir { // it is gone again, or an earlier process has made it
 		errno = dir.tellNew(ctx, at, name, in.Caller, mode, out)
 	} else {
 		s.m.changes.madeDirectory(at)

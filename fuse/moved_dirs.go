@@ -80,7 +80,7 @@ func (n node) movedAbove() (moved []node) {
 
 // sendBack is ESTALE if a thread may have reached the node by an old name of a directory, and has not looked again yet.
 func (n node) sendBack(thread uint32) syscall.Errno {
-	if !n.m.movedDirs.any() || !n.m.follows() || n.m.session.Leased() && !n.m.invalidator.expiries.doubted() {
+	if !n.m.movedDirs.any() || n.m.session.Leased() && !n.m.invalidator.expiries.doubted() {
 		return 0
 	}
 	for _, dir := range n.movedAbove() {

@@ -52,10 +52,22 @@ func (t wideTree) List(_ context.Context, at string, _ client.StatOptions) iter.
 func (wideTree) OpenInfo(info client.Info) File                   { return xFile(info.Length) }
 func (wideTree) Workers(context.Context) ([]client.Worker, error) { return nil, nil }
 
-func (wideTree) Watch(ctx context.Context, changed func([]string, bool)) error {
-	changed(nil, false)
-	<-ctx.Done()
-	return nil
+func (t wideTree) Find(ctx context.Context, number int64) (client.Info, error) {
+	switch number {
+	case 2:
+		return t.Stat(ctx, "/", client.StatOptions{})
+	case 3:
+		return t.Stat(ctx, "/d", client.StatOptions{})
+	}
+	return t.file(int(number>>24) - 1), nil
+}
+
+func (wideTree) NewSession(id uint64, o client.Observer) Session {
+	return newMemSession(id, o, func(ctx context.Context, changed func([]string, bool)) error {
+		changed(nil, false)
+		<-ctx.Done()
+		return nil
+	})
 }
 
 // xFile is a file of so many times the letter x.

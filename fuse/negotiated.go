@@ -33,7 +33,7 @@ func (r initReply) has(capability uint64) bool { return r.fields().Flags64()&cap
 // allowingIDMaps returns the reply with which the kernel allows id-mapped mounts of this one, as containers in user namespaces need them.
 //
 // Only requests that make a file then carry a user and a group, and no others are asked for theirs. So this asks nothing of a process, and
-// is not recorded: an earlier release can still take the mount over. The kernel demands default_permissions for it.
+// is not recorded. The kernel demands default_permissions for it.
 func (r initReply) allowingIDMaps() initReply {
 	const flags2 = unsafe.Sizeof(gofuse.OutHeader{}) + unsafe.Offsetof(gofuse.InitOut{}.Flags2)
 	const flags = unsafe.Sizeof(gofuse.OutHeader{}) + unsafe.Offsetof(gofuse.InitOut{}.Flags)

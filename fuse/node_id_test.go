@@ -17,9 +17,9 @@ func TestNodeIDs(t *testing.T) {
 			}
 		}
 	}
-	// Earlier releases have told the kernel such numbers.
+	// The process before a takeover has told the kernel such numbers.
 	if got, want := decodeNode(3<<56|5<<24|tagBits), (nodeID{ino: 5<<24 | tagBits, generation: 3}); got != want {
-		t.Errorf("an older node means %+v, want %+v", got, want)
+		t.Errorf("the node means %+v, want %+v", got, want)
 	}
 }
 

@@ -84,7 +84,7 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 // needsLookup says whether an open has to look up its path again: the kernel may believe a name whose change has returned on another
 // host. The kernel tries only twice, and of anyThread the mount cannot be sure which try it is.
 func (n node) needsLookup(thread uint32) bool {
-	return n.m.follows() && n.m.invalidator.expiries.doubted() && thread != anyThread && !n.retried(thread)
+	return n.m.invalidator.expiries.doubted() && thread != anyThread && !n.retried(thread)
 }
 
 // enter holds a file for an open, and says what it is. Unless it fails, the caller releases the node.

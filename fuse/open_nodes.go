@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"goosefs/client"
-	"goosefs/draft"
 )
 
 // openNode is all that the mount knows of a file because programs have it open.
@@ -39,9 +38,8 @@ type openNode struct {
 
 	// The lock of openNodes guards these.
 	opens      int
-	renumbered int64       // by which it is held too, see [node.holdAs]; 0: none
-	inherited  bool        // one of the opens stands for all by earlier processes of the mount
-	kept       *draft.File // has the bytes since the last name was removed, if the cluster retains none
+	renumbered int64 // by which it is held too, see [node.holdAs]; 0: none
+	inherited  bool  // one of the opens stands for all by earlier processes of the mount
 }
 
 // use has a version of an open node read from now on, unless a later one is. Another of the same revision has the same bytes, and counts
@@ -89,19 +87,6 @@ func (t *openNodes) all() []uint64 {
 	return slices.Collect(maps.Keys(t.nodes))
 }
 
-// keep closes a draft when the node is closed.
-func (t *openNodes) keep(node uint64, f *draft.File) {
-	t.mu.Lock()
-	o := t.nodes[node]
-	taken := o != nil && o.kept == nil
-	if taken {
-		o.kept = f
-	}
-	if t.mu.Unlock(); !taken {
-		f.Close()
-	}
-}
-
 // hold counts an open of a node. From its return on the cluster keeps the file's bytes, if the file is
 // still there then. release ends it.
 func (n node) hold(ctx context.Context) *openNode {
@@ -113,10 +98,29 @@ func (n node) hold(ctx context.Context) *openNode {
 		setKey(&t.nodes, n.id, o)
 	}
 	o.opens++
-	if t.mu.Unlock(); n.m.session != nil {
-		n.m.session.Open(ctx, o.number, n.directories)
-	}
+	t.mu.Unlock()
+	n.m.session.Open(ctx, o.number, n.directories)
 	return o
+}
+
+// holdAs has the cluster keep the bytes of an open node that was held by another number.
+func (n node) holdAs(ctx context.Context, number int64) {
+	t := &n.m.openNodes
+	t.mu.Lock()
+	o := t.nodes[n.id]
+	held := o == nil || o.number == number || o.renumbered == number
+	if t.mu.Unlock(); held {
+		return
+	}
+	n.m.session.Open(ctx, number, nil)
+	n.m.registerWriter(number)
+	t.mu.Lock()
+	if t.nodes[n.id] == o {
+		number, o.renumbered = o.renumbered, number
+	}
+	if t.mu.Unlock(); number != 0 {
+		n.m.session.Close(number)
+	}
 }
 
 // pin keeps a node that is open so until unpin is called. A request needs that if a retry holds the node: the retry may end at any moment.
@@ -129,9 +133,7 @@ func (n node) pin() (unpin func()) {
 		return func() {}
 	}
 	o.opens++
-	if n.m.session != nil {
-		n.m.session.Reopen(o.number)
-	}
+	n.m.session.Reopen(o.number)
 	return n.release
 }
 
@@ -144,17 +146,13 @@ func (n node) release() {
 	if last {
 		delete(t.nodes, n.id)
 	}
-	if t.mu.Unlock(); n.m.session != nil {
-		n.m.session.Close(o.number)
-	}
+	t.mu.Unlock()
+	n.m.session.Close(o.number)
 	if last && o.renumbered != 0 {
 		n.m.session.Close(o.renumbered)
 	}
 	if last && o.misplaced.Load() {
 		n.m.pushes.notePages(n.id, -1)
-	}
-	if last && o.kept != nil {
-		o.kept.Close()
 	}
 }
 

@@ -35,9 +35,6 @@ type Options struct {
 	ACL        bool // the kernel obeys access control lists; costs a request for each file that not its owner uses
 	XAttrs     bool // show user.goosefs.* attributes; costs ls -l a request per file
 
-	// Deprecated: NoOpenAfter has no effect. A mount behaves the same all its life; see NoOpen.
-	NoOpenAfter int
-
 	UID, GID int    // the shown owner and group; -1: those of this host with the same name, else root
 	Umask    uint32 // permission bits to hide
 

@@ -45,11 +45,20 @@ func (t *leaderlessTree) Workers(ctx context.Context) ([]client.Worker, error) {
 	return nil, t.await(ctx)
 }
 
-func (t *leaderlessTree) Watch(ctx context.Context, changed func([]string, bool)) error {
-	changed(nil, false)
-	t.changed.Store(&changed)
-	<-ctx.Done()
-	return nil
+func (t *leaderlessTree) Find(ctx context.Context, number int64) (client.Info, error) {
+	if err := t.await(ctx); err != nil {
+		return client.Info{}, err
+	}
+	return t.Tree.Find(ctx, number)
+}
+
+func (t *leaderlessTree) NewSession(id uint64, o client.Observer) Session {
+	return newMemSession(id, o, func(ctx context.Context, changed func([]string, bool)) error {
+		changed(nil, false)
+		t.changed.Store(&changed)
+		<-ctx.Done()
+		return nil
+	})
 }
 
 func TestReadOnlyMountGoesOnWithoutLeader(t *testing.T) {

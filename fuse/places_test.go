@@ -71,7 +71,7 @@ func TestPlaceThatIsNotRecorded(t *testing.T) {
 	tree.remove("/d/" + all[100])
 	tree.push("/d")
 	giveBack(m.nodes.file, placesAt, 1<<30)
-	for offset, want := range map[int64]string{offsets[150]: all[151], offsets[100]: "", 50: all[50]} { // the last is of release 0.6
+	for offset, want := range map[int64]string{offsets[150]: all[151], offsets[100]: "", 50: ""} { // the last was never given out
 		h, got := &dirHandle{n: m.root()}, ""
 		_, err := h.read(t.Context(), uint64(offset), func(e *placedEntry) bool {
 			got = e.Info.Name

@@ -33,7 +33,7 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 			}
 			f.Gave(buf[:result.Size()], off, len(buf))
 		}
-		if errno != 0 || result.Size() == len(buf) || !s.m.follows() || try >= reloads {
+		if errno != 0 || result.Size() == len(buf) || try >= reloads {
 			return result, status(errno)
 		}
 		if changing != nil {

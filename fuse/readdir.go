@@ -170,18 +170,16 @@ func (h *dirHandle) seek(ctx context.Context, offset uint64) error {
 	}
 	h.begin(0, listing.Cursor{})
 	h.recent = append(h.recent, h.dot(1), h.dot(2))
-	for count := uint64(dots); !h.skipTo(offset); count++ {
-		h.at, h.recent = h.recent[len(h.recent)-1].offset, h.recent[:0]
-		if count == offset { // as release 0.6 gave them
-			return nil
+	for !h.skipTo(offset) {
+		if !places.IsPlace(offset) {
+			return errPlaceLost
 		}
+		h.at, h.recent = h.recent[len(h.recent)-1].offset, h.recent[:0]
 		switch more, err := h.fetch(ctx, true); {
 		case err != nil:
 			return err
-		case !more && places.IsPlace(offset):
-			return errPlaceLost
 		case !more:
-			return nil
+			return errPlaceLost
 		}
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -19,12 +18,9 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 	if errno != 0 {
 		return errno
 	}
-	ctx, done, err := s.losingName(ctx, dir, name)
+	ctx, done := s.losingName(ctx, dir, name)
 	lost := false
 	defer func() { done(lost) }()
-	if err != nil {
-		return s.m.failed("remove", names.Child(dir.path(), name), err)
-	}
 	if errno, queued := dir.queueRemoval(ctx, header, name); queued {
 		lost = errno == 0
 		return errno
@@ -74,39 +70,19 @@ func (n node) unlink(name string) {
 
 // losingName is called before a name is removed or replaced, so that programs here that have the file open can go on. done follows when the
 // call is over, and what is known of the name has been forgotten.
-func (s *fileSystem) losingName(ctx context.Context, dir node, name string) (call context.Context, done func(lost bool), err error) {
+func (s *fileSystem) losingName(ctx context.Context, dir node, name string) (call context.Context, done func(lost bool)) {
 	known, ok := s.m.nodes.child(dir.id, name)
 	n := node{s.m, known.node}
 	if !ok || known.kind != syscall.S_IFREG {
-		return ctx, func(bool) {}, nil
+		return ctx, func(bool) {}
 	}
-	if session := s.m.session; session != nil && n.isOpen() && !session.Leased() {
-		session.Sync(ctx) // it may have just begun
-	}
-	if s.m.session == nil || !s.m.session.Retains() {
-		done, err = n.keepHere(ctx)
-		return ctx, done, err
+	if n.isOpen() && !s.m.session.Leased() {
+		s.m.session.Sync(ctx) // it may have just begun
 	}
 	call, lift := s.m.session.Doom(ctx, n.number())
 	return call, func(lost bool) {
 		if lift(); lost && n.draft() != nil && n.draft().IsOpen() {
 			_, _ = n.locate(ctx) // or its next publication tells whether it has another name
 		}
-	}, nil
-}
-
-// keepHere brings what is left of an open file to this host, for a cluster that retains no files.
-func (n node) keepHere(ctx context.Context) (done func(lost bool), err error) {
-	f := n.draft()
-	info, known := n.version()
-	if d, _ := n.descriptor(); !n.isOpen() || !known || f == nil && d != nil {
-		return func(bool) {}, nil // nobody reads it, or the worker's file is open
 	}
-	f = n.m.changes.files.Open(info)
-	n.m.openNodes.keep(n.id, f)
-	return func(lost bool) {
-		if lost {
-			f.Removed()
-		}
-	}, f.Keep(ctx)
 }

@@ -35,33 +35,28 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	defer stop()
 	replace, lost, done := in.Flags == 0, false, func(bool) {}
 	defer func() { done(lost) }()
-	var err error
 	if replace {
-		ctx, done, err = s.losingName(ctx, to, newName)
+		ctx, done = s.losingName(ctx, to, newName)
 	}
 	moved, _ := s.m.nodes.child(from.id, oldName)
 	defer s.m.renames.begin(moved.node)()
-	if err == nil {
-		if errno, queued := from.queueRename(ctx, &in.InHeader, oldName, to, newName, replace); queued {
-			lost = errno == 0
-			return status(errno)
-		}
+	if errno, queued := from.queueRename(ctx, &in.InHeader, oldName, to, newName, replace); queued {
+		lost = errno == 0
+		return status(errno)
 	}
 	asked, info := s.m.trust.now(), client.Info{}
 	var src, dst string
-	if err == nil {
-		err = s.m.byPaths(ctx, []node{from, to}, func(ctx context.Context, dirs []string) error {
-			src, dst = names.Child(dirs[0], oldName), names.Child(dirs[1], newName)
-			if err := s.m.subscribe(ctx, dirs...); err != nil {
-				return err
-			}
-			s.m.aboutToChange(ctx, src, dst)
-			return from.removing(src, func() (err error) {
-				info, err = s.m.changes.rename(ctx, src, dst, replace, moved.kind == syscall.S_IFREG)
-				return err
-			})
+	err := s.m.byPaths(ctx, []node{from, to}, func(ctx context.Context, dirs []string) error {
+		src, dst = names.Child(dirs[0], oldName), names.Child(dirs[1], newName)
+		if err := s.m.subscribe(ctx, dirs...); err != nil {
+			return err
+		}
+		s.m.aboutToChange(ctx, src, dst)
+		return from.removing(src, func() (err error) {
+			info, err = s.m.changes.rename(ctx, src, dst, replace, moved.kind == syscall.S_IFREG)
+			return err
 		})
-	}
+	})
 	if err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.ENOENT) {
 		if moved.kind == syscall.S_IFREG && src != "" {
 			s.m.mayHaveChanged(src, dst)

@@ -199,7 +199,7 @@ func (n node) refuse(op string, thread uint32, err error) syscall.Errno {
 // again sees each ESTALE that the kernel is answered, so that the second try is known as one.
 func (n node) again(thread uint32, errno syscall.Errno, gone bool) syscall.Errno {
 	switch {
-	case errno != syscall.ESTALE || !n.m.follows():
+	case errno != syscall.ESTALE:
 	case gone && n.kind() == syscall.S_IFDIR && n.retried(thread):
 		return syscall.ENOENT // it is not held, and was empty in the end
 	default:

@@ -12,7 +12,7 @@ import (
 // A thread holds its last file until its call ends. What anyThread has found stays for a while, as others may still need it.
 func TestRetriesHoldFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &view{Mounted: &Mounted{}}
+		m := &view{Mounted: &Mounted{}, session: newMemSession(1, nil, nil)}
 		a, b, dir := node{m, 10}, node{m, 11}, node{m, 12}
 		find := func(thread uint32, n node) {
 			n.hold(t.Context())
@@ -61,7 +61,7 @@ func TestRetriesHoldFiles(t *testing.T) {
 // On a busy host the second try of a call may come late, and take long.
 func TestSlowSecondTryKeepsItsFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &view{Mounted: &Mounted{}}
+		m := &view{Mounted: &Mounted{}, session: newMemSession(1, nil, nil)}
 		file := node{m, 10}
 		heldAfter := func(d time.Duration) bool {
 			time.Sleep(d)
@@ -89,7 +89,7 @@ func TestSlowSecondTryKeepsItsFile(t *testing.T) {
 // A call from a pod that a moved directory has sent back may wait long for that directory's lock.
 func TestLateSecondTryPassesAMovedDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &view{Mounted: &Mounted{}}
+		m := &view{Mounted: &Mounted{}, session: newMemSession(1, nil, nil)}
 		_, m.nodes = newTable(t)
 		dir := node{m, 10}
 		dir.noteMove()

@@ -19,7 +19,7 @@ import (
 // The moment of a question is taken before its subscription. So an answer for which the session had no stream counts as unconfirmed.
 type subscribedTree struct {
 	Tree
-	session *client.Session
+	session Session
 }
 
 func (t subscribedTree) Stat(ctx context.Context, at string, o client.StatOptions) (client.Info, error) {
@@ -32,7 +32,7 @@ func (t subscribedTree) List(ctx context.Context, dir string, o client.StatOptio
 
 // newSession gives the view its session, and returns the tree that subscribes through it.
 func (m *view) newSession(tree Tree) Tree {
-	m.session = m.sharer.NewSession(m.kept.session.Load(), m.observer())
+	m.session = tree.NewSession(m.kept.session.Load(), m.observer())
 	m.trust.leased = m.session.Leased
 	interest := client.Interest{Root: m.opts.Root, Directories: m.knownDirectories}
 	if m.changes != nil {
@@ -59,9 +59,6 @@ func (m *view) knownDirectories() (paths []string) {
 
 // subscribe returns when the leader pushes the changes of some directories and their entries.
 func (m *view) subscribe(ctx context.Context, dirs ...string) error {
-	if m.session == nil {
-		return nil
-	}
 	for _, dir := range dirs {
 		if err := m.session.Subscribe(ctx, dir); err != nil {
 			return err
@@ -72,7 +69,7 @@ func (m *view) subscribe(ctx context.Context, dirs ...string) error {
 
 // registerWriter makes the mount a writer of a file that it holds by a number.
 func (m *view) registerWriter(number int64) {
-	if m.session != nil && m.changes != nil {
+	if m.changes != nil {
 		m.session.OpenForWriting(number)
 	}
 }

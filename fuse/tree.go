@@ -3,8 +3,10 @@ package fuse
 import (
 	"context"
 	"iter"
+	"time"
 
 	"goosefs/client"
+	"goosefs/draft"
 )
 
 // Tree is what a mount needs of a cluster. Errors carry a syscall.Errno (errors.As). All methods are safe for
@@ -18,11 +20,33 @@ type Tree interface {
 	OpenInfo(info client.Info) File
 	// Workers lists live and lost workers.
 	Workers(ctx context.Context) ([]client.Worker, error)
-	// Watch calls changed, on its own goroutine, with paths whose entry or attributes changed; a directory stands for
-	// what is in it, too, unless it directly follows one of its entries.
-	// Any call with lost = false says that the stream lives, so an empty one does when it begins.
-	// lost = true says that it broke and that anything may have changed. Returns when ctx ends.
-	Watch(ctx context.Context, changed func(paths []string, lost bool)) error
+	// Find tells what the file or directory with a number is now, and where.
+	Find(ctx context.Context, number int64) (client.Info, error)
+	// NewSession prepares the session of a mount, see [client.FS.NewSession].
+	NewSession(id uint64, o client.Observer) Session
+}
+
+// Session is what a mount needs of a [client.Session].
+type Session interface {
+	draft.Session
+
+	Declare(client.Interest)
+	Run(context.Context) error
+	Sync(context.Context)
+	Leased() bool
+	LeasedWithin(time.Duration) bool
+
+	Subscribe(ctx context.Context, dir string) error
+	SubscribeTree(ctx context.Context, dir string) error
+	Lookup(ctx context.Context, at string, ask func() (client.Info, error)) (client.Info, error)
+	List(ctx context.Context, dir string, list iter.Seq2[client.Info, error]) iter.Seq2[client.Info, error]
+
+	Open(ctx context.Context, number int64, above func() []int64)
+	Reopen(number int64)
+	OpenForWriting(number int64)
+	Created(number int64)
+	Close(number int64)
+	Doom(ctx context.Context, number int64) (call context.Context, lift func())
 }
 
 // File is one version of a file, open for reading.

@@ -18,7 +18,7 @@ type moment = names.Moment
 type trust struct {
 	clock  atomic.Uint64 // the present moment; advanced by every invalidation
 	since  atomic.Uint64 // the moment since which the stream lives; 0 while it is down
-	leased func() bool   // whether the masters still wait for this mount; nil: they never do
+	leased func() bool   // whether the masters still wait for this mount
 }
 
 // now dates a question that is about to be asked.

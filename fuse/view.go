@@ -35,8 +35,7 @@ type view struct {
 	retries     retries
 	movedDirs   movedDirs
 	renames     renames
-	sharer      sharer          // nil: the tree is none
-	session     *client.Session // the same
+	session     Session
 	readers     readers
 	changes     *changes   // nil: the mount takes no writes
 	locks       *fileLocks // nil: the kernel has them
@@ -65,7 +64,6 @@ func (m *Mounted) newView(process uint32) *view {
 	v.localReads, _ = tree.(localReadCounter) // of the tree itself: wrappers have only its own methods
 	v.uses, _ = tree.(useNoter)
 	v.quotas.tree, _ = tree.(quotaTeller)
-	v.sharer, _ = tree.(sharer)
 	v.prefetcher = newPrefetcher(tree, m.opts)
 	if masters, able := tree.(locker); able && !m.opts.NoOpen && m.kept.noOpenAfter.Load() == 0 { // without OPEN there is no RELEASE either, which ends a lock
 		v.locks = newFileLocks(v, masters)
@@ -73,9 +71,7 @@ func (m *Mounted) newView(process uint32) *view {
 	if !m.opts.ReadOnly {
 		v.changes = v.newChanges(tree.(writer))
 	}
-	if v.sharer != nil {
-		tree = v.newSession(tree)
-	}
+	tree = v.newSession(tree)
 	if v.changes != nil {
 		tree = writableTree{tree, v.changes, m.opts.Root}
 	}
@@ -180,15 +176,9 @@ func (m *view) close() {
 
 // watch hears what changes, until ctx ends.
 func (m *view) watch(ctx context.Context) {
-	var err error
-	if m.session != nil {
-		err = m.session.Run(ctx)
-	} else {
-		err = m.tree.Watch(ctx, m.invalidator.changed)
-	}
-	if err != nil && ctx.Err() == nil {
+	if err := m.session.Run(ctx); err != nil && ctx.Err() == nil {
 		m.log.Warn("cannot receive invalidations", "err", err)
-		m.invalidator.changed(nil, true)
+		m.invalidator.Changed(nil, nil, true)
 	}
 }
 

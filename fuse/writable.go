@@ -34,7 +34,7 @@ type changes struct {
 	fs    *client.FS
 	files *draft.Files
 
-	// See queue.go. Both are nil if the tree has no client of its own, or no session.
+	// See queue.go. Both are nil if the tree has no client of its own.
 	queue  *queue.Queue
 	holder *exclusive.Holder
 
@@ -48,7 +48,7 @@ type changes struct {
 func (m *view) newChanges(w writer) *changes {
 	c := &changes{fs: w.Writer()}
 	o := draft.Options{Dir: m.opts.DraftDir, Type: m.opts.WriteType}
-	if m.binding != nil && m.sharer != nil {
+	if m.binding != nil {
 		c.queue, c.holder = m.newQueue(c.fs)
 		o.Queue = queuedFiles{c.queue, m}
 	}
@@ -84,7 +84,7 @@ func (c *changes) shown(info client.Info) client.Info {
 	if info.SharesBytes() { // perhaps with a file that is being written
 		return info
 	}
-	f := cmp.Or(c.files.Version(info.ID), c.files.Version(info.FileNumber()), c.files.Number(info.FileNumber())) // see older_process.go
+	f := cmp.Or(c.files.Version(info.ID), c.files.Version(info.FileNumber()), c.files.Number(info.FileNumber()))
 	if f == nil {
 		return info
 	}

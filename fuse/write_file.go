@@ -142,7 +142,7 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 		return 0, gofuse.EIO
 	}
 	mapped, direct := in.WriteFlags&gofuse.WRITE_CACHE != 0, in.Fh&handleDirect != 0
-	appends := in.Flags&syscall.O_APPEND != 0 && !mapped && (!repeated(&in.InHeader) || f.NotesRequests())
+	appends := in.Flags&syscall.O_APPEND != 0 && !mapped
 	if !mapped { // msync publishes those
 		n.noteChange(in.Fh, in.Pid, in.LockOwner)
 	}

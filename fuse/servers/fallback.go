@@ -16,7 +16,7 @@ type Fallback struct {
 
 // Fallbacks lists those of this host, except the ones that run the same program as this process.
 //
-// They are recognized from outside, since they run an earlier release. The holders of all releases start them as /proc/self/exe, so the
+// They are recognized from outside, since they run another program. Holders start them as /proc/self/exe, so the
 // kernel calls them "exe". The program renames only its first thread, and by then Go's runtime has started others.
 func Fallbacks() []Fallback { return fallbacksIn("/proc") }
 

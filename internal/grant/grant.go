@@ -1,7 +1,7 @@
 // Package grant is how a mount learns that it knows a directory completely, so that it may answer for absent names itself.
 //
 // A master grants that with the last page of a listing, or with a new directory, if it would answer such lookups without the source. The
-// grant needs no state there: whatever ends it is a change of the directory, and is pushed. Older masters grant nothing.
+// grant needs no state there: whatever ends it is a change of the directory, and is pushed.
 //
 // The grant also says whether the mount may change the directory by itself, while it holds a tree around it (package queue).
 package grant

@@ -110,13 +110,10 @@ func kindOf(method string, stream bool) kind {
 		clusterpb.AccessKeys_FindAccessKey_FullMethodName,
 		clusterpb.Cluster_Status_FullMethodName,
 		clusterpb.Cluster_ListWorkers_FullMethodName,
-		clusterpb.Cluster_Invalidations_FullMethodName,
 		clusterpb.Files_Session_FullMethodName,
 		clusterpb.Files_Layout_FullMethodName,
 		clusterpb.FileSources_FindSources_FullMethodName,
-		clusterpb.Locks_KeepLocks_FullMethodName,
-		clusterpb.Writes_HoldClaim_FullMethodName,
-		clusterpb.Writes_ReleaseClaim_FullMethodName:
+		clusterpb.Locks_KeepLocks_FullMethodName:
 		return session
 	}
 	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")

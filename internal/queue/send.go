@@ -162,10 +162,7 @@ func (q *Queue) submit(list *clusterpb.ChangeList, recovered history.Name) (*clu
 func (q *Queue) failSubmissionLocked(list *clusterpb.ChangeList, err error) {
 	q.recallAllLocked()
 	switch {
-	case errors.Is(err, errors.ErrUnsupported) && q.number == 0 && len(q.pending) == 0: // the masters are older
-		clear(q.trees)
-		q.history = ""
-	case q.history != "" && (errors.Is(err, errOtherCluster) || errors.Is(err, syscall.EACCES) || errors.Is(err, errors.ErrUnsupported)):
+	case q.history != "" && (errors.Is(err, errOtherCluster) || errors.Is(err, syscall.EACCES)):
 		q.options.Log.Debug("leaving a queue of changes to another mount", "dir", q.options.Dir, "reason", err)
 		q.journal.close(!slices.ContainsFunc(q.pending, func(e *entry) bool { return e.acknowledged }) && q.journal.olderThan(unclaimedFor))
 		q.journal, q.pending, q.history = nil, nil, ""

@@ -7,10 +7,7 @@ import (
 
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/membership"
-	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // clusterService answers questions about the cluster.
@@ -63,32 +60,4 @@ func (s *clusterService) ListWorkers(ctx context.Context, _ *clusterpb.ListWorke
 		return nil, err
 	}
 	return &clusterpb.WorkerList{Workers: s.core.Workers.Status(s.core.Now())}, nil
-}
-
-// Invalidations streams the paths that change, from now on. The first message has none: it says that the stream is up.
-func (s *clusterService) Invalidations(_ *clusterpb.InvalidationsRequest, stream grpc.ServerStreamingServer[clusterpb.Invalidation]) error {
-	l := s.core.Invalidations.Subscribe(wire.ClientOf(stream.Context()))
-	defer s.core.Invalidations.Unsubscribe(l)
-	if err := s.core.Confirm(stream.Context()); err != nil {
-		return err
-	}
-	if err := stream.Send(&clusterpb.Invalidation{}); err != nil {
-		return err
-	}
-	for {
-		select {
-		case paths, ok := <-l.Paths:
-			if !ok {
-				return s.core.NotLeader()
-			}
-			paths, _ = visibleChanges{stream.Context(), s.core.Rights, s.core.Store}.filter(paths)
-			if err := stream.Send(&clusterpb.Invalidation{Paths: paths}); err != nil {
-				return err
-			}
-		case <-stream.Context().Done():
-			return stream.Context().Err()
-		case <-s.ctx.Done():
-			return wire.NotLeader("")
-		}
-	}
 }

@@ -31,13 +31,12 @@ type consoleService struct {
 	pager    pager
 	visitors *visitors.Desk
 	leads    func() (*core.Term, error)
-	watchers *core.Invalidations
 }
 
 func (m *Master) newConsoleService() *consoleService {
 	return &consoleService{
 		pager:    pager{m.core},
-		visitors: m.visitors, leads: m.core.Leads, watchers: m.core.Invalidations,
+		visitors: m.visitors, leads: m.core.Leads,
 	}
 }
 
@@ -59,5 +58,5 @@ func (s *consoleService) ListSessions(context.Context, *clusterpb.ListSessionsRe
 	if err != nil {
 		return nil, err
 	}
-	return &clusterpb.SessionList{Sessions: t.Keeper.Table.List(), Older: int64(s.watchers.Count())}, nil
+	return &clusterpb.SessionList{Sessions: t.Keeper.Table.List()}, nil
 }

@@ -60,7 +60,6 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 		}
 		if answer.Fence != 0 {
 			reply.Fence = fmt.Sprintf("\x00fence/%x", answer.Fence)
-			s.core.Invalidations.Publish([]string{reply.Fence})
 			t.Keeper.Table.Fence(want.Session, reply.Fence)
 		}
 		return reply, nil

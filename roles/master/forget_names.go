@@ -26,7 +26,7 @@ func forgetNames(co *core.Core, t *core.Term) {
 			stats := co.Store.Stats()
 			needed := o.NamesMax > 0 && stats.Files+stats.Dirs > o.NamesMax/2
 			return (co.Store.Format() >= metastore.MirrorFormat || needed && co.TryFormat(t.Ctx, metastore.MirrorFormat)) &&
-				co.Workers.AllReported() && co.Invalidations.Count() == 0 // mounts without a session do not report open files
+				co.Workers.AllReported()
 		},
 		Dispensable: func(ctx context.Context, dir metastore.File, entries []metastore.Inode) []metastore.Inode {
 			return dispensable(ctx, co, t.Keeper.Table, dir, entries)

@@ -87,16 +87,6 @@ func TestEachQueuedChangeIsCheckedAndAudited(t *testing.T) {
 	}
 }
 
-// An older mount gets no claim, and so asks for each name.
-func TestClaimsAreRefused(t *testing.T) {
-	t.Parallel()
-	m := alone(t, nil, nil)
-	state, err := clusterpb.NewWritesClient(m.conn).Claim(t.Context(), &clusterpb.ClaimRequest{Path: "/"})
-	if err != nil || state.GetUsableMs() != 0 {
-		t.Errorf("%v, %v", state, err)
-	}
-}
-
 // askingMount looks at a directory before it acknowledges a push, as a mount does that has it open.
 type askingMount struct {
 	changeLog
@@ -119,8 +109,8 @@ func TestRecallEndsTheAnnouncementOfAGrant(t *testing.T) {
 	holder, ofHolder, other := c.Client(), &changeLog{}, &askingMount{fs: c.Client(), dir: "/d"}
 	queues := clusterpb.NewQueuesClient(holder.OrderBehind(nil))
 	must(t, holder.Mkdir(ctx, "/d", client.MkdirOptions{}))
-	running.Go(func() { _ = holder.NewSession(1, ofHolder).Run(ctx) })
-	running.Go(func() { _ = other.fs.NewSession(2, other).Run(ctx) })
+	running.Go(func() { _ = hearAll(ctx, holder, 1, ofHolder) })
+	running.Go(func() { _ = hearAll(ctx, other.fs, 2, other) })
 	for _, l := range []*changeLog{ofHolder, &other.changeLog} {
 		wait.Until(t, "the stream is up", l.has(func() bool { return l.up }))
 	}

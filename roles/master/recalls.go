@@ -46,18 +46,3 @@ func (s checkedStream) RecvMsg(m any) error {
 	}
 	return s.check(s.Context(), m)
 }
-
-// Claim refuses. A mount of an earlier release then asks for each new name.
-func (s *writesService) Claim(context.Context, *clusterpb.ClaimRequest) (*clusterpb.ClaimState, error) {
-	return &clusterpb.ClaimState{}, nil
-}
-
-// HoldClaim says that the claim has ended.
-func (s *writesService) HoldClaim(context.Context, *clusterpb.ClaimID) (*clusterpb.ClaimState, error) {
-	return &clusterpb.ClaimState{}, nil
-}
-
-// ReleaseClaim does nothing.
-func (s *writesService) ReleaseClaim(context.Context, *clusterpb.ClaimID) (*clusterpb.ClaimState, error) {
-	return &clusterpb.ClaimState{}, nil
-}

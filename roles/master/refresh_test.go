@@ -112,11 +112,11 @@ func follow(t *testing.T, dirs, each int, wrap func(*meteredBucket) ufs.UFS) *fo
 
 // watch listens to pushes, as a mount does.
 func (f *followed) watch() {
-	go f.Watch(f.t.Context(), func(paths []string, _ bool) {
+	go hearAll(f.t.Context(), f.FS, 1, onChange(func(paths []string, _ bool) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.pushed = append(f.pushed, paths...)
-	})
+	}))
 	time.Sleep(time.Second)
 }
 

@@ -526,18 +526,20 @@ func watch(t *testing.T, f *client.FS) *heard {
 	ctx, cancel := context.WithCancel(t.Context())
 	var done sync.WaitGroup
 	done.Go(func() {
-		f.Watch(ctx, func(paths []string, lost bool) {
+		down := true
+		hearAll(ctx, f, 1, onChange(func(paths []string, lost bool) {
 			h.Lock()
 			defer h.Unlock()
 			if lost {
 				h.lost++
-			} else if len(paths) == 0 {
+			} else if down {
 				h.up++
 			}
+			down = lost
 			for _, p := range paths {
 				h.paths[p] = true
 			}
-		})
+		}))
 	})
 	t.Cleanup(func() { cancel(); done.Wait() })
 	return h

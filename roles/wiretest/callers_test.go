@@ -86,7 +86,7 @@ func admitted() map[string]string {
 		{"Admin", superusers, "ChangeQuorum Checkpoint Backup SendBackup LostFiles Decommission Recover"},
 		{"Certificates", certified, "Join Renew ListRevoked"}, // a plain connection gets no certificate
 		{"Certificates", masters, "Revoke"},
-		{"Cluster", users, "Status ListWorkers Invalidations Sources"},
+		{"Cluster", users, "Status ListWorkers Sources"},
 		{"Cluster", owners, "Persistence LoadTree"},
 		{"Console", certified, "Login"},
 		{"Console", owners, "ListPage"},
@@ -125,8 +125,8 @@ func admitted() map[string]string {
 		{"Writeback", trusted, "Backlog"},
 		{"Writeback", owners, "CheckWrites"},
 		{"Writeback", superusers, "Resolve DiscardMount"},
-		{"Writes", users, "Reserve HoldClaim ReleaseClaim"},
-		{"Writes", owners, "Publish PublishContent MakeDirectory RenameFile Claim"},
+		{"Writes", users, "Reserve"},
+		{"Writes", owners, "Publish PublishContent MakeDirectory RenameFile"},
 	} {
 		for _, name := range strings.Fields(row[2]) {
 			all[row[0]+"."+name] = row[1]

@@ -42,7 +42,6 @@ type answer struct {
 
 type mountOptions struct {
 	host, root string
-	undeclared bool
 	masters    []string
 	network    wire.Network
 }
@@ -57,9 +56,7 @@ func startMount(t testing.TB, o mountOptions) *mount {
 	fs.Introduce("/mnt", "test")
 	m := &mount{host: o.host, root: o.root, fs: fs, files: draft.New(fs, draft.Options{})}
 	m.session = fs.NewSession(sessionIDs.Add(1), m)
-	if !o.undeclared {
-		m.session.Declare(client.Interest{Root: o.root})
-	}
+	m.session.Declare(client.Interest{Root: o.root})
 	m.files.UseSession(m.session)
 	m.files.OnPublished(func(f *draft.File) { m.invalidate(nil, []int64{f.Number()}) })
 	ctx, cancel := context.WithCancel(context.Background())
@@ -87,9 +84,6 @@ func (m *mount) Changed(paths []string, files []int64, lost bool) {
 
 // Settle implements [client.Observer].
 func (m *mount) Settle(context.Context) {}
-
-// Announce implements [client.Holder].
-func (m *mount) Announce(ctx context.Context) { m.files.Announce(ctx) }
 
 // Yield implements [client.Holder].
 func (m *mount) Yield(ctx context.Context, d client.Demand) (declined bool) {

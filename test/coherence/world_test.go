@@ -94,7 +94,7 @@ func (w *world) play() {
 	for i, root := range []string{"", "", "/a", "/b", "/idle"} {
 		host := fmt.Sprint("mount-", i)
 		m := startMount(w.t, mountOptions{
-			host: host, root: w.top + root, undeclared: i < 4 && w.random.IntN(6) == 0, masters: w.cluster.Addresses(), network: w.cluster.Net.Host(host),
+			host: host, root: w.top + root, masters: w.cluster.Addresses(), network: w.cluster.Net.Host(host),
 		})
 		defer m.stop()
 		_, err := m.fs.Reserve(w.ctx) // now, because simulated time stands still while a goroutine waits for its mutex

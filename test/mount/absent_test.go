@@ -188,7 +188,7 @@ type slowSession struct{ *client.FS }
 
 func (s slowSession) OpenInfo(info client.Info) fuse.File { return s.FS.OpenInfo(info) }
 
-func (s slowSession) NewSession(id uint64, o client.Observer) *client.Session {
+func (s slowSession) NewSession(id uint64, o client.Observer) fuse.Session {
 	return s.FS.NewSession(id, slowObserver{o})
 }
 

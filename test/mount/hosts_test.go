@@ -251,6 +251,7 @@ func (h hosts) addLateHost(t *testing.T, by time.Duration) {
 	t.Helper()
 	var running sync.WaitGroup
 	session := h.Client().NewSession(1, lateHost(by))
+	check(t, session.SubscribeTree(t.Context(), "/"))
 	running.Go(func() { _ = session.Run(t.Context()) })
 	t.Cleanup(running.Wait)
 	wait.Until(t, "the late host has a session", session.Leased)

@@ -27,6 +27,10 @@ type overtakenTree struct {
 
 func (t overtakenTree) Writer() *client.FS { return t.FS }
 
+func (t overtakenTree) NewSession(id uint64, o client.Observer) fuse.Session {
+	return t.FS.NewSession(id, o)
+}
+
 func (t overtakenTree) OpenInfo(info client.Info) fuse.File {
 	return overtakenFile{t.FS.OpenInfo(info), t.meanwhile}
 }
@@ -79,6 +83,7 @@ func TestOpenMeetsAWriteOfItsHost(t *testing.T) {
 	heard := make(chan struct{})
 	slow := &slowHost{number: stat(t, c.Client(), "/f").FileNumber(), heard: sync.OnceFunc(func() { close(heard) }), free: make(chan struct{})}
 	session := c.Client().NewSession(1, slow)
+	check(t, session.SubscribeTree(ctx, "/"))
 	running.Go(func() { _ = session.Run(ctx) })
 	tree := overtakenTree{c.Client(), new(atomic.Pointer[func()])}
 	dir, m := showTree(t, tree, fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: t.TempDir()})

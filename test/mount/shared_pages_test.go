@@ -117,8 +117,6 @@ type gate struct {
 	held chan func() // which lets one pass
 }
 
-func (gate) Announce(context.Context) {}
-
 func (g gate) Yield(ctx context.Context, _ client.Demand) bool {
 	passed, pass := context.WithCancel(ctx)
 	defer pass()
@@ -148,6 +146,9 @@ func newPageScene(t *testing.T) *pageScene {
 	_, err = w.Write(s.want)
 	check(t, err, w.Close())
 	session := s.Client().NewSession(1, s.gate)
+	number := stat(t, s.admin, "/f").FileNumber()
+	session.Open(t.Context(), number, nil)
+	session.OpenForWriting(number)
 	var running sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	running.Go(func() { _ = session.Run(ctx) })

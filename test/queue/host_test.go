@@ -125,9 +125,6 @@ func (h *host) Changed(paths []string, _ []int64, lost bool) {
 // Settle implements [client.Observer].
 func (h *host) Settle(context.Context) {}
 
-// Announce implements [client.Holder].
-func (h *host) Announce(ctx context.Context) { h.files.Announce(ctx) }
-
 // Yield implements [client.Holder].
 func (h *host) Yield(ctx context.Context, d client.Demand) (declined bool) {
 	if f := h.files.Version(d.File); f != nil {

@@ -99,16 +99,7 @@ func TestDraftIsLikeAFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		same(t, other, path, whole())
-		if err := f.Keep(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if err := other.Remove(t.Context(), path, client.RemoveOptions{}); err != nil {
-			t.Fatal(err)
-		}
-		f.Removed()
-		if !bytes.Equal(content(t, f), whole()) {
-			t.Errorf("seed %d: a removed file that is open has other bytes", seed)
-		}
+		succeeds(t, other.Remove(t.Context(), path, client.RemoveOptions{}))
 		f.Close()
 	}
 	wait.Until(t, "nothing is left in the under file system", func() bool { return len(folder(t, c)) == 0 })

@@ -267,7 +267,7 @@ func TestFilesLargerThanTheCacheAndTheDisk(t *testing.T) {
 			b.want("f", edited, 2)
 		},
 		"renamed here": func(t *testing.T, b *farBucket, d *draft.File, _ string) {
-			succeeds(t, b.files.PublishStreamed(t.Context(), "/b/f"), b.fs.Rename(t.Context(), "/b/f", "/b/g"))
+			succeeds(t, b.fs.Rename(t.Context(), "/b/f", "/b/g"))
 			b.close(d)
 			b.flush()
 			b.want("g", data, 1)

@@ -17,12 +17,12 @@ import (
 )
 
 // failing returns a client whose first calls of a method fail, as many as left says. Its other unary calls reach the first master.
-func failing(t *testing.T, c *rolestest.Cluster, method string, left *atomic.Int32) *client.FS {
+func failing(t *testing.T, c *rolestest.Cluster, method string, code codes.Code, left *atomic.Int32) *client.FS {
 	master := c.Conn(0)
 	relay := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {
 		called, _ := grpc.MethodFromServerStream(s)
 		if called == method && left.Add(-1) >= 0 {
-			return status.Error(codes.Internal, "out of order")
+			return status.Error(code, "out of order")
 		}
 		var request, reply emptypb.Empty // they keep unknown fields
 		if err := s.RecvMsg(&request); err != nil {
@@ -47,7 +47,7 @@ func failing(t *testing.T, c *rolestest.Cluster, method string, left *atomic.Int
 func TestLateTruncationThatCannotLookAtTheFile(t *testing.T) {
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	var failures atomic.Int32
-	near, far, ctx := c.Client(), failing(t, c, clusterpb.Files_Find_FullMethodName, &failures), t.Context()
+	near, far, ctx := c.Client(), failing(t, c, clusterpb.Files_Find_FullMethodName, codes.Internal, &failures), t.Context()
 	put(t, near, "/f", []byte("old"), client.CreateOptions{Type: client.CacheThrough})
 	old := stat(t, near, "/f")
 	other := draft.New(near, draft.Options{Dir: t.TempDir(), Type: client.CacheThrough}).Open(old)

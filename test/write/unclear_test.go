@@ -86,3 +86,16 @@ func TestSharedPageWithoutACopy(t *testing.T) {
 		})
 	}
 }
+
+// otherHost opens a file, changes it and closes it.
+func otherHost(t *testing.T, c *rolestest.Cluster, path string, change func(*draft.File) error) {
+	t.Helper()
+	fs := c.Client()
+	f := draft.New(fs, draft.Options{Dir: t.TempDir()}).Open(stat(t, fs, path))
+	defer f.Close()
+	succeeds(t, change(f), f.Publish(t.Context(), path))
+}
+
+func writingAt(text string, off int64) func(*draft.File) error {
+	return func(f *draft.File) error { _, err := f.WriteAt([]byte(text), off); return err }
+}

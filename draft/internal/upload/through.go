@@ -99,7 +99,7 @@ func (u *Upload) Save(released extent.Spans) *Saved {
 func Resume(c Cluster, f File, number int64, s *Saved, sealed bool) *Upload {
 	u := newUpload(c, f, number)
 	u.state, u.id, u.parts.layout, u.staging.window = Through, s.ID, s.Layout, s.Window
-	u.pin = pin{wanted: s.Layout.Follows, granted: s.Layout.Follows}
+	u.pin = pin{wanted: true, granted: true}
 	if sealed {
 		u.state = Sealed
 	}
@@ -107,8 +107,5 @@ func Resume(c Cluster, f File, number int64, s *Saved, sealed bool) *Upload {
 		u.parts.assign(p)
 	}
 	go u.run()
-	if !s.Layout.Follows { // release 0.6 has released bytes without a pin, so a rename would lose them
-		go f.Publish()
-	}
 	return u
 }

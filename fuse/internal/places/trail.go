@@ -13,7 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// placeBit is set in the offsets of places. Those of "." and "..", and those that release 0.6 gave, are counts.
+// placeBit is set in the offsets of places. Those of "." and ".." are counts.
 const placeBit = 1 << 62
 
 // IsPlace reports whether an offset is that of a place.

@@ -50,8 +50,6 @@ func requiredPermissions(req any) ([]requirement, bool) {
 		return one("list", r.GetPath(), toRead)
 	case *clusterpb.ListMultipartsRequest:
 		return one("list", r.GetPath(), toRead)
-	case *clusterpb.ClaimRequest:
-		return one("claim", r.GetPath(), toOwn)
 	case *clusterpb.GetQuotaRequest:
 		return one("quota", r.GetPath(), toStat)
 	case *clusterpb.SetLockRequest:
@@ -212,7 +210,6 @@ func open(method string) bool {
 		clusterpb.Process_HotFiles_FullMethodName,
 		clusterpb.Process_CheckPorts_FullMethodName, // only those of the cluster
 		clusterpb.Paths_ListSettings_FullMethodName,
-		clusterpb.Cluster_Invalidations_FullMethodName,
 		clusterpb.Jobs_GetJob_FullMethodName, // the jobs of others are refused by their handlers
 		clusterpb.Jobs_ListJobs_FullMethodName,
 		clusterpb.Jobs_CancelJob_FullMethodName,
@@ -230,9 +227,7 @@ func open(method string) bool {
 		clusterpb.Files_Link_FullMethodName,
 		clusterpb.Files_CopyStored_FullMethodName,
 		clusterpb.Files_Layout_FullMethodName,
-		clusterpb.Queues_Submit_FullMethodName,    // its handler checks each change
-		clusterpb.Writes_HoldClaim_FullMethodName, // these do nothing
-		clusterpb.Writes_ReleaseClaim_FullMethodName,
+		clusterpb.Queues_Submit_FullMethodName, // its handler checks each change
 		clusterpb.Writes_Reserve_FullMethodName:
 		return true
 	}

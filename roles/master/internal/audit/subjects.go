@@ -27,14 +27,12 @@ func routine(method string) bool {
 		pb.MetricsMasterClientService_GetMetrics_FullMethodName,
 		clusterpb.Cluster_Status_FullMethodName,
 		clusterpb.Cluster_ListWorkers_FullMethodName,
-		clusterpb.Cluster_Invalidations_FullMethodName,
 		clusterpb.Certificates_ListRevoked_FullMethodName,
 		clusterpb.AccessKeys_FindAccessKey_FullMethodName,
 		clusterpb.Files_Session_FullMethodName,
 		clusterpb.Files_SendEarly_FullMethodName,
 		clusterpb.Locks_KeepLocks_FullMethodName,
 		clusterpb.Writes_Reserve_FullMethodName,
-		clusterpb.Writes_HoldClaim_FullMethodName,
 		clusterpb.Writes_ReleaseClaim_FullMethodName:
 		return true
 	}

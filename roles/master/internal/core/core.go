@@ -101,9 +101,8 @@ type Core struct {
 	Metadata *metasync.Syncer
 	Rights   *access.Checker
 
-	Invalidations *Invalidations
-	Expiries      *semaphore.Weighted // one for each file that is being removed because its time is over, of TTLRemovals
-	InfosGot      atomic.Int64        // descriptions of files that clients were sent
+	Expiries *semaphore.Weighted // one for each file that is being removed because its time is over, of TTLRemovals
+	InfosGot atomic.Int64        // descriptions of files that clients were sent
 
 	ctx          context.Context // ends when the master stops
 	spawn        func(func())
@@ -117,7 +116,7 @@ type Core struct {
 func New(ctx context.Context, o Options, spawn func(func())) *Core {
 	co := &Core{
 		Options: o, Log: o.Log, Started: time.Now(), Now: time.Now, Sources: sources.NewPool(o.Sources),
-		Workers: workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()), Invalidations: newInvalidations(),
+		Workers:  workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()),
 		Expiries: semaphore.NewWeighted(TTLRemovals), ctx: ctx, spawn: spawn,
 	}
 	co.Keys, co.Settings = co.Sources.Keys(), &Settings{core: co}

@@ -25,7 +25,7 @@ func (co *Core) newSyncer() *metasync.Syncer {
 func (co *Core) newRefresher() *refresh.Refresher {
 	return refresh.New(refresh.Options{
 		Namespace: co.Store, Loader: co.Metadata.Loader(), Log: co.Log,
-		Mounted: func() bool { return len(co.Store.Sessions()) > 0 || co.Invalidations.Count() > 0 },
+		Mounted: func() bool { return len(co.Store.Sessions()) > 0 },
 	})
 }
 

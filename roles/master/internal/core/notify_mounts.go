@@ -19,7 +19,6 @@ func (co *Core) notifyMounts(t *Term, c sessions.Change) sessions.Pending {
 	for _, p := range changed {
 		c.Paths, c.Changed = append(c.Paths, p, path.Dir(p)), append(c.Changed, path.Clean(p))
 	}
-	co.Invalidations.publishExcept(c.Except, c.Paths)
 	if t == nil || len(c.Paths)+len(c.Files) == 0 {
 		return nil
 	}
@@ -28,7 +27,6 @@ func (co *Core) notifyMounts(t *Term, c sessions.Change) sessions.Pending {
 
 // Push pushes paths as they are given, for changes that were found in a source. Only [Core.BeginSync] waits for them.
 func (co *Core) Push(paths []string) {
-	co.Invalidations.Publish(paths)
 	if t := co.CurrentTerm(); t != nil {
 		t.Keeper.Table.Push(sessions.Change{Paths: paths, Changed: paths, InPlace: true})
 	}
@@ -57,10 +55,10 @@ func (co *Core) BeginSync(ctx context.Context, p string, max metasync.MaxAge, li
 	return func() { t.awaitMounts(ctx, t.Keeper.Table.Unacknowledged(top)) }
 }
 
-// MountUses reports whether a mount is notified of changes of a path. Those without a session hear of all.
+// MountUses reports whether a mount is notified of changes of a path.
 func (co *Core) MountUses(p string) bool {
 	t := co.CurrentTerm()
-	return co.Invalidations.Count() > 0 || t != nil && t.Keeper.Table.Concerns(p)
+	return t != nil && t.Keeper.Table.Concerns(p)
 }
 
 // awaitMounts returns when the mounts of other clients than the caller have acknowledged a push.

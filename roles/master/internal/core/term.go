@@ -39,9 +39,8 @@ type Term struct {
 	Rivals rivalCuts
 	async  asyncFiles
 
-	Recalls     *grants.Recalls
-	unpushed    grants.Unpushed
-	olderClaims func() []olderClaim // only when it is ready
+	Recalls  *grants.Recalls
+	unpushed grants.Unpushed
 
 	Writeback     *writeback.Log
 	Keeper        *sessions.Keeper
@@ -88,7 +87,6 @@ func (co *Core) BeginTerm(number uint64) *Term {
 	co.Log.Info("leading", "term", number, "locksWait", wait)
 	t := &Term{number: number, reap: make(chan struct{}, 1), Locks: locks.New(number, time.Now().Add(wait)), began: time.Now()}
 	t.Ctx, t.end = context.WithCancel(co.ctx)
-	t.olderClaims = sync.OnceValue(func() []olderClaim { return co.readOlderClaims(t) })
 	t.Keeper = co.newKeeper()
 	t.Recalls = co.newRecalls(t)
 	t.Refresher, t.Hints = co.newRefresher(), co.newHints()
@@ -115,7 +113,6 @@ func (co *Core) EndTerm() {
 	if t != nil {
 		t.end()
 	}
-	co.Invalidations.reset()
 }
 
 // Reap finishes the removal of large trees, piece by piece.

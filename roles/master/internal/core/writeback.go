@@ -62,9 +62,6 @@ func (co *Core) Change(ctx context.Context, c writeback.Change) (result *metasto
 	if err := cmp.Or(snapshots.Refuse(co.Store.MountAt(c.Path), c.Path), co.checkUnlocked(c)); err != nil {
 		return nil, err
 	}
-	if err := co.awaitOlderClaims(ctx, c); err != nil {
-		return nil, err
-	}
 	if c.Header.Queue == 0 && len(co.Store.Grants()) > 0 { // so all masters know that field
 		c.Header.Queue = grant.HolderOf(ctx)
 	}

@@ -28,7 +28,7 @@ func ScopeOf(req any) Scope {
 		s.Files = []int64{r.GetNumber()}
 	}
 	switch r := req.(type) {
-	case *clusterpb.GetQuotaRequest, *clusterpb.ClaimRequest: // a held tree has no quota
+	case *clusterpb.GetQuotaRequest: // a held tree has no quota
 		return Scope{}
 	case *clusterpb.CheckWritesRequest: // it concerns the stores alone
 		return Scope{}

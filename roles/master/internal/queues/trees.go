@@ -33,7 +33,7 @@ func (s *submission) grantable(ctx context.Context, wanted []string) []string {
 
 func (s *submission) mayGrant(ctx context.Context, tree string) bool {
 	co := s.core
-	if s.session == 0 || !s.suitable(ctx, tree) || s.term.Recalls.Contended(tree) || s.term.ClaimedByOthers(tree, "") {
+	if s.session == 0 || !s.suitable(ctx, tree) || s.term.Recalls.Contended(tree) {
 		return false
 	}
 	if _, possible := s.toInvalidate(tree); !possible {
@@ -61,7 +61,7 @@ const mostInvalidated = 64
 // of it: they would lose all that, and would soon recall the tree.
 func (s *submission) toInvalidate(tree string) (dirs []string, possible bool) {
 	dirs = []string{tree}
-	if s.core.Invalidations.Count() == 0 && !s.term.Keeper.Table.OthersInside(tree, s.session) {
+	if !s.term.Keeper.Table.OthersInside(tree, s.session) {
 		return dirs, true
 	}
 	left := mostInvalidated

@@ -19,7 +19,6 @@ import (
 // be out of date by then. So the table numbers the changes of names, and tells a mount whether it has missed one since a number.
 type audience struct {
 	subscriptions coherence.Index[*session]
-	undeclared    map[*session]bool
 	moves         []*move // under way
 
 	nameChanges uint64
@@ -56,7 +55,7 @@ func (a *audience) aliases(p string) []string {
 
 // concernedLocked returns the sessions that may have cached something at or below the paths, or that have one of the files open.
 func (t *Table) concernedLocked(paths []string, files []int64) map[*session]bool {
-	found := maps.Clone(t.undeclared)
+	found := maps.Clone(t.absent)
 	for _, p := range paths {
 		for _, alias := range t.aliases(p) {
 			t.subscriptions.Affected(alias, found)

@@ -73,7 +73,7 @@ func (t *Table) BeginPatch(ctx context.Context, client, path string, d *clusterp
 	t.patches[number] = append(t.patches[number], patch{client, d})
 	asked := t.concernedLocked([]string{path}, nil)
 	// A mount that is disconnected cannot register.
-	maps.DeleteFunc(asked, func(s *session, _ bool) bool { return !t.undeclared[s] && s.stream != nil })
+	maps.DeleteFunc(asked, func(s *session, _ bool) bool { return s.stream != nil })
 	maps.Copy(asked, t.writing[number])
 	if c, ok := t.creators[number]; ok {
 		maps.Copy(asked, t.clients[c.client])

@@ -18,7 +18,7 @@ type about struct{ host, point, release string }
 // maxText is how many characters of each text are kept.
 const maxText = 256
 
-// aboutOf reads the first report of a mount. An older one is known by its address.
+// aboutOf reads the first report of a mount. One that names no host is known by its address.
 func aboutOf(ctx context.Context, first *clusterpb.SessionReport) about {
 	cut := func(text string) string {
 		runes := []rune(text[:min(len(text), 4*maxText)])

@@ -39,7 +39,7 @@ func (t *Table) LeasedUntil(id uint64) time.Time {
 func (t *Table) OthersInside(dir string, except uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	found := maps.Clone(t.undeclared)
+	found := maps.Clone(t.absent)
 	for _, alias := range t.aliases(dir) {
 		t.subscriptions.Inside(alias, found)
 	}

@@ -54,7 +54,6 @@ func (t *Table) Serve(ctx context.Context, client string, conn Conn) error {
 			return ctx.Err()
 		}
 		if n := t.take(c); n != nil {
-			n.Retains = t.leader.KnowsFiles()
 			if err := conn.Send(n); err != nil {
 				return err
 			}
@@ -76,9 +75,6 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, first *clu
 	s.client, s.about, s.stream, s.open, s.writing = client, a, c, map[int64]bool{}, map[int64]bool{}
 	s.leased = time.Now().Add(coherence.Lease)
 	t.clients.add(client, s)
-	if !first.GetDeclares() {
-		t.undeclared[s] = true
-	}
 	if !first.GetHolds() {
 		s.demands = nil
 	} else if s.demands == nil {
@@ -179,7 +175,8 @@ func (t *Table) take(c *stream) *clusterpb.SessionNotice {
 		return nil
 	}
 	c.next = nil
-	n.Confirms, n.NameChanges, n.Doomed = true, t.nameChanges, slices.Collect(maps.Keys(t.deleting))
+	n.Confirms, n.Retains = true, true // mounts of release 0.7 look at these
+	n.NameChanges, n.Doomed = t.nameChanges, slices.Collect(maps.Keys(t.deleting))
 	if len(n.Doomed) > 0 {
 		t.blocked[c] = true
 	} else {

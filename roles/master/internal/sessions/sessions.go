@@ -56,8 +56,6 @@ type Leader interface {
 	Confirm(ctx context.Context) error
 	// RecordSessions puts the ids of the sessions into the journal, for the next leader. It reports whether that was possible.
 	RecordSessions(ctx context.Context, ids []uint64) bool
-	// KnowsFiles reports whether removed files can be retained.
-	KnowsFiles() bool
 }
 
 // Table has the sessions of one leadership.
@@ -69,8 +67,7 @@ type Leader interface {
 //
 //   - A mount subscribes to a directory before it asks about it, and registers as a writer before it opens a file for writing. So a
 //     change is either in the answer that the mount gets, or pushed to it.
-//   - A session that has declared nothing is concerned by everything. That holds for mounts of earlier releases, and for those that have
-//     not reconnected to this leader yet.
+//   - A session that has not reconnected to this leader yet is concerned by everything.
 //   - A stream delivers in order, and a lease is granted behind all earlier notices.
 //   - No change looks at the sessions that it does not concern.
 //
@@ -141,13 +138,12 @@ func New(leader Leader, inherited []uint64, log *slog.Logger) *Table {
 	t := &Table{
 		leader: leader, log: log, closed: make(chan struct{}, 1), recording: make(chan struct{}, 1), recorded: inherited,
 		sessions: map[uint64]*session{}, clients: index[string]{}, absent: map[*session]bool{}, open: index[int64]{},
-		audience: audience{undeclared: map[*session]bool{}},
-		writers:  writers{writing: index[int64]{}, creators: map[int64]creator{}, patches: map[int64][]patch{}},
-		deletes:  deletes{deleting: map[int64]int{}, blocked: map[*stream]bool{}},
+		writers: writers{writing: index[int64]{}, creators: map[int64]creator{}, patches: map[int64][]patch{}},
+		deletes: deletes{deleting: map[int64]int{}, blocked: map[*stream]bool{}},
 	}
 	for _, id := range inherited {
 		s := &session{id: id, leased: time.Now().Add(coherence.Lease), ends: time.Now().Add(returnWithin), demands: map[uint64]*demand{}}
-		t.sessions[id], t.absent[s], t.undeclared[s] = s, true, true
+		t.sessions[id], t.absent[s] = s, true
 	}
 	return t
 }
@@ -200,7 +196,6 @@ func (t *Table) unlinkLocked(s *session) {
 	}
 	t.clients.remove(s.client, s)
 	t.subscriptions.Remove(s)
-	delete(t.undeclared, s)
 	delete(t.absent, s)
 }
 

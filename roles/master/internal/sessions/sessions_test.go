@@ -20,7 +20,6 @@ type leader struct{ deposed error }
 
 func (l leader) Confirm(context.Context) error               { return l.deposed }
 func (leader) RecordSessions(context.Context, []uint64) bool { return true }
-func (leader) KnowsFiles() bool                              { return true }
 
 func newTable(inherited ...uint64) *Table {
 	return New(leader{}, inherited, slog.New(slog.DiscardHandler))
@@ -54,7 +53,7 @@ func (m mount) Send(n *clusterpb.SessionNotice) error {
 // connect gives session 1 a stream, which has asked for a lease.
 func connect(t *testing.T, table *Table, open ...int64) mount {
 	m := mount{t.Context(), make(chan *clusterpb.SessionReport, 1), make(chan *clusterpb.SessionNotice, 16)}
-	m.reports <- &clusterpb.SessionReport{Session: 1, Opened: open, Renewal: 1}
+	m.reports <- &clusterpb.SessionReport{Session: 1, Opened: open, Renewal: 1, Subscribe: entriesOf("/")}
 	go table.Serve(t.Context(), "mount", m)
 	synctest.Wait()
 	return m
@@ -132,7 +131,7 @@ func TestOnlyALeaderGrantsLeases(t *testing.T) {
 // declare connects a writable mount that declares its interest, and takes its first notices.
 func declare(t *testing.T, table *Table, id uint64, dir string) mount {
 	m := mount{t.Context(), make(chan *clusterpb.SessionReport, 1), make(chan *clusterpb.SessionNotice, 16)}
-	m.reports <- &clusterpb.SessionReport{Session: id, Holds: true, Declares: true, Subscribe: entriesOf(dir)}
+	m.reports <- &clusterpb.SessionReport{Session: id, Holds: true, Subscribe: entriesOf(dir)}
 	go table.Serve(t.Context(), dir, m)
 	m.received()
 	return m

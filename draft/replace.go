@@ -4,32 +4,23 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"syscall"
-	"time"
 
 	"goosefs/client"
 	"goosefs/internal/extent"
 )
 
-// While a master or worker is of an older version, a file is published as a whole, and each version is another file to the masters.
+// A file that was written as a whole does not depend on what its under file system had. If that is replaced meanwhile, the masters have no
+// file to patch. All bytes are then published at the path, as another file.
 
-// refusedFor is how long no patch is tried after one was refused for that.
-const refusedFor = time.Second
+// errReplaced says that this is needed.
+var errReplaced = fmt.Errorf("the file was replaced in its under file system: %w", syscall.ESTALE)
 
-func (x *Files) refused() { x.refusedAt.Store(time.Now().UnixNano()) }
-
-func (x *Files) refusedLately() bool {
-	return time.Since(time.Unix(0, x.refusedAt.Load())) < refusedFor
-}
-
-// publishWhole publishes all bytes of the file. If another client has changed the file meanwhile, one that was written as a whole replaces
-// what is there. One that was changed in part fails with ESTALE, and so does one whose path is empty.
+// publishWhole publishes all bytes of the file.
 func (f *File) publishWhole(ctx context.Context, path string) error {
-	if f.doubt != nil || f.Behind {
-		return errors.Join(errors.New("an older worker has joined while the file was published"), syscall.EIO)
-	}
 	err := f.replace(ctx, path, true)
-	if errors.Is(err, errors.ErrUnsupported) {
+	if errors.Is(err, errors.ErrUnsupported) { // the masters keep no content now
 		err = f.replace(ctx, path, false)
 	}
 	return err

@@ -2,22 +2,11 @@ package wire
 
 import (
 	"context"
-	"hash/crc32"
 	"slices"
 	"strconv"
 
 	"google.golang.org/grpc/metadata"
 )
-
-// MaxLeasedNames is the number of entries of the largest directory whose names were leased.
-//
-// Deprecated: masters give no leases of names.
-const MaxLeasedNames = 1 << 17
-
-// NameHash stands for a name in a lease.
-//
-// Deprecated: masters give no leases of names.
-func NameHash(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) }
 
 // clientKey is the metadata of a call that [AsClient] makes. Official clients never send it.
 const clientKey = "goosefs-client"

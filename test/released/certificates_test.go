@@ -35,11 +35,11 @@ func (r *release) credentials(name string) *pki.Credentials {
 
 // prolongCertificates checks the certificates and tokens at a time when they were valid. Then it signs the certificates again with the
 // release's authority, so that they are valid today. Keys and names stay, and no certificate begins later, so revocations still cover them.
-func (r *release) prolongCertificates() {
+func (r *release) prolongCertificates(master string, tokens ...string) {
 	r.t.Helper()
-	issuer := r.credentials("master1")
+	issuer := r.credentials(master)
 	then := issuer.Own.Leaf.NotBefore.Add(time.Hour)
-	for _, name := range []string{"token", "worker-token"} {
+	for _, name := range tokens {
 		text, err := os.ReadFile(filepath.Join(r.home, name))
 		r.must(err)
 		token, err := pki.ReadToken(text)
@@ -48,7 +48,7 @@ func (r *release) prolongCertificates() {
 			r.t.Errorf("%s admits no host: %v", name, err)
 		}
 	}
-	files, err := pki.Read(r.tlsFolder("master1"))
+	files, err := pki.Read(r.tlsFolder(master))
 	r.must(err)
 	key := r.privateKey(files[pki.AuthorityKeyFile])
 	prolong := func(c *x509.Certificate) []byte {

@@ -106,7 +106,7 @@ func (r *release) mountSource(folder, source string, flags ...string) (point str
 	point = filepath.Join(r.home, folder+"-mount")
 	r.mount(point, func() {
 		cmd := r.command(append([]string{"mount", "-f", source, point, "--cache", filepath.Join(r.home, folder), "--size", "64M"}, flags...)...)
-		cmd.Env = append(cmd.Env, storeEnv()...)
+		cmd.Env = append(cmd.Env, storeEnv(s3Address)...)
 		r.background("mount", cmd)
 	})
 	return point
@@ -129,17 +129,18 @@ func (r *release) mount(point string, start func()) {
 }
 
 // storeEnv tells a program where the S3 server is.
-func storeEnv() []string {
-	return []string{"AWS_ENDPOINT_URL=http://" + s3Address, "AWS_ACCESS_KEY_ID=" + s3Key, "AWS_SECRET_ACCESS_KEY=" + s3Secret}
+func storeEnv(address string) []string {
+	return []string{"AWS_ENDPOINT_URL=http://" + address, "AWS_ACCESS_KEY_ID=" + s3Key, "AWS_SECRET_ACCESS_KEY=" + s3Secret}
 }
 
-// sums reads a file that sha256sum wrote, and returns the checksums by path.
+// sums reads the lines that sha256sum wrote to a file, and returns the checksums by path.
 func (r *release) sums(name string) map[string]string {
 	r.t.Helper()
 	sums := map[string]string{}
 	for line := range strings.Lines(r.read(name)) {
-		sum, path, _ := strings.Cut(strings.TrimSpace(line), "  ./")
-		sums[path] = sum
+		if sum, path, is := strings.Cut(strings.TrimSpace(line), "  ./"); is {
+			sums[path] = sum
+		}
 	}
 	return sums
 }

@@ -265,15 +265,15 @@ func (r *release) background(role string, cmd *exec.Cmd) (stop func()) {
 	return stop
 }
 
-// unpack unpacks an archive into home. Zeros become holes: a log is mostly that.
-func (r *release) unpack(name string) {
+// unpack unpacks an archive into home: all of it, or the names with some prefixes. Zeros become holes: a log is mostly that.
+func (r *release) unpack(name string, prefixes ...string) {
 	r.t.Helper()
-	if err := unpack(filepath.Join(r.dir, name), r.home); err != nil {
+	if err := unpack(filepath.Join(r.dir, name), r.home, prefixes...); err != nil {
 		r.t.Fatalf("%s: %v", name, err)
 	}
 }
 
-func unpack(archive, to string) error {
+func unpack(archive, to string, prefixes ...string) error {
 	f, err := os.Open(archive)
 	if err != nil {
 		return err
@@ -291,6 +291,9 @@ func unpack(archive, to string) error {
 		}
 		if err != nil {
 			return err
+		}
+		if len(prefixes) > 0 && !slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(h.Name, p) }) {
+			continue
 		}
 		path := filepath.Join(to, filepath.FromSlash(h.Name))
 		switch h.Typeflag {

@@ -132,7 +132,7 @@ func TestKilledJobs(t *testing.T) {
 		store := r.startStore()
 		job := func(folder string, env []string, args ...string) {
 			cmd := r.command(slices.Concat([]string{"run", "-o", "rw", "--cache", filepath.Join(r.home, folder), "--size", "64M"}, args, []string{"--", "true"})...)
-			cmd.Env = slices.Concat(cmd.Env, storeEnv(), env)
+			cmd.Env = slices.Concat(cmd.Env, storeEnv(s3Address), env)
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Errorf("the job in %s: %v\n%s", folder, err, out)
 			}
@@ -163,7 +163,7 @@ func (r *release) hasToken() bool {
 func (r *release) unpackWithCertificates() *release {
 	r.t.Helper()
 	r.unpack("state.tar.gz")
-	r.prolongCertificates()
+	r.prolongCertificates("master1", "token", "worker-token")
 	s3test.StartOn(r.t, filepath.Join(r.home, "steady"), steadyAddress, s3Key, s3Secret)
 	return r.as("root")
 }

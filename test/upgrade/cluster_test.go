@@ -45,7 +45,7 @@ func newCluster(t *testing.T) *cluster {
 		c.addresses[h] = fmt.Sprintf("127.213.%d.%d", os.Getpid()%250+1, i+11)
 		masters, journals = append(masters, h+":9200"), append(journals, h+":9202")
 	}
-	for _, d := range []string{"conf", "ufs"} {
+	for _, d := range []string{"conf", "local", "ufs"} {
 		must(t, os.Mkdir(filepath.Join(c.dir, d), 0o755))
 	}
 	must(t, os.WriteFile(filepath.Join(c.dir, "conf", "goosefs-site.properties"), []byte(strings.Join([]string{

@@ -1,2 +1,2 @@
-// Package upgrade upgrades a cluster of a released version, host by host, while programs read and write. make upgrade runs it.
+// Package upgrade upgrades clusters of the previous release, host by host, while programs read and write. make upgrade runs it.
 package upgrade

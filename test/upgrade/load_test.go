@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -152,9 +151,6 @@ func (l *load) command(program, path string) error {
 		{"fs", "rm", path},
 	} {
 		out, err := l.cluster.run(program, args...)
-		for err != nil && strings.Contains(err.Error(), "was written to is gone") {
-			out, err = l.cluster.run(program, args...) // the released client leaves it to its user when a released worker stops
-		}
 		if err == nil && args[1] == "cat" {
 			err = same(path, []byte(out), want, nil)
 		}

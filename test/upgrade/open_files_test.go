@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"goosefs/test/wait"
@@ -74,42 +73,38 @@ type openCase struct {
 	name          string
 	flags         int
 	before, after func(openFile)
-	closes        error
 	want          string // alternatives are separated by |
 }
 
-func (c *cluster) openCases(commit string) []openCase {
+func (c *cluster) openCases() []openCase {
 	idle, tails := func(openFile) {}, map[string]openFile{}
 	const log = os.O_WRONLY | os.O_APPEND
 	// An unpublished record moves behind another host's append, unless the mount's timer publishes it first.
-	logged, overtaken, overtakenCloses := "0123456789aTbc|0123456789abTc", "0123456789Ta|0123456789aT", error(nil)
-	if commit == "4efe300" { // its records have fixed offsets
-		logged, overtaken, overtakenCloses = "0123456789abTc", "0123456789T", syscall.ESTALE
-	}
+	const logged, overtaken = "0123456789aTbc|0123456789abTc", "0123456789Ta|0123456789aT"
 	return []openCase{
-		{"rewritten", os.O_RDONLY, idle, func(f openFile) { f.change(f.here, os.O_TRUNC, "new"); f.reads("new") }, nil, "new"},
+		{"rewritten", os.O_RDONLY, idle, func(f openFile) { f.change(f.here, os.O_TRUNC, "new"); f.reads("new") }, "new"},
 		{"followed", os.O_RDONLY, func(f openFile) { f.reads("0123456789") },
-			func(f openFile) { f.change(f.there, os.O_APPEND, "ab"); f.reads("0123456789ab") }, nil, "0123456789ab"},
+			func(f openFile) { f.change(f.there, os.O_APPEND, "ab"); f.reads("0123456789ab") }, "0123456789ab"},
 		{"replaced", os.O_RDONLY, idle, func(f openFile) {
 			must(f.t, errors.Join(os.WriteFile(f.there+".new", []byte("new"), 0o644), os.Rename(f.there+".new", f.there)))
 			f.reads("0123456789")
-		}, nil, "new"},
+		}, "new"},
 		{"emptied", os.O_RDWR, func(f openFile) { f.write("a"); must(f.t, f.Sync()) },
-			func(f openFile) { must(f.t, f.Truncate(0)); f.writeAt("new", 0) }, nil, "new"},
-		{"half-rewritten", os.O_RDWR | os.O_TRUNC, func(f openFile) { f.write("ne") }, func(f openFile) { f.write("w"); f.reads("new") }, nil, "new"},
+			func(f openFile) { must(f.t, f.Truncate(0)); f.writeAt("new", 0) }, "new"},
+		{"half-rewritten", os.O_RDWR | os.O_TRUNC, func(f openFile) { f.write("ne") }, func(f openFile) { f.write("w"); f.reads("new") }, "new"},
 		{"log", log, func(f openFile) { f.write("a"); must(f.t, f.Sync()); f.write("b") },
-			func(f openFile) { f.change(f.there, os.O_APPEND, "T"); f.write("c") }, nil, logged},
+			func(f openFile) { f.change(f.there, os.O_APPEND, "T"); f.write("c") }, logged},
 		{"ranges", os.O_RDWR, func(f openFile) { f.write("a"); must(f.t, errors.Join(f.Sync(), f.Truncate(11))); f.writeAt("b", 10) },
-			func(f openFile) { f.change(f.there, 0, "T"); f.writeAt("c", 5); f.reads("T1234c6789b") }, nil, "T1234c6789b"},
-		{"overtaken", log, func(f openFile) { f.write("a"); f.change(f.there, os.O_APPEND, "T") }, idle, overtakenCloses, overtaken},
-		{"twice-open", log, func(f openFile) { // the older program has two nodes for it then
+			func(f openFile) { f.change(f.there, 0, "T"); f.writeAt("c", 5); f.reads("T1234c6789b") }, "T1234c6789b"},
+		{"overtaken", log, func(f openFile) { f.write("a"); f.change(f.there, os.O_APPEND, "T") }, idle, overtaken},
+		{"twice-open", log, func(f openFile) {
 			f.change(f.there, os.O_APPEND, "T")
-			wait.Until(c.t, "the older mount shows the append", func() bool { return sizeOf(f.here) == 11 })
+			wait.Until(c.t, "the released mount shows the append", func() bool { return sizeOf(f.here) == 11 })
 			f.reader().reads("0123456789T")
 		}, func(f openFile) {
 			f.change(f.here, os.O_APPEND, "a")
 			f.reader().reads("0123456789Ta")
-		}, nil, "0123456789Ta"},
+		}, "0123456789Ta"},
 		{"tailed", log, func(f openFile) { // the kernel keeps the page through the upgrade
 			tails[f.here] = f.reader()
 			f.write("a")
@@ -120,67 +115,59 @@ func (c *cluster) openCases(commit string) []openCase {
 			tails[f.here].reads("0123456789ab")
 			f.change(f.there, os.O_APPEND, "T")
 			tails[f.here].reads("0123456789abT")
-		}, nil, "0123456789abT"},
+		}, "0123456789abT"},
 	}
 }
 
 // TestUpgradeWithOpenFiles upgrades a mount under a cluster that is new already. Its open files go on, and are shared with another host.
 func TestUpgradeWithOpenFiles(t *testing.T) {
-	releases(t, func(t *testing.T, old, now, commit string) {
-		if commit == firstRelease {
-			t.Skip("its mounts only read")
-		}
-		c := newCluster(t)
-		c.launchAll(now)
-		installed := filepath.Join(c.dir, "goosefs")
-		install(t, old, installed)
-		c.writable = true
-		c.start(now, "fuse", "h2")
-		cases := map[string]openCase{}
-		for _, one := range c.openCases(commit) {
-			for _, versions := range []int{1, 3} { // the older program calls a file after the version that it finds
-				name := fmt.Sprint(one.name, versions)
-				for cases[name] = one; versions > 0; versions-- {
-					must(t, os.WriteFile(filepath.Join(c.mountOf("h2"), name), []byte("0123456789"), 0o644))
-				}
+	old, now := programs(t)
+	c := newCluster(t)
+	c.launchAll(now)
+	installed := filepath.Join(c.dir, "goosefs")
+	install(t, old, installed)
+	c.writable = true
+	c.start(now, "fuse", "h2")
+	cases := map[string]openCase{}
+	for _, one := range c.openCases() {
+		for _, versions := range []int{1, 3} { // a file that is new, and one that was rewritten
+			name := fmt.Sprint(one.name, versions)
+			for cases[name] = one; versions > 0; versions-- {
+				must(t, os.WriteFile(filepath.Join(c.mountOf("h2"), name), []byte("0123456789"), 0o644))
 			}
 		}
-		c.start(installed, "fuse", "h1")
-		install(t, now, installed) // before files are open: each child process closes them, and so publishes them
-		release := c.versionOf(now)
+	}
+	c.start(installed, "fuse", "h1")
+	install(t, now, installed) // before files are open: each child process closes them, and so publishes them
+	release := c.versionOf(now)
 
-		files := map[string]openFile{}
-		for name, one := range cases {
-			file, err := os.OpenFile(filepath.Join(c.mount, name), one.flags, 0)
-			must(t, err)
-			defer file.Close()
-			files[name] = openFile{file, t, file.Name(), filepath.Join(c.mountOf("h2"), name)}
-			one.before(files[name])
-		}
-		c.replaceServer(release)
-		for name, one := range cases {
-			one.after(files[name])
-			if err := files[name].Close(); !errors.Is(err, one.closes) {
-				t.Errorf("the close of %s: %v, want %v", name, err, one.closes)
-			}
-			if one.closes != nil { // or the flush fails for the dropped write
-				_, err := c.run(now, "fs", "resolve", "--keep", "store", "/"+name)
-				must(t, err)
-			}
-		}
-
-		_, err := c.run(now, "fs", "flush")
+	files := map[string]openFile{}
+	for name, one := range cases {
+		file, err := os.OpenFile(filepath.Join(c.mount, name), one.flags, 0)
 		must(t, err)
-		for name, one := range cases {
-			stored, err := os.ReadFile(filepath.Join(c.dir, "ufs", name))
-			if err != nil || !slices.Contains(strings.Split(one.want, "|"), string(stored)) {
-				t.Errorf("the store has %q for %s, want %q; %v", stored, name, one.want, err)
-			}
-			for _, path := range []string{files[name].there, files[name].here} {
-				if got, err := os.ReadFile(path); err != nil || string(got) != string(stored) {
-					t.Errorf("%s has %q, and the store %q; %v", path, got, stored, err)
-				}
+		defer file.Close()
+		files[name] = openFile{file, t, file.Name(), filepath.Join(c.mountOf("h2"), name)}
+		one.before(files[name])
+	}
+	c.replaceServer(release)
+	for name, one := range cases {
+		one.after(files[name])
+		if err := files[name].Close(); err != nil {
+			t.Errorf("the close of %s: %v", name, err)
+		}
+	}
+
+	_, err := c.run(now, "fs", "flush")
+	must(t, err)
+	for name, one := range cases {
+		stored, err := os.ReadFile(filepath.Join(c.dir, "ufs", name))
+		if err != nil || !slices.Contains(strings.Split(one.want, "|"), string(stored)) {
+			t.Errorf("the store has %q for %s, want %q; %v", stored, name, one.want, err)
+		}
+		for _, path := range []string{files[name].there, files[name].here} {
+			if got, err := os.ReadFile(path); err != nil || string(got) != string(stored) {
+				t.Errorf("%s has %q, and the store %q; %v", path, got, stored, err)
 			}
 		}
-	})
+	}
 }

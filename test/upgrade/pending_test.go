@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"goosefs/client"
 	"goosefs/test/wait"
@@ -22,86 +21,64 @@ import (
 // TestUpgradeWithPendingWrites upgrades a cluster while programs write through a mount, to a folder and to a bucket. A second bucket
 // takes no writes until all is upgraded: what the old version has left pending for it must arrive.
 func TestUpgradeWithPendingWrites(t *testing.T) {
-	releases(t, func(t *testing.T, old, now, commit string) {
-		if commit == firstRelease {
-			t.Skip("its mounts only read")
-		}
-		c := newCluster(t)
-		s3 := t.TempDir()
-		g := s3test.StartOn(t, s3, c.addresses["h1"]+":19000", "owner", "owners-secret")
-		gate, closed := gateTo(t, g.Endpoint)
-		c.launchAll(old)
-		c.elect(old, c.hosts[len(c.hosts)-1]) // so that the lead never passes between old masters, see docs/operate/upgrade.md
-		c.healthy()
-		stores := map[string]string{"folder": filepath.Join(c.dir, "ufs", "folder")}
-		must(t, os.Mkdir(stores["folder"], 0o755))
-		for name, endpoint := range map[string]string{"bucket": "http://" + g.Endpoint, "held": gate} {
-			bucket := g.Bucket(t)
-			stores[name] = filepath.Join(s3, bucket)
-			options := map[string]string{"fs.s3a.endpoint": endpoint, "aws.accessKeyId": g.Key, "aws.secretKey": g.Secret}
-			must(t, c.fs.Mount(t.Context(), "/"+name, "s3://"+bucket, client.MountOptions{Options: options}))
-		}
-		installed := filepath.Join(c.dir, "goosefs")
-		install(t, old, installed)
-		c.writable = true
-		c.start(installed, "fuse", "h1")
-		held := c.leavePending(closed, stores["held"])
+	old, now := programs(t)
+	c := newCluster(t)
+	s3 := t.TempDir()
+	g := s3test.StartOn(t, s3, c.addresses["h1"]+":19000", "owner", "owners-secret")
+	gate, closed := gateTo(t, g.Endpoint)
+	c.launchAll(old)
+	stores := map[string]string{"folder": filepath.Join(c.dir, "ufs", "folder")}
+	must(t, os.Mkdir(stores["folder"], 0o755))
+	for name, endpoint := range map[string]string{"bucket": "http://" + g.Endpoint, "held": gate} {
+		bucket := g.Bucket(t)
+		stores[name] = filepath.Join(s3, bucket)
+		options := map[string]string{"fs.s3a.endpoint": endpoint, "aws.accessKeyId": g.Key, "aws.secretKey": g.Secret}
+		must(t, c.fs.Mount(t.Context(), "/"+name, "s3://"+bucket, client.MountOptions{Options: options}))
+	}
+	installed := filepath.Join(c.dir, "goosefs")
+	install(t, old, installed)
+	c.writable = true
+	c.start(installed, "fuse", "h1")
+	held := c.leavePending(closed, stores["held"])
 
-		programs := map[string]*workload.Program{}
-		for i, name := range []string{"folder", "bucket"} {
-			p, err := workload.Start(filepath.Join(c.mount, name, "w"), uint64(i))
-			must(t, err)
-			defer p.Stop()
-			programs[name] = p
+	writers := map[string]*workload.Program{}
+	for i, name := range []string{"folder", "bucket"} {
+		p, err := workload.Start(filepath.Join(c.mount, name, "w"), uint64(i))
+		must(t, err)
+		defer p.Stop()
+		must(t, p.WriteCheckpoints())
+		writers[name] = p
+	}
+	c.writersGoOn(writers, "before the upgrade")
+	for i, h := range c.hosts {
+		c.replace(now, h)
+		c.writersGoOn(writers, "with the upgrade of "+h)
+		if i == 0 {
+			c.elect(now, h)
+			c.writersGoOn(writers, "under a new leader of old masters")
 		}
-		c.writersGoOn(programs, "before the upgrade")
-		var elected time.Time
-		for i, h := range c.hosts {
-			c.replace(now, h)
-			c.writersGoOn(programs, "with the upgrade of "+h)
-			if i == 0 {
-				c.elect(now, h)
-				elected = time.Now()
-				for _, p := range programs { // not before: a leader of 4efe300 loses track of files whose directory is renamed
-					must(t, p.WriteCheckpoints())
-				}
-				c.writersGoOn(programs, "under a new leader of old masters")
-			}
-		}
-		install(t, now, installed)
-		c.replaceServer(c.versionOf(now))
-		c.writersGoOn(programs, "with the upgrade of the mount")
+	}
+	install(t, now, installed)
+	c.replaceServer(c.versionOf(now))
+	c.writersGoOn(writers, "with the upgrade of the mount")
 
-		left := map[string]workload.Tree{"held": held}
-		for name, p := range programs {
-			report, err := p.Stop()
-			must(t, err)
-			if left[name] = report.Left; report.Failed > 0 {
-				t.Errorf("%d calls failed in the %s, the last: %s", report.Failed, name, report.Failure)
-			}
-			t.Logf("%d steps in the %s", report.Steps, name)
+	left := map[string]workload.Tree{"held": held}
+	for name, p := range writers {
+		report, err := p.Stop()
+		must(t, err)
+		if left[name] = report.Left; report.Failed > 0 {
+			t.Errorf("%d calls failed in the %s, the last: %s", report.Failed, name, report.Failure)
 		}
-		must(t, held.Compare(filepath.Join(c.mount, "held", "w")))
-		closed.Store(false)
-		if _, err := c.run(now, "fs", "flush"); err != nil {
+		t.Logf("%d steps in the %s", report.Steps, name)
+	}
+	must(t, held.Compare(filepath.Join(c.mount, "held", "w")))
+	closed.Store(false)
+	if _, err := c.run(now, "fs", "flush"); err != nil {
+		t.Error(err)
+	}
+	for name, tree := range left {
+		if err := errors.Join(tree.Compare(filepath.Join(c.mount, name, "w")), tree.Compare(filepath.Join(stores[name], "w"))); err != nil {
 			t.Error(err)
-		}
-		for name, tree := range left {
-			removeAbandoned(t, stores[name], elected)
-			if err := errors.Join(tree.Compare(filepath.Join(c.mount, name, "w")), tree.Compare(filepath.Join(stores[name], "w"))); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-}
-
-// removeAbandoned removes the temporary files from before a time. A leader of 4efe300 that loses the lead abandons those that it was
-// about to rename, and no record names them.
-func removeAbandoned(t *testing.T, store string, before time.Time) {
-	staged, _ := filepath.Glob(filepath.Join(store, "w", ".goosefs-[0-9a-f]*.staged"))
-	for _, name := range staged {
-		if info, err := os.Stat(name); err == nil && info.ModTime().Before(before) {
-			must(t, os.Remove(name))
 		}
 	}
 }
@@ -148,9 +125,9 @@ func (c *cluster) leavePending(closed *atomic.Bool, store string) workload.Tree 
 }
 
 // writersGoOn returns when each program has made some more steps.
-func (c *cluster) writersGoOn(programs map[string]*workload.Program, when string) {
+func (c *cluster) writersGoOn(writers map[string]*workload.Program, when string) {
 	c.t.Helper()
-	for name, p := range programs {
+	for name, p := range writers {
 		before, _ := p.Report()
 		wait.Until(c.t, "the program in the "+name+" goes on", func() bool {
 			now, err := p.Report()

@@ -19,38 +19,34 @@ import (
 
 // TestFailedTakeover installs a program that cannot serve a read-only mount, and then one that can.
 func TestFailedTakeover(t *testing.T) {
-	releases(t, func(t *testing.T, old, now, commit string) {
-		if commit == firstRelease {
-			t.Skip("its mounts end with their process")
-		}
-		c := newCluster(t)
-		must(t, os.WriteFile(filepath.Join(c.dir, "ufs", "f"), []byte("kept"), 0o644))
-		c.launchAll(now)
-		installed := filepath.Join(c.dir, "goosefs")
-		install(t, old, installed)
-		c.start(installed, "fuse", "h1")
-		file, err := os.Open(filepath.Join(c.mount, "f"))
-		must(t, err)
-		defer file.Close()
-		doctor := func(healthy bool, text string) {
-			t.Helper()
-			wait.NoError(t, "doctor says "+text, func() error {
-				if said, err := c.run(now, "fsadmin", "doctor", "clients"); (err == nil) != healthy || !strings.Contains(said, text) {
-					return fmt.Errorf("%v\n%s", err, said)
-				}
-				return nil
-			})
-		}
+	old, now := programs(t)
+	c := newCluster(t)
+	must(t, os.WriteFile(filepath.Join(c.dir, "ufs", "f"), []byte("kept"), 0o644))
+	c.launchAll(now)
+	installed := filepath.Join(c.dir, "goosefs")
+	install(t, old, installed)
+	c.start(installed, "fuse", "h1")
+	file, err := os.Open(filepath.Join(c.mount, "f"))
+	must(t, err)
+	defer file.Close()
+	doctor := func(healthy bool, text string) {
+		t.Helper()
+		wait.NoError(t, "doctor says "+text, func() error {
+			if said, err := c.run(now, "fsadmin", "doctor", "clients"); (err == nil) != healthy || !strings.Contains(said, text) {
+				return fmt.Errorf("%v\n%s", err, said)
+			}
+			return nil
+		})
+	}
 
-		install(t, "/bin/false", installed)
-		doctor(true, "No proxy or mount is known to be at fault")
-		c.replaceServer(c.versionOf(old))
-		doctor(false, "The takeover of the mount at "+c.mount)
-		install(t, now, installed)
-		c.replaceServer(c.versionOf(now))
-		doctor(true, "No proxy or mount is known to be at fault")
-		openFile{File: file, t: t, here: file.Name()}.reads("kept")
-	})
+	install(t, "/bin/false", installed)
+	doctor(true, "No proxy or mount is known to be at fault")
+	c.replaceServer(c.versionOf(old))
+	doctor(false, "The takeover of the mount at "+c.mount)
+	install(t, now, installed)
+	c.replaceServer(c.versionOf(now))
+	doctor(true, "No proxy or mount is known to be at fault")
+	openFile{File: file, t: t, here: file.Name()}.reads("kept")
 }
 
 // versionOf returns the release that a program names.

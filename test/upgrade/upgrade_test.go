@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -19,9 +18,9 @@ import (
 	"goosefs/test/workload"
 )
 
-var released = flag.String("released", "", "the commits of the versions to upgrade from, with spaces between them")
+var released = flag.String("released", "", "the commit of the release to upgrade from")
 
-// builds is the folder of the released programs.
+// builds is the folder of the released program.
 var builds string
 
 func TestMain(m *testing.M) {
@@ -39,52 +38,57 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// firstRelease has no jobs. Its mounts only read, and end with files open.
-const firstRelease = "fa75545"
-
-// olderFormat has the releases that cannot read the journal once TestUpgrade has run a job on the upgraded cluster.
-var olderFormat = []string{firstRelease, "4efe300"}
-
-// beforeSnapshots has the releases without snapshots. With any other, the snapshot is made before the upgrade.
-var beforeSnapshots = []string{firstRelease, "4efe300", "7ddcc54"}
-
-// releases runs a test for each version to upgrade from. old and now are the paths of the programs.
-func releases(t *testing.T, test func(t *testing.T, old, now, commit string)) {
+// programs returns the paths of the released program, which it builds from git unless an earlier test has, and of the present one.
+func programs(t *testing.T) (old, now string) {
+	t.Helper()
 	if *released == "" {
-		t.Skip("it takes minutes: make upgrade-newest, or make upgrade for all releases")
+		t.Skip("it takes minutes: make upgrade")
 	}
-	for commit := range strings.FieldsSeq(*released) {
-		t.Run(commit, func(t *testing.T) { test(t, build(t, commit), program.Path(t, "a cluster"), commit) })
+	old, now = filepath.Join(builds, "goosefs"), program.Path(t, "a cluster")
+	if _, err := os.Stat(old); err == nil {
+		return old, now
 	}
+	source := t.TempDir()
+	for _, line := range []string{
+		"git -C ../.. archive " + *released + " | tar -x -C " + source,
+		"cd " + source + " && go build -trimpath -ldflags '-s -w' -o " + old + " .",
+	} {
+		if out, err := exec.Command("bash", "-o", "pipefail", "-c", line).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+	}
+	return old, now
 }
 
-// TestUpgrade upgrades a cluster host by host, and then its mount. No call of any program may fail. Until something needs the
-// new format a host can go back to the version that it had; afterwards that is refused, and loses nothing.
-func TestUpgrade(t *testing.T) { releases(t, upgrade) }
-
-func upgrade(t *testing.T, old, now, commit string) {
-	first := commit == firstRelease
+// writeDataset fills a folder with files, and returns them by name.
+func writeDataset(t *testing.T, folder string) map[string][]byte {
 	dataset := map[string][]byte{}
-	web := t.TempDir()
 	random := rand.NewChaCha8([32]byte{})
 	for i := range 12 {
 		name, text := fmt.Sprintf("f%d", i), make([]byte, 1+i*300_000)
 		random.Read(text)
 		dataset[name] = text
-		must(t, os.WriteFile(filepath.Join(web, name), text, 0o644))
+		must(t, os.WriteFile(filepath.Join(folder, name), text, 0o644))
 	}
+	return dataset
+}
+
+// TestUpgrade upgrades a cluster host by host, and then its mount. No call of any program may fail. A host can go back to the release, and
+// its master can lead then.
+func TestUpgrade(t *testing.T) {
+	old, now := programs(t)
+	web := t.TempDir()
+	dataset := writeDataset(t, web)
 	server := httptest.NewServer(http.FileServer(http.Dir(web)))
 	defer server.Close()
 
 	c := newCluster(t)
 	c.launchAll(old)
-	must(t, os.Mkdir(filepath.Join(c.dir, "local"), 0o755))
 	if _, err := c.run(old, "fs", "mount", "--readonly", "/web", server.URL+"/"); err != nil {
 		t.Fatal(err)
 	}
-	withSnapshots := !slices.Contains(beforeSnapshots, commit)
-	if withSnapshots {
-		c.makeSnapshot(old)
+	if _, err := c.run(old, "snapshot", "create", "/web", "kept"); err != nil {
+		t.Fatal(err)
 	}
 	c.start(old, "fuse", "h1")
 	l := newLoad(c, dataset)
@@ -97,43 +101,23 @@ func upgrade(t *testing.T, old, now, commit string) {
 		l.goOn()
 	}
 	for _, h := range c.hosts {
-		_, err := c.run(now, "fs", "distributedLoad", "/web")
-		if refused := err != nil && strings.Contains(err.Error(), "upgrade"); refused != first || !refused && err != nil {
+		if _, err := c.run(now, "fs", "distributedLoad", "/web"); err != nil {
 			t.Errorf("a job, while masters are old: %v", err)
-		}
-		if !withSnapshots {
-			_, err = c.run(now, "snapshot", "create", "/web", "kept")
-			if err == nil || !strings.Contains(err.Error(), "upgrade") {
-				t.Errorf("a snapshot, while masters are old: %v", err)
-			}
 		}
 		c.replace(now, h)
 		l.goOn()
 	}
-	l.replaceMount(now, !first)
+	l.replaceMount(now)
 	l.goOn()
 
 	if _, err := c.run(now, "fs", "distributedLoad", "/web"); err != nil {
 		t.Error(err)
 	}
 	c.stop("master", "h2")
-	if slices.Contains(olderFormat, commit) {
-		p := c.launch(old, "master", "h2")
-		if !p.ExitsWithin(patience) || p.Cmd.ProcessState.ExitCode() == 0 || !says(p, "format") && !says(p, "newer") || says(p, "panic") {
-			t.Errorf("the old master is not refused: %v\n%s", p.Cmd.ProcessState, p.Out)
-		}
-	} else {
-		c.start(old, "master", "h2")
-		c.elect(old, "h2")
-		l.goOn()
-		c.stop("master", "h2")
-	}
-	if !withSnapshots {
-		c.start(now, "master", "h2")
-		c.healthy()
-		c.makeSnapshot(now)
-		c.stop("master", "h2")
-	}
+	c.start(old, "master", "h2")
+	c.elect(old, "h2")
+	l.goOn()
+	c.stop("master", "h2")
 	c.start(now, "master", "h2")
 	c.healthy()
 	c.elect(now, "h2")
@@ -141,15 +125,7 @@ func upgrade(t *testing.T, old, now, commit string) {
 	c.checkSnapshot(now, dataset)
 }
 
-// makeSnapshot makes one of the web directory.
-func (c *cluster) makeSnapshot(binary string) {
-	c.t.Helper()
-	if _, err := c.run(binary, "snapshot", "create", "/web", "kept"); err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-// checkSnapshot reads that snapshot through the mount, and verifies it.
+// checkSnapshot reads the snapshot of the web directory through the mount, and verifies it.
 func (c *cluster) checkSnapshot(binary string, dataset map[string][]byte) {
 	c.t.Helper()
 	for name, want := range dataset {
@@ -161,8 +137,8 @@ func (c *cluster) checkSnapshot(binary string, dataset map[string][]byte) {
 	}
 }
 
-// replaceMount mounts with another program. With lingers, the old one goes on serving a file that is open meanwhile.
-func (l *load) replaceMount(program string, lingers bool) {
+// replaceMount mounts with another program. The old one goes on serving a file that is open meanwhile.
+func (l *load) replaceMount(program string) {
 	t := l.cluster.t
 	t.Helper()
 	name, want := l.file()
@@ -179,7 +155,7 @@ func (l *load) replaceMount(program string, lingers bool) {
 	l.cluster.start(program, "fuse", "h1")
 	got := make([]byte, len(want))
 	_, err = f.ReadAt(got, 0)
-	if err := same(name, got, want, err); err != nil && lingers {
+	if err := same(name, got, want, err); err != nil {
 		t.Errorf("a file that is open while the mount is replaced: %v", err)
 	}
 	must(t, f.Close())
@@ -187,24 +163,3 @@ func (l *load) replaceMount(program string, lingers bool) {
 		t.Errorf("the old mount ended with %v:\n%s", before.Cmd.ProcessState, before.Out.Tail(30))
 	}
 }
-
-// build builds the program of a commit, from git, unless an earlier test has. Its version names the commit.
-func build(t *testing.T, commit string) string {
-	t.Helper()
-	built := filepath.Join(builds, commit, "goosefs")
-	if _, err := os.Stat(built); err == nil {
-		return built
-	}
-	source := t.TempDir()
-	for _, line := range []string{
-		"git -C ../.. archive " + commit + " | tar -x -C " + source,
-		"cd " + source + " && go build -trimpath -ldflags '-s -w -X main.release=0.0.0-" + commit + "' -o " + built + " .",
-	} {
-		if out, err := exec.Command("bash", "-o", "pipefail", "-c", line).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", line, err, out)
-		}
-	}
-	return built
-}
-
-func says(p *program.Process, text string) bool { return strings.Contains(p.Out.String(), text) }

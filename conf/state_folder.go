@@ -5,11 +5,9 @@ import (
 	"path/filepath"
 )
 
-// All roles and commands of a host keep their state in stateDir, unless they are told otherwise. Releases up to 0.5 used formerStateDir
-// for those that were given no folder, so one host may have its journal in the first and its worker's folder in the second.
+// All roles and commands of a host keep their state in stateDir, unless they are told otherwise.
 const (
-	stateDir       = "/var/lib/goosefs"
-	formerStateDir = "/opt/goosefs"
+	stateDir = "/var/lib/goosefs"
 
 	workDirProperty   = "goosefs.work.dir"
 	tlsFolderProperty = "goosefs.security.tls.folder"
@@ -20,31 +18,20 @@ const (
 // folderDefaults returns the defaults that differ from the table's, because of what is set and which folders exist. work is the work
 // folder that is set; empty if none is.
 func folderDefaults(work string, role Role, hasToken bool, exists func(path string) bool) map[string]string {
-	defaults := map[string]string{}
-	useIfThere := func(name, dir string) {
-		if exists(dir) {
-			defaults[name] = dir
-		}
-	}
-	if work == "" {
-		if !exists(stateDir) {
-			useIfThere(workDirProperty, formerStateDir)
-		}
-		if exists(formerStateDir + "/journal") {
-			defaults["goosefs.master.journal.folder"], defaults["goosefs.master.metastore.dir"] = formerStateDir+"/journal", formerStateDir+"/metastore"
-		}
-	}
-	hostWide := work == "" || work == stateDir
-	if work == "" || hostWide && !exists(stateDir+"/worker") {
-		useIfThere("goosefs.worker.data.folder", formerStateDir+"/worker")
-	}
+	defaults := formerFolders(work, exists)
 	// A process with a work folder of its own uses the host's certificate, unless it can get its own.
-	if hostWide || role != RoleUser && role != "" && !hasToken && !exists(work+"/tls") {
-		useIfThere(tlsFolderProperty, formerStateDir+"/tls")
-		useIfThere(tlsFolderProperty, stateDir+"/tls")
+	if isHostWide(work) || role != RoleUser && role != "" && !hasToken && !exists(work+"/tls") {
+		for _, dir := range []string{formerTLSDir, stateDir + "/tls"} { // the last one wins
+			if exists(dir) {
+				defaults[tlsFolderProperty] = dir
+			}
+		}
 	}
 	return defaults
 }
+
+// isHostWide reports whether a work folder is that of the whole host.
+func isHostWide(work string) bool { return work == "" || work == stateDir }
 
 const durableProperty = "goosefs.user.file.replication.durable"
 

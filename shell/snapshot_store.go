@@ -31,7 +31,7 @@ func storeList(ctx context.Context, s *session, c clientCluster, one snapshot) e
 	if err != nil {
 		return err
 	}
-	at := join(one.Tree, frozen.ListPath(one.Name))
+	at := join(one.Tree, frozen.OldListPath(one.Name))
 	id, err := storedID(ctx, c, at)
 	if isNotExist(err) {
 		at = join(one.Tree, frozen.ListName(one.Name))

@@ -31,7 +31,7 @@ func SourceChange(have client.MountPoint, want manifest.Mount, ours []Record) st
 	for _, name := range sortedKeys(want.Options) {
 		value, had := have.Options[name]
 		switch {
-		case !SelectsSource(name), value == masked, name == SourceOption && !had: // earlier versions did not set it
+		case !SelectsSource(name), value == masked, name == SourceOption && !had: // a mount stored by an earlier release lacks it
 		case !sameURI(value, want.Options[name]):
 			return "option " + name + " changed"
 		}

@@ -16,8 +16,8 @@ type Identity struct {
 	Pins map[string]string // options that hold the source to one of its states
 }
 
-// identify returns the identity of a request's folders. All snapshots of a source have the same, so they share a cache. But where an
-// earlier release has left a folder for one snapshot, that may have its only bytes.
+// identify returns the identity of a request's folders. All snapshots of a source have the same, so they share a cache. But a
+// folder for one snapshot, stored by release 0.4, may have its only bytes.
 func (r Request) identify(u ufs.UFS, options, pins map[string]string) Identity {
 	of := func(suffix string) Identity {
 		return Identity{identity(strings.TrimRight(r.Source, "/")+suffix, u, options, pins), pins}

@@ -16,7 +16,7 @@ func setPermissions(root *tree, name string, mode fs.FileMode) error {
 	}
 	mode = found.Mode()&(fs.ModeSetgid|fs.ModeSticky) | mode.Perm()
 	err = root.Chmod(name, mode)
-	if errors.Is(err, unix.EPERM) && mode&fs.ModeSetgid != 0 { // the units of earlier releases have RestrictSUIDSGID
+	if errors.Is(err, unix.EPERM) && mode&fs.ModeSetgid != 0 { // units stored by earlier releases have RestrictSUIDSGID
 		err = root.Chmod(name, mode&^fs.ModeSetgid)
 	}
 	return err

@@ -18,8 +18,6 @@ const (
 	SnapshotScheme = "snapshot"
 	// SnapshotDir is where snapshots are mounted. It is a mount itself, so that no source is asked for it.
 	SnapshotDir = "/.snapshots"
-	// ListDir is the directory in a tree in which earlier releases stored the lists of its snapshots.
-	ListDir = ".goosefs-snapshots"
 	// RightsXattr has the rights of a snapshot's directory, as a list has them, if the snapshot's root gives less.
 	RightsXattr = "goosefs.snapshot.rights"
 
@@ -68,10 +66,10 @@ func SnapshotPath(name string) (string, error) {
 // ListName returns the name of a snapshot's stored list in its tree. It is no directory, which loaders would take for a class of the data.
 func ListName(name string) string { return listPrefix + name + listSuffix }
 
-// IsList reports whether a path below a tree is a stored list, or is in a [ListDir]. No snapshot includes those.
+// IsList reports whether a path below a tree is a stored list, or is in a [oldListDir]. No snapshot includes those.
 func IsList(rel string) bool {
 	for name := range strings.SplitSeq(rel, "/") {
-		if name == ListDir || strings.HasPrefix(name, listPrefix) && strings.HasSuffix(name, listSuffix) {
+		if name == oldListDir || strings.HasPrefix(name, listPrefix) && strings.HasSuffix(name, listSuffix) {
 			return true
 		}
 	}
@@ -94,9 +92,6 @@ func CreatorOf(uri string, options map[string]string) string {
 	}
 	return options[snapshotOption+"creator"]
 }
-
-// ListPath returns where earlier releases stored the list of a snapshot, below its tree.
-func ListPath(name string) string { return ListDir + "/" + name + listSuffix }
 
 // StateName returns the name of the frozen state that is the image of a snapshot. It has the id, because a snapshot's name can be used again.
 func (s Snapshot) StateName(name string) string { return name + "@" + s.ID }

@@ -20,12 +20,7 @@ import (
 // start, too. So where a version has got such a time, the time of its completion goes into the name of a hidden empty key beside it, which
 // is deleted at once. That completion note stays among the old versions for as long as the bucket keeps a past, needs no further right, and
 // leaves the object alone.
-//
-// Release 0.6 put the time into a tag, for which every later copy of the object needs two more rights. Such tags are still read.
-const (
-	completionPrefix = ".goosefs-done-"
-	completedTag     = "goosefs-completed" // seconds since 1970, by the store's clock
-)
+const completionPrefix = ".goosefs-done-"
 
 // completionsOf returns what the names of the completion notes of a file begin with. A note goes on with its version and its time.
 func completionsOf(name string) string {
@@ -81,22 +76,6 @@ func madeOfParts(etag string) bool {
 	return found && err == nil
 }
 
-// userTags returns tags without goosefs's own.
-func userTags(tags map[string]string) map[string]string {
-	delete(tags, completedTag)
-	return tags
-}
-
-// hasOnlyOwnTag reports whether a version is known to have the tag of release 0.6, and no other.
-func (u *UFS) hasOnlyOwnTag(ctx context.Context, key, versionID string) bool {
-	tagger, able := u.store.(store.Tagger)
-	if !able || versionID == "" {
-		return false
-	}
-	tags, err := tagger.Tags(ctx, key, versionID)
-	return err == nil && len(tags) == 1 && tags[completedTag] != ""
-}
-
 // dropUnfinished replaces each version of the past whose upload was completed after the instant with the one before it. The past must
 // have been given the completion notes.
 func (u *UFS) dropUnfinished(ctx context.Context, then past) error {
@@ -133,20 +112,8 @@ func (u *UFS) dropUnfinished(ctx context.Context, then past) error {
 
 // completedAt returns the time in the note or the tag of a version; zero if it has none, or the store does not show it.
 func (u *UFS) completedAt(ctx context.Context, then past, name, versionID string) (time.Time, error) {
-	tagger, able := u.store.(store.Tagger)
-	if at, noted := then.completed[completionOf(u.key(name), versionID)]; noted || !able {
+	if at, noted := then.completed[completionOf(u.key(name), versionID)]; noted {
 		return at, nil
 	}
-	var tags map[string]string
-	err := u.do(ctx, "stat", name, func(ctx context.Context) (err error) {
-		tags, err = tagger.Tags(ctx, u.key(name), versionID)
-		return err
-	})
-	if err != nil && (ufs.Retryable(err) || ctx.Err() != nil) {
-		return time.Time{}, err
-	}
-	if seconds, err := strconv.ParseInt(tags[completedTag], 10, 64); err == nil {
-		return time.Unix(seconds, 0), nil
-	}
-	return time.Time{}, nil
+	return u.taggedCompletion(ctx, name, versionID)
 }

@@ -114,7 +114,7 @@ func ofOneVersion(key string) bool {
 func (u *UFS) copyOf(o store.Object, name string) store.Properties {
 	options := u.like(o, name, "")
 	options.Content.Encoding = o.Content.Encoding
-	if o.Metadata[tokenKey] != "" { // release 0.6 had one notation for all stores
+	if o.Metadata[tokenKey] != "" { // perhaps stored by release 0.6, which had one notation for all stores
 		o.Metadata = u.timeInOwnNotation(o.Metadata)
 	}
 	room := mostMetadata - len(wasKey)

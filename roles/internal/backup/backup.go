@@ -1,5 +1,5 @@
 // Package backup is the file of a backup: an image of the namespace, compressed by gzip. The files that all masters of a cluster with TLS share
-// follow the image, sealed with the key for secrets. Release 0.6 and earlier stop reading at the image's end.
+// follow the image, sealed with the key for secrets. A backup stored by release 0.6 or earlier ends with the image.
 package backup
 
 import (

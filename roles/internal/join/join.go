@@ -217,11 +217,9 @@ func (p plan) prepareFolders(owner units.Owner) error {
 			return err
 		}
 	}
-	if former := formerWorkFolder(p.services[0].conf); p.Worker && former != "" {
-		if info, err := os.Stat(former); err == nil && !permits(info, owner, 0o1) {
-			if err := os.Chmod(former, info.Mode()|0o011); err != nil {
-				return err
-			}
+	if p.Worker {
+		if err := openFormerWorkFolder(p.services[0].conf, owner); err != nil {
+			return err
 		}
 	}
 	for _, v := range p.services {

@@ -155,7 +155,7 @@ func (h *host) newSetup(r request, file site, before *record) (*setup, error) {
 	if len(args)+len(r.mounts)+len(r.options) == 0 && before != nil {
 		s.record = *before
 		maps.Copy(s.properties, file.stored)
-		delete(s.properties, restoreProperty) // release 0.6 stored it
+		delete(s.properties, restoreProperty) // stored by release 0.6
 		return s, nil
 	}
 	if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--masters=") }) {
@@ -327,16 +327,6 @@ func (s *setup) checkFolder(f units.Folder) error {
 func (s *setup) takesOver(dir string) bool {
 	c, err := s.conf(conf.RoleUser)
 	return err == nil && (dir == c.String(workProperty) || dir == c.String(workerProperty) || dir == formerWorkFolder(c))
-}
-
-// formerWorkFolder returns the folder above a worker's own, if that has nothing but what goosefs makes. Release 0.5 made /opt/goosefs for root alone.
-func formerWorkFolder(c *conf.Conf) string {
-	own := filepath.Clean(c.String(workerProperty))
-	entries, err := os.ReadDir(filepath.Dir(own))
-	if err != nil || filepath.Base(filepath.Dir(own)) != "goosefs" || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !isState(e.Name()) }) {
-		return ""
-	}
-	return filepath.Dir(own)
 }
 
 // otherMasters returns the addresses for clients of all masters but this host's.

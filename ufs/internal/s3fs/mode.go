@@ -6,7 +6,7 @@ import (
 )
 
 // formatMode returns a mode that both s3fs and rclone read. s3fs writes decimal ones, and takes a leading zero for octal, as C does. rclone
-// takes any for octal. It reads none of a directory, which stays decimal: release 0.6 would misread an octal one that has the set-gid bit.
+// takes any for octal. It reads none of a directory, which stays decimal.
 func formatMode(mode uint32) string {
 	if mode&syscall.S_IFMT == syscall.S_IFDIR {
 		return strconv.FormatUint(uint64(mode), 10)

@@ -35,7 +35,7 @@ func (s *Service) readStored(ctx context.Context, dir metastore.Resolution, name
 // findList looks for a list where it is stored now, and where earlier releases stored it. A job that mirrors or removes the tree deletes
 // the list too, so one that the bucket has only as an old version counts.
 func findList(ctx context.Context, u ufs.UFS, dir metastore.Resolution, name string) (list string, info ufs.Info, err error) {
-	places := []string{frozen.ListName(name), frozen.ListPath(name)}
+	places := []string{frozen.ListName(name), frozen.OldListPath(name)}
 	for _, list := range places {
 		if info, err := u.Stat(ctx, path.Join(dir.Rel, list)); !gone(err) && !info.Dir {
 			return list, info, err

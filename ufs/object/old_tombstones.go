@@ -10,7 +10,7 @@ import (
 	"goosefs/ufs"
 )
 
-// MinIO keeps no versions of keys that end in a slash. Before release 0.5 removed a marker there, it wrote its metadata to a tombstone: a
+// MinIO keeps no versions of keys that end in a slash. Release 0.5 wrote the metadata of a marker that it removed there to a tombstone: a
 // hidden key in the mount's root, which it deleted at once. Each makes listings of that root dearer until its version expires, so none is
 // written any more. Those that exist still give the past its empty directories and modes.
 const (

@@ -132,11 +132,10 @@ func TestWhatIsAUse(t *testing.T) {
 		}
 	}
 	for name, read := range map[string]func(*testing.T, *File){
-		"in steps":               inSteps,
-		"after a look at it":     func(t *testing.T, f *File) { check(t, f, 0, ChunkSize); inSteps(t, f) },
-		"from the kernel":        func(_ *testing.T, f *File) { f.cache.Used(1) },
-		"in the pack":            func(_ *testing.T, f *File) { f.Packed() },
-		"reported from the pack": func(_ *testing.T, f *File) { _ = f.cache.UsedPacked(0, []int64{1}) },
+		"in steps":           inSteps,
+		"after a look at it": func(t *testing.T, f *File) { check(t, f, 0, ChunkSize); inSteps(t, f) },
+		"from the kernel":    func(_ *testing.T, f *File) { f.cache.Used(1) },
+		"in the pack":        func(_ *testing.T, f *File) { f.Packed() },
 		"through a descriptor": func(t *testing.T, f *File) {
 			if err := f.cache.CheckShared(1); err != nil {
 				t.Fatal(err)

@@ -39,14 +39,8 @@ func (c *Cache) touchPacked(e *entry) *body {
 	return b
 }
 
-// UsedPacked ranks files that another process has read from a pack. It returns ErrMiss if there is no such pack any more.
-func (c *Cache) UsedPacked(id PackID, files []int64) error {
-	for _, file := range files {
-		if e := c.hold(file); e != nil {
-			c.touchPacked(e)
-			c.release(e)
-		}
-	}
+// CheckPack returns ErrMiss if there is no such pack any more.
+func (c *Cache) CheckPack(id PackID) error {
 	return c.withPack(id, func(*dir, *packFile) error { return nil })
 }
 

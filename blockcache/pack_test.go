@@ -219,7 +219,7 @@ func TestDroppedFilesLeaveThePack(t *testing.T) {
 			t.Errorf("another process keeps %d bytes of %s", stat.Size(), f.Name())
 		}
 	}
-	if _, err := c.OpenPack(id); err != ErrMiss || c.UsedPacked(id, nil) != ErrMiss {
+	if _, err := c.OpenPack(id); err != ErrMiss || c.CheckPack(id) != ErrMiss {
 		t.Errorf("a pack that is gone: %v", err)
 	}
 }
@@ -255,12 +255,9 @@ func TestUsesByOtherProcessesKeepPackedFiles(t *testing.T) {
 		put(t, hot, 0, mib)
 		put(t, pinned, 0, mib)
 		c.Pin(12, true)
-		id := hot.Packed()
 		for n := int64(3); n < 100; n++ {
 			put(t, mustAcquire(t, c, little(6*n)), 0, mib)
-			if err := c.UsedPacked(id, []int64{6, 999}); err != nil {
-				t.Fatal(err)
-			}
+			c.Used(6)
 			wait.Until(t, "the evictor is done", func() bool { return used(c) <= 2*mib*8/10 })
 		}
 		if !c.Has(6) || !c.Has(12) || c.Stats().EvictedBlocks < 80 {

@@ -65,7 +65,7 @@ func (g *grants) allow(ctx context.Context, who auth.Identity, file int64, write
 		FileId: file, Write: write, User: who.User, Proof: int32(who.Proof), Peer: who.Peer, Uid: who.UID, Limited: who.Limited,
 	})
 	switch errno := errnoOf(err); {
-	case err == nil, errno == syscall.ENOTSUP: // older masters leave blocks open
+	case err == nil:
 		g.keep(want, now)
 		return nil
 	case errno == syscall.EACCES:

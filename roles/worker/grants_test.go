@@ -63,7 +63,5 @@ func TestMastersAreAskedOnlyWithoutAGrant(t *testing.T) {
 		try("no master", "alice", 1, false, nil, 1, syscall.ETIMEDOUT)
 		answer = syscall.ENOENT
 		try("a version that is gone", "alice", 1, false, nil, 1, syscall.ESTALE)
-		answer = syscall.ENOTSUP
-		try("an older master", "alice", 1, false, nil, 1, 0)
 	})
 }

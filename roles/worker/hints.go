@@ -83,7 +83,7 @@ func (w *Worker) complete(ctx context.Context, id int64) error {
 	return err
 }
 
-// readAhead is for older clients, which send no hints but ask for readahead with each read.
+// readAhead is for official clients and the Hadoop jar, which send no hints but ask for readahead with each read.
 func (f *fetcher) readAhead(ctx context.Context, x *file, off, asked int64) {
 	const factor, limit = 4, 16 << 20
 	n := min(factor*min(asked, limit), x.Info.Length-off)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io"
 	"math"
-	"net"
 	"slices"
 	"syscall"
 	"testing"
@@ -13,20 +12,6 @@ import (
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
-
-// wantRest asks for the rest of a file, as a mount does whose reader has gone.
-func wantRest(t *testing.T, conn *net.UnixConn, file int64) *clusterpb.HandoutReply {
-	t.Helper()
-	if err := wire.SendPacket(conn, &clusterpb.HandoutRequest{ClusterId: "one", FileId: file, Fill: true}, nil); err != nil {
-		t.Fatal(err)
-	}
-	var reply clusterpb.HandoutReply
-	f, err := wire.ReceivePacket(conn, &reply)
-	if err != nil || f != nil {
-		t.Fatal(f, err)
-	}
-	return &reply
-}
 
 // A file of which a part was read is whole in a moment once somebody wants the rest, and is handed out.
 func TestBackgroundFill(t *testing.T) {
@@ -42,8 +27,8 @@ func TestBackgroundFill(t *testing.T) {
 		t.Fatalf("of a part: %v", reply)
 	}
 	for range 2 { // whoever asks again does no harm
-		if reply := wantRest(t, conn, block|wire.BlockMask); !reply.GetLater() {
-			t.Fatalf("it is not to be fetched: %v", reply)
+		if _, err := (hintService{worker: s.worker}).Hint(t.Context(), &clusterpb.ReadHint{BlockId: block, Kind: clusterpb.ReadHint_COMPLETE}); err != nil {
+			t.Fatal(err)
 		}
 	}
 	wait.Until(t, "the block is whole", func() bool { _, f = askFor(t, conn, "one", block|wire.BlockMask); return f != nil })
@@ -89,7 +74,7 @@ func TestHints(t *testing.T) {
 	}
 }
 
-// An older client asks for readahead with its reads.
+// An official client asks for readahead with its reads.
 func TestStreamsInOrderAreFetchedAhead(t *testing.T) {
 	for _, inOrder := range []bool{true, false} {
 		s := newTestWorker(t, 1, Options{FillRange: mib})

@@ -58,7 +58,7 @@ func (f *fetcher) sourceOf(ctx context.Context, x *file) (*source, error) {
 }
 
 // reach decides how many of n bytes from off on a worker fetches for a reader: its own, and for near copies, if there is room,
-// those of workers on other hosts. There is no second copy on one host. Masters of earlier versions do not tell who owns what.
+// those of workers on other hosts. There is no second copy on one host. The masters name no owners for a file of very many blocks.
 func (s *source) reach(self int64, node string, copies bool, off, n int64) int64 {
 	if len(s.GetOwners()) == 0 {
 		return n

@@ -38,7 +38,7 @@ func TestReach(t *testing.T) {
 		{told, "a", true, 30, 5, 0},
 		{told, "", true, 0, 45, 45}, // nobody says what is on this host
 		{told, "a", true, 45, 5, 0}, // nobody owns that
-		{&source{FileSource: &clusterpb.FileSource{BlockSize: 10, Length: 45}}, "a", false, 0, 45, 45}, // masters of an earlier version
+		{&source{FileSource: &clusterpb.FileSource{BlockSize: 10, Length: 45}}, "a", false, 0, 45, 45}, // no owners are named
 	} {
 		if got := c.src.reach(1, c.node, c.copies, c.off, c.n); got != c.want {
 			t.Errorf("%d of %d bytes from %d on, with room %t on host %q, want %d", got, c.n, c.off, c.copies, c.node, c.want)
@@ -51,7 +51,7 @@ type hosts struct {
 	sync.Mutex
 	asked []string
 	reply map[int64]func(off, n int64) ([]byte, error)
-	peers *peers // of the owner; nil: it is of an earlier version
+	peers *peers // of the owner; nil: it fails to choose
 }
 
 func (h *hosts) ChoosePeer(_ context.Context, owner client.Location, req *clusterpb.PeerRequest) (client.Location, int64, error) {

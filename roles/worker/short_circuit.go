@@ -143,11 +143,6 @@ func (h *shortCircuit) answer(conn *net.UnixConn, req *clusterpb.HandoutRequest,
 	if req.GetLength() > 0 {
 		return h.openRange(req)
 	}
-	if req.GetFill() { // from an older client
-		ctx, cancel := context.WithTimeout(w.ctx, rangeTimeout)
-		defer cancel()
-		return &clusterpb.HandoutReply{Later: w.complete(ctx, req.GetFileId()) == nil, WorkerId: w.ID()}, nil
-	}
 	f, err := w.cache.OpenShared(req.GetFileId())
 	if errors.Is(err, blockcache.ErrMiss) {
 		if block, whole := w.oneBlock(req.GetFileId()); whole {

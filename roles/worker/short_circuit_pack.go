@@ -8,11 +8,11 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// answerPack confirms a pack, and returns the descriptor that a client asks for. Older clients also report the files that they have read.
+// answerPack confirms a pack, and returns the descriptor that a client asks for.
 func (w *Worker) answerPack(req *clusterpb.PackRequest) (*clusterpb.HandoutReply, *os.File) {
 	id := blockcache.PackID(req.GetId())
 	var f *os.File
-	err := w.cache.UsedPacked(id, req.GetUsed())
+	err := w.cache.CheckPack(id)
 	switch {
 	case err != nil:
 	case req.GetOpen() == clusterpb.PackRequest_RECORDS:

@@ -15,16 +15,14 @@ func TestPacksAreLent(t *testing.T) {
 	data := randomBytes(300 << 10)
 	block := s.put(1, "f", data)
 	file, conn := block|wire.BlockMask, dialHandouts(t, path)
-	reply := &clusterpb.HandoutReply{Later: true}
-	for reply.GetLater() {
-		reply, _ = askThe(t, conn, &clusterpb.HandoutRequest{ClusterId: "one", FileId: file, Worker: "worker:9203", Length: 4096, ReadsPacks: true})
-	}
+	s.cacheRange(block, 0, int64(len(data)))
+	reply, _ := askThe(t, conn, &clusterpb.HandoutRequest{ClusterId: "one", FileId: file, Worker: "worker:9203", Length: 4096, ReadsPacks: true})
 	id := reply.GetPack()
 	if id == 0 || reply.GetHere() {
 		t.Fatalf("%v", reply)
 	}
 	about := func(cluster string, id uint64, open clusterpb.PackRequest_Part) *clusterpb.HandoutRequest {
-		return &clusterpb.HandoutRequest{ClusterId: cluster, Pack: &clusterpb.PackRequest{Id: id, Open: open, Used: []int64{file, -1, 0}}}
+		return &clusterpb.HandoutRequest{ClusterId: cluster, Pack: &clusterpb.PackRequest{Id: id, Open: open}}
 	}
 	_, records := askThe(t, conn, about("one", id, clusterpb.PackRequest_RECORDS))
 	_, index := askThe(t, conn, about("one", id, clusterpb.PackRequest_INDEX))
@@ -55,13 +53,13 @@ func TestPacksAreLent(t *testing.T) {
 	}
 }
 
-// Older mounts and official clients expect the bytes at the start of a file.
+// Direct reads and official clients expect the bytes at the start of a file.
 func TestThoseWhoReadNoPacksGetAFile(t *testing.T) {
 	s, path := handoutSite(t)
 	conn, data := dialHandouts(t, path), randomBytes(100<<10)
 	for i, open := range []func(block int64) io.Reader{
 		func(block int64) io.Reader {
-			_, f := askPart(t, conn, 0, block|wire.BlockMask, 0, 1, 0)
+			_, f := askPart(t, conn, 0, block|wire.BlockMask, 0, 1)
 			return f
 		},
 		func(block int64) io.Reader {
@@ -78,10 +76,8 @@ func TestThoseWhoReadNoPacksGetAFile(t *testing.T) {
 		},
 	} {
 		block := s.put(int64(i+1), string(rune('a'+i)), data)
-		reply := &clusterpb.HandoutReply{Later: true}
-		for reply.GetLater() {
-			reply, _ = askThe(t, conn, &clusterpb.HandoutRequest{ClusterId: "one", FileId: block | wire.BlockMask, Worker: "worker:9203", Length: 1, ReadsPacks: true})
-		}
+		s.cacheRange(block, 0, int64(len(data)))
+		reply, _ := askThe(t, conn, &clusterpb.HandoutRequest{ClusterId: "one", FileId: block | wire.BlockMask, Worker: "worker:9203", Length: 1, ReadsPacks: true})
 		if got, err := io.ReadAll(open(block)); reply.GetPack() == 0 || err != nil || !bytes.Equal(got, data) {
 			t.Errorf("way %d: %d bytes, %v; before: %v", i, len(got), err, reply)
 		}

@@ -7,20 +7,19 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
 const (
-	// rangeTimeout is how long the request of an older client waits for data. Then the reply is that the data is not here yet.
+	// rangeTimeout is how long a request may wait for the masters, or for the verification of cached bytes.
 	rangeTimeout = time.Second
 	// rangeReady is how many bytes after the requested range the reply also reports as ready, if they are.
 	rangeReady = 16 << 20
 )
 
-// openRange returns a descriptor that has a range, or names its pack. If it refuses, the client reads from a stream instead and gets the
-// reason from there.
+// openRange returns a descriptor that has a cached range, or names its pack. It fetches nothing. If it refuses,
+// the client reads from a stream instead and gets the reason from there.
 func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 	w := h.worker
 	if req.GetWorker() != w.address() {
@@ -34,9 +33,9 @@ func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.Hand
 	reply, f, err := w.openRange(ctx, req)
 	switch {
 	case err == nil:
-	case req.GetCachedOnly() && errors.Is(err, blockcache.ErrMiss):
+	case errors.Is(err, blockcache.ErrMiss):
 		return &clusterpb.HandoutReply{Partial: true}, nil
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, blockcache.ErrMiss):
+	case errors.Is(err, context.DeadlineExceeded):
 		return &clusterpb.HandoutReply{Later: true}, nil
 	default:
 		return &clusterpb.HandoutReply{Refused: err.Error(), Held: errors.Is(err, blockcache.ErrTooMany)}, nil
@@ -48,7 +47,7 @@ func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.Hand
 }
 
 func (w *Worker) openRange(ctx context.Context, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File, error) {
-	if req.GetCachedOnly() && !w.cache.Has(req.GetFileId()) {
+	if !w.cache.Has(req.GetFileId()) {
 		return nil, nil, blockcache.ErrMiss
 	}
 	x, err := w.fills.open(ctx, req.GetFileId(), true)
@@ -56,16 +55,11 @@ func (w *Worker) openRange(ctx context.Context, req *clusterpb.HandoutRequest) (
 		return nil, nil, err
 	}
 	defer x.Cached.Release()
-	off, n, ahead := req.GetOffset(), req.GetLength(), req.GetAhead()
-	if off < 0 || off >= x.Info.Length || n > x.Info.Length-off || ahead < 0 {
+	off, n := req.GetOffset(), req.GetLength()
+	if off < 0 || off >= x.Info.Length || n > x.Info.Length-off {
 		return nil, nil, outside(req.GetFileId())
 	}
 	packs := req.GetReadsPacks() && x.Cached.Packs()
-	if !req.GetCachedOnly() {
-		if err := w.fetchRange(ctx, x, req); err != nil && !errors.Is(err, context.DeadlineExceeded) {
-			return nil, nil, err
-		}
-	}
 	for {
 		if packs {
 			if id := x.Cached.Packed(); id != 0 {
@@ -80,21 +74,6 @@ func (w *Worker) openRange(ctx context.Context, req *clusterpb.HandoutRequest) (
 		w.fills.Consume(x.Info.ID, off, ready)
 		return &clusterpb.HandoutReply{Here: f != nil, Ready: ready, Lent: uint64(lent)}, f, err
 	}
-}
-
-// fetchRange caches the range of an older client, which waits for its misses on the socket.
-func (w *Worker) fetchRange(ctx context.Context, x *file, req *clusterpb.HandoutRequest) error {
-	r := blockcache.Range{Off: req.GetOffset(), Len: req.GetLength()}
-	if req.GetReadsPacks() && x.Cached.Packs() && r.Off == 0 && !w.cache.Has(x.Info.ID) {
-		r.Len = x.Info.Length // only what comes at once is packed
-	}
-	if req.GetNear() {
-		if err := w.fills.allowNear(ctx, x, r); err != nil {
-			return err
-		}
-	}
-	w.fills.readAhead(ctx, x, r.Off+r.Len, req.GetAhead())
-	return w.fills.ensure(ctx, x, r.Off, r.Len, fill.Demand)
 }
 
 // verify reads cached bytes. The cache drops damaged ones, and the next check finds them missing.

@@ -63,7 +63,7 @@ func (x *File) borrowWritten(ctx context.Context, block Block, off, n int64) Bor
 			if !at.Cached() || !at.is(here) {
 				continue
 			}
-			if f, err := x.fs.sockets.requestFile(ctx, x.fs, here.Socket, Info{ID: block.ID, ClusterID: x.info.ClusterID, Length: block.Length}); err == nil {
+			if f, err := x.fs.sockets.requestFile(ctx, here.Socket, Info{ID: block.ID, ClusterID: x.info.ClusterID, Length: block.Length}); err == nil {
 				return Borrowed{f, off - block.Offset, n}
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// CheckFile tells a worker whether one of its callers may use a file. Older masters do not know the call.
+// CheckFile tells a worker whether one of its callers may use a file.
 func (f *FS) CheckFile(ctx context.Context, req *clusterpb.CheckFileRequest) error {
 	return change(ctx, clusterpb.NewAccessClient(f.toLeader("access", fmt.Sprint("file ", req.GetFileId()))).CheckFile, req)
 }

@@ -127,7 +127,7 @@ func askWorkers(ctx context.Context, conn *grpc.ClientConn) ([]Worker, error) {
 			Silent: w.GetSilent(), Unfit: w.GetHealth().GetUnfit(), Written: w.GetCounters().GetBytesWritten(),
 			Failed: w.GetCounters().GetStreamsFailed(), Reads: w.GetCounters().GetReads(), ReadTime: time.Duration(w.GetCounters().GetReadNanos()),
 		}
-		c := w.GetCounters() // an older worker counts only the hits that it has sent
+		c := w.GetCounters()
 		worker.Traffic = hits.OfWorker(c)
 		worker.Fetches = c.GetFetches()
 		for _, d := range w.GetHealth().GetDisks() {

@@ -63,7 +63,7 @@ type PageEntry struct {
 }
 
 // ListPage describes a path and, if that is a directory, lists a part of it by name. Unlike those of [FS.List], two pages need not be of
-// the same instant. Older masters answer ENOTSUP.
+// the same instant.
 func (f *FS) ListPage(ctx context.Context, path string, o PageOptions) (info Info, entries []PageEntry, err error) {
 	req := &clusterpb.ListPageRequest{Path: path, After: []byte(o.After), Before: []byte(o.Before), Most: int32(o.Most), SyncIntervalMs: o.syncIntervalMs()}
 	page, err := clusterpb.NewConsoleClient(f.toLeader("list", path)).ListPage(ctx, req)
@@ -79,7 +79,7 @@ func (f *FS) ListPage(ctx context.Context, path string, o PageOptions) (info Inf
 // MountSession is a FUSE mount as the leader knows it.
 type MountSession struct {
 	Host           string
-	Point, Release string // empty if the mount is too old to tell
+	Point, Release string // empty unless the mount has called [FS.Introduce]
 	Connected      bool   // false: the leader waits for it to come back
 	OpenFiles      int64
 }
@@ -90,11 +90,11 @@ func (f *FS) Introduce(point, release string) {
 	f.mount.Store(&MountSession{Host: text(f.cfg.Host), Point: text(point), Release: text(release)})
 }
 
-// MountSessions lists the FUSE mounts, by host. older counts those of versions that tell nothing of themselves. It is for superusers.
-func (f *FS) MountSessions(ctx context.Context) (sessions []MountSession, older int64, err error) {
+// MountSessions lists the FUSE mounts, by host. It is for superusers.
+func (f *FS) MountSessions(ctx context.Context) (sessions []MountSession, err error) {
 	list, err := clusterpb.NewConsoleClient(f.toLeader("sessions", "/")).ListSessions(ctx, &clusterpb.ListSessionsRequest{})
 	for _, s := range list.GetSessions() {
 		sessions = append(sessions, MountSession{s.GetHost(), s.GetPoint(), s.GetRelease(), s.GetConnected(), s.GetOpenFiles()})
 	}
-	return sessions, list.GetOlder(), err
+	return sessions, err
 }

@@ -46,7 +46,7 @@ func (x *File) Direct(ctx context.Context) (*os.File, error) {
 		if asked[at.Socket] || x.fs.workers.isElsewhere(at) || x.fs.workers.failedLately(at) {
 			continue
 		}
-		f, err := x.fs.sockets.requestFile(ctx, x.fs, at.Socket, x.info)
+		f, err := x.fs.sockets.requestFile(ctx, at.Socket, x.info)
 		if err == nil {
 			return f, nil
 		}
@@ -137,8 +137,8 @@ func (s *sockets) of(path string) *socket {
 }
 
 // requestFile asks the worker at a socket for a descriptor.
-func (s *sockets) requestFile(ctx context.Context, f *FS, path string, info Info) (*os.File, error) {
-	reply, file, err := s.request(ctx, f, path, directFor, &clusterpb.HandoutRequest{ClusterId: info.ClusterID, FileId: info.ID}, nil)
+func (s *sockets) requestFile(ctx context.Context, path string, info Info) (*os.File, error) {
+	reply, file, err := s.request(ctx, path, directFor, &clusterpb.HandoutRequest{ClusterId: info.ClusterID, FileId: info.ID}, nil)
 	switch {
 	case err != nil:
 		return nil, err
@@ -167,18 +167,11 @@ func checkDescriptor(file *os.File, info Info) error {
 	return err
 }
 
-// request asks the worker at a socket. A request that names no cluster is about that of the masters. There is a file if and only if the reply says so.
+// request asks the worker at a socket. There is a file if and only if the reply says so.
 // lent is a descriptor for the worker, or nil.
-func (s *sockets) request(ctx context.Context, f *FS, path string, within time.Duration, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File, error) {
-	if req.GetClusterId() == "" {
-		var err error
-		if req.ClusterId, err = f.clusterID(ctx); err != nil {
-			return nil, nil, err
-		}
-	}
+func (s *sockets) request(ctx context.Context, path string, within time.Duration, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File, error) {
 	reply, file, err := s.of(path).request(ctx, within, req, lent)
 	if err == nil && reply.GetForeign() {
-		f.forgetClusterID(req.GetClusterId())
 		err = errForeign
 	}
 	return reply, file, err
@@ -303,26 +296,3 @@ func (r *refusal) Unwrap() error { return r.cause }
 
 // errForeign says that worker and client are not of the same cluster.
 var errForeign = errors.New("the worker on this host belongs to another cluster")
-
-// forgetClusterID has the masters asked again: they may have been formatted.
-func (f *FS) forgetClusterID(id string) {
-	f.cluster.Lock()
-	defer f.cluster.Unlock()
-	if f.cluster.id == id {
-		f.cluster.id = ""
-	}
-}
-
-// clusterID is the cluster of the ids that older masters send without one. A master is asked once.
-func (f *FS) clusterID(ctx context.Context) (string, error) {
-	f.cluster.Lock()
-	defer f.cluster.Unlock()
-	if f.cluster.id == "" {
-		c, err := f.Cluster(ctx)
-		if err != nil {
-			return "", err
-		}
-		f.cluster.id = c.ID
-	}
-	return f.cluster.id, nil
-}

@@ -4,22 +4,18 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"syscall"
 
 	"goosefs/internal/dropped"
 	"goosefs/wire/clusterpb"
 )
 
-// Dropped lists the files whose written bytes a mount could not publish. Only superusers get names and reasons. Older masters tell of none.
+// Dropped lists the files whose written bytes a mount could not publish. Only superusers get names and reasons.
 func (f *FS) Dropped(ctx context.Context, q dropped.Query) (dropped.Files, error) {
 	req := &clusterpb.BacklogRequest{Path: q.Path, Dropped: &clusterpb.DroppedQuery{Host: f.cfg.Host, Point: q.Point}, Most: 1}
 	report, err := f.askBacklog(ctx, req)
 	if errors.Is(err, fs.ErrPermission) {
 		req.Most = 0
 		report, err = f.askBacklog(ctx, req)
-	}
-	if errors.Is(err, syscall.ENOTSUP) {
-		err = nil
 	}
 	return dropped.FilesOf(report.GetDropped()), err
 }

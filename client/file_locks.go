@@ -29,7 +29,7 @@ func (f *FS) Lock(ctx context.Context, path string, file LockedFile, l filelock.
 	return f.LockNumber(ctx, path, 0, file, l, test, wait)
 }
 
-// LockNumber is [FS.Lock] of the file with a number, wherever that is. Older masters go by the path.
+// LockNumber is [FS.Lock] of the file with a number, wherever that is.
 func (f *FS) LockNumber(ctx context.Context, path string, number int64, file LockedFile, l filelock.Lock, test bool, wait time.Duration) (LockReply, error) {
 	req := &clusterpb.SetLockRequest{Action: clusterpb.SetLockRequest_TAKE, Path: path, Number: number, Lock: wire.LockMessage(file, l), WaitMs: wait.Milliseconds()}
 	if test {

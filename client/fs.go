@@ -30,11 +30,6 @@ type FS struct {
 	barrier  Barrier // see [FS.OrderBehind]; nil: none
 	readers  *reader.Group
 
-	cluster struct {
-		sync.Mutex
-		id string // empty: not asked yet
-	}
-
 	mount atomic.Pointer[MountSession] // see [FS.Introduce]; nil: it was not called
 
 	listings                atomic.Int64 // under way

@@ -54,7 +54,7 @@ const proxyReportEvery = 5 * time.Second
 func (f *FS) ReportProxy(ctx context.Context, address string, faults func() []Fault) {
 	send := func(r *clusterpb.ProxyReport) {
 		f.callAllMasters(context.WithoutCancel(ctx), func(ctx context.Context, conn *grpc.ClientConn) {
-			_, _ = clusterpb.NewHealthClient(conn).ReportProxy(ctx, r) // older masters do not know the call
+			_, _ = clusterpb.NewHealthClient(conn).ReportProxy(ctx, r) // a master that misses it gets the next
 		})
 	}
 	for ; ctx.Err() == nil; sleep(ctx, proxyReportEvery) {

@@ -57,7 +57,7 @@ func (x *File) cacherOf(ctx context.Context, block Block) (worker string, near b
 	return worker, false
 }
 
-// sendHints sends one hint to each of some workers, by address. The reply of one that fails, or is too old, is nil.
+// sendHints sends one hint to each of some workers, by address. The reply of one that fails is nil.
 func (x *File) sendHints(ctx context.Context, hints map[string]*clusterpb.ReadHint, timeout time.Duration) map[string]*clusterpb.HintReply {
 	ctx, cancel := context.WithTimeout(history.Pin(ctx, x.info.ClusterID), timeout)
 	defer cancel()

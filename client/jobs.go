@@ -63,7 +63,7 @@ type LoadOptions struct {
 	Only         *LoadSelection // nil: all files, on any workers
 }
 
-// LoadSelection narrows a load. Masters that are too old for it refuse with EINVAL or ENOTSUP.
+// LoadSelection narrows a load.
 type LoadSelection struct {
 	Paths []string // absolute, at or below the load's path; none: all. E2BIG says that they are too many for one job
 	Hosts []string // of the workers that are to hold the files; none: any

@@ -79,7 +79,7 @@ func (w *Writer) lend(b LentBlock, done func() error) {
 					})
 				})
 			}
-			if reply, _, err := w.fs.sockets.request(w.ctx, w.fs, at.Socket, w.fs.cfg.StreamTimeout, req, b.File); !reply.GetStored() {
+			if reply, _, err := w.fs.sockets.request(w.ctx, at.Socket, w.fs.cfg.StreamTimeout, req, b.File); !reply.GetStored() {
 				w.fs.cfg.Log.Debug("the worker on this host did not copy a block", "path", w.info.Path, "reason", reply.GetRefused(), "err", err)
 				w.lent.failed.Store(true)
 			}

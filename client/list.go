@@ -92,7 +92,7 @@ func (f *FS) askForListing(ctx context.Context, path string, o StatOptions, read
 	return err
 }
 
-// listPages is List with a call for each page, see [listing.InPages]. Any master can go on at the cursor. An older one sends all again.
+// listPages is List with a call for each page, see [listing.InPages]. Any master can go on at the cursor.
 func (f *FS) listPages(ctx context.Context, req *pb.ListStatusPRequest, o StatOptions, yield func(Info, error) bool) {
 	var cursor listing.Cursor
 	more, stopped := true, false

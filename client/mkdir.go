@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 
 	"goosefs/internal/grant"
 	"goosefs/wire"
@@ -31,9 +30,6 @@ func (f *FS) NewDirectory(ctx context.Context, path string, mode uint32) (Info, 
 		var trailer metadata.MD
 		reply, err := clusterpb.NewWritesClient(conn).MakeDirectory(ctx, req, grpc.Trailer(&trailer))
 		grant.Receive(ctx, trailer)
-		if err != nil && errors.Is(wire.FromStatus("mkdir", path, err), errors.ErrUnsupported) { // an older master
-			_, err = pb.NewFileSystemMasterClientServiceClient(conn).CreateDirectory(ctx, req)
-		}
 		return reply, err
 	})
 	if err != nil || reply.GetFileInfo() == nil {
@@ -46,7 +42,7 @@ func (f *FS) mkdirRequest(path string, o MkdirOptions) *pb.CreateDirectoryPReque
 	if o.Mode == 0 {
 		o.Mode = 0o777 &^ f.cfg.Umask
 	}
-	write := pb.WritePType_CACHE_THROUGH // for older masters, which never store a directory of another type
+	write := pb.WritePType_CACHE_THROUGH
 	if o.CacheOnly || f.cfg.Writes.cacheOnly() {
 		write = pb.WritePType_MUST_CACHE
 	}

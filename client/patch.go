@@ -62,8 +62,7 @@ type Patched struct {
 // Patch changes a part of a file. The [Session] does not hear of it, if there is only one.
 //
 // ENOENT says that the file is gone, EIDRM that it is only kept for those who have it open. EAGAIN says that the id is used, E2BIG to write
-// the bytes to workers, ENODATA to write the file's bytes anew first, by a patch that is Same. Older clusters answer
-// [errors.ErrUnsupported].
+// the bytes to workers, ENODATA to write the file's bytes anew first, by a patch that is Same.
 func (f *FS) Patch(ctx context.Context, path string, p Patch) (Patched, error) {
 	req := &clusterpb.PatchRequest{
 		Number: p.Number, Bytes: p.Bytes.message(), Base: p.Base, Cut: p.Cut, WasEmpty: p.WasEmpty, Least: p.Least, Writes: extent.Spans(p.Writes).Bounds(),

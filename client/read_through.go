@@ -26,7 +26,7 @@ func (r *readThrough) recent() bool {
 }
 
 // callMasterInstead sends a read to the leader, which serves it from the source. served is false if the leader cannot: none answers, it is
-// too old, it is configured not to, or only workers have the bytes.
+// configured not to, or only workers have the bytes.
 func (x *File) callMasterInstead(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) (served bool, err error) {
 	f := x.fs
 	leader := f.masters.leader()

@@ -91,8 +91,6 @@ func (f *FS) askRecovery(ctx context.Context, addr string, mode clusterpb.Recove
 	switch {
 	case wire.Unreached(err), status.Code(err) == codes.DeadlineExceeded:
 		return Recovery{}, noSurvivor(addr)
-	case status.Code(err) == codes.Unimplemented:
-		return Recovery{}, unreachable("recover", addr, syscall.ENOTSUP, "the master at "+addr+" runs a version without recovery: upgrade it first")
 	case err != nil:
 		return Recovery{}, wire.FromStatus("recover", addr, err)
 	}

@@ -23,7 +23,7 @@ func (f *FS) Rejoin(ctx context.Context, master, cluster string) error {
 		return fmt.Errorf("no master answers at %s (%s): %w", master, wire.Reason(err), syscall.EHOSTUNREACH)
 	}
 	if err = wire.FromStatus("rejoin", master, err); errors.Is(err, errors.ErrUnsupported) {
-		return fmt.Errorf("%s is not a master's port for clients, or that master needs an upgrade: %w", master, syscall.ENOTSUP)
+		return fmt.Errorf("%s is not a master's port for clients: %w", master, syscall.ENOTSUP)
 	}
 	return err
 }

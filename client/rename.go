@@ -2,9 +2,7 @@ package client
 
 import (
 	"context"
-	"errors"
 
-	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
@@ -27,9 +25,6 @@ func (f *FS) Replace(ctx context.Context, src, dst string) error {
 func (f *FS) RenameFile(ctx context.Context, src, dst string, replace bool) (info Info, err error) {
 	err = f.renameBy(f.quietly(ctx), src, dst, replace, func(ctx context.Context, conn *grpc.ClientConn, req *pb.RenamePRequest) error {
 		reply, err := clusterpb.NewWritesClient(conn).RenameFile(ctx, req)
-		if err != nil && errors.Is(wire.FromStatus("rename", src, err), errors.ErrUnsupported) { // an older master
-			return plainRename(ctx, conn, req)
-		}
 		if reply.GetFileInfo() != nil {
 			info = infoOf(reply.GetFileInfo())
 		}

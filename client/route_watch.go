@@ -144,7 +144,7 @@ func (o failover) readableElsewhere(ctx context.Context, except Location) bool {
 	return context.Cause(ctx) == errReadable
 }
 
-// checkSource asks a worker about the file's source. It returns nil if the worker does not answer, or is too old.
+// checkSource asks a worker about the file's source. It returns nil if the worker does not answer.
 func (o failover) checkSource(ctx context.Context, at Location, probe bool) *clusterpb.SourceState {
 	conn, err := o.file.fs.workers.conn(at)
 	if err != nil {

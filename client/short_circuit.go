@@ -83,8 +83,9 @@ func (x workerSource) ReadLocal(ctx context.Context, p []byte, off int64) (n int
 // requestRange asks a worker on this host what it has cached of a range. There is a file only if bytes are ready. A worker that refuses
 // is left alone for a while.
 func (x *File) requestRange(ctx context.Context, at localWorker, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
-	req.ClusterId, req.FileId, req.Worker, req.Near, req.CachedOnly = x.info.ClusterID, x.info.ID, at.address, at.near, true
-	reply, file, err := x.fs.sockets.request(ctx, x.fs, at.socket, shortCircuitTimeout, req, nil)
+	req.ClusterId, req.FileId, req.Worker = x.info.ClusterID, x.info.ID, at.address
+	req.CachedOnly = true // or a worker of release 0.7 would fetch what is missing
+	reply, file, err := x.fs.sockets.request(ctx, at.socket, shortCircuitTimeout, req, nil)
 	if errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
 		x.fs.workers.suspects.add(at.address)
 	}

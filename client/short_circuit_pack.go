@@ -141,7 +141,7 @@ func (f *FS) openPack(ctx context.Context, b *borrowedPack) (err error) {
 // askPack sends a request about a pack. There is a file if and only if one was asked for.
 func (f *FS) askPack(ctx context.Context, b *borrowedPack, open clusterpb.PackRequest_Part) (*os.File, error) {
 	req, asked := &clusterpb.PackRequest{Id: b.id, Open: open}, time.Now()
-	reply, file, err := f.sockets.request(ctx, f, b.socket, shortCircuitTimeout, &clusterpb.HandoutRequest{ClusterId: b.cluster, Pack: req}, nil)
+	reply, file, err := f.sockets.request(ctx, b.socket, shortCircuitTimeout, &clusterpb.HandoutRequest{ClusterId: b.cluster, Pack: req}, nil)
 	if err == nil && (reply.GetPack() != b.id || (file != nil) != (open != clusterpb.PackRequest_NONE)) {
 		err = errors.New("the worker does not lend the pack: " + reply.GetRefused())
 	}

@@ -237,7 +237,7 @@ func (s *suspects) ping(ctx context.Context, address string, bytes int32) (took 
 	case wire.Unreached(err) || status.Code(err) == codes.DeadlineExceeded || ctx.Err() != nil:
 		return pingWithin, false
 	}
-	return max(time.Since(began), slowRead), true // an older worker sends no bytes, so it is no measure for others
+	return max(time.Since(began), slowRead), true // a refusal has no bytes, so it is no measure for others
 }
 
 // addressOf is the host:port that a connection leads to.

@@ -39,8 +39,7 @@ type Info struct {
 	// of the namespace.
 	FollowedLink string `json:",omitempty"`
 
-	// ClusterID is the cluster that ID and Number belong to. In another one, reads and writes under them fail with ESTALE. It is empty if
-	// older masters have described the file.
+	// ClusterID is the cluster that ID and Number belong to. In another one, reads and writes under them fail with ESTALE.
 	ClusterID string `json:"-"`
 
 	Number    int64 // see [Info.FileNumber]; 0 stands for ID
@@ -57,7 +56,7 @@ type Info struct {
 	capability *pb.Capability // for workers, which then need not ask the masters whether this user may read it; mostly nil
 }
 
-// FileNumber is what a file is known by in all its versions and under all its names. Older masters have none: there it is the id.
+// FileNumber is what a file is known by in all its versions and under all its names.
 func (i Info) FileNumber() int64 { return cmp.Or(i.Number, i.ID) }
 
 // Omitted says which entries of a directory its under file system has that are not shown, and why; "" if all are.
@@ -131,7 +130,7 @@ type Worker struct {
 
 	Silent bool        // it is connected, but its reports are overdue
 	Unfit  bool        // no folder of its tiers is in service
-	Disks  []DiskFault // its folders that are out of service; older workers tell only [Tier.Failed]
+	Disks  []DiskFault // its folders that are out of service
 
 	Written       int64         // bytes from clients
 	Failed, Reads int64         // reads and writes of blocks that failed; reads of blocks
@@ -156,7 +155,7 @@ type Tier struct {
 	Quota, Used int64  // bytes
 	Failed      []string
 	Evictable   int64   // of Used: what gives way to new data
-	High, Low   float64 // watermarks, as shares of Quota; 0 if the worker is too old to tell
+	High, Low   float64 // watermarks, as shares of Quota
 }
 
 // Cluster is what one master says about all of them.
@@ -181,7 +180,7 @@ type Cluster struct {
 
 	Recovered time.Time // when the cluster was last recovered from one master; zero: never
 
-	Release string // of the answering master's program; empty if that is too old to tell
+	Release string // of the answering master's program
 	Console string // the URL of its console; empty: it serves none
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
-	"syscall"
 
 	"goosefs/wire/clusterpb"
 )
@@ -35,14 +34,11 @@ func fileTotalOf(m *clusterpb.FileTotal) FileTotal {
 	return FileTotal{Files: m.GetFiles(), Bytes: m.GetBytes(), Example: m.GetExample()}
 }
 
-// Unstored tells what only the namespace has at and below path. Older masters tell of nothing.
+// Unstored tells what only the namespace has at and below path.
 func (f *FS) Unstored(ctx context.Context, path string) (Unstored, error) {
 	report, err := f.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Unstored: true, Most: 1})
 	if errors.Is(err, fs.ErrPermission) {
 		report, err = f.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Unstored: true})
-	}
-	if errors.Is(err, syscall.ENOTSUP) {
-		err = nil
 	}
 	u := report.GetUnstored()
 	return Unstored{

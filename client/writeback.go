@@ -11,7 +11,6 @@ import (
 
 	"goosefs/internal/room"
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 )
 
 // Backlog is what under file systems have yet to follow, at and below a path.
@@ -71,7 +70,6 @@ func (m MountBacklog) trouble() int {
 }
 
 // Backlog tells what is pending at and below path, and names up to most changes; for names the caller has to be a superuser.
-// Masters without the write-back log answer ENOTSUP.
 func (f *FS) Backlog(ctx context.Context, path string, most int) (Backlog, error) {
 	report, err := f.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Most: int32(min(most, 1<<30))})
 	return backlogOf(report), err
@@ -147,8 +145,7 @@ func (f *FS) CheckWrite(ctx context.Context, path string) (doubted bool, err err
 	return reply.GetDoubted(), err
 }
 
-// DiscardMount takes the mount at path away together with its pending changes, and counts what is lost by that. Masters without the
-// write-back log answer ENOTSUP.
+// DiscardMount takes the mount at path away together with its pending changes, and counts what is lost by that.
 func (f *FS) DiscardMount(ctx context.Context, path string) (changes, bytes int64, err error) {
 	reply, err := clusterpb.NewWritebackClient(f.toLeader("unmount", path)).DiscardMount(ctx, &clusterpb.DiscardMountRequest{Path: path})
 	return reply.GetChanges(), reply.GetBytes(), err
@@ -187,8 +184,6 @@ const flushPause = 100 * time.Millisecond
 // Flush starts the changes that are pending at and below path, and waits until the under file systems have them. Later changes are not
 // waited for. progress, which may be nil, is told what is left, about once a second. If changes are parked or their mount is stopped,
 // the error is a [*StuckError]. Changes that only fail are waited for until ctx ends.
-//
-// Masters without the write-back log tell only whether the whole cluster has files to persist, so all of those are waited for.
 func (f *FS) Flush(ctx context.Context, path string, progress func(Backlog)) error {
 	return f.Drain(ctx, path, -1, progress)
 }
@@ -207,9 +202,6 @@ func (f *FS) drain(ctx context.Context, req *clusterpb.BacklogRequest, patience 
 		asked := time.Now()
 		report, err := f.askBacklog(ctx, req)
 		left := backlogOf(report)
-		if errors.Is(err, syscall.ENOTSUP) {
-			left, err = f.unpersistedOfOlderMasters(ctx)
-		}
 		if deadline, has := ctx.Deadline(); err != nil && has && time.Until(deadline) < flushPause { // the master may notice it first
 			err = &fs.PathError{Op: "flush", Path: path, Err: context.DeadlineExceeded}
 		}
@@ -241,20 +233,6 @@ func (f *FS) drain(ctx context.Context, req *clusterpb.BacklogRequest, patience 
 			return &fs.PathError{Op: "flush", Path: path, Err: err}
 		}
 	}
-}
-
-// unpersistedOfOlderMasters is the backlog as far as masters without the log tell it: its count is a lower bound.
-func (f *FS) unpersistedOfOlderMasters(ctx context.Context) (Backlog, error) {
-	reply, err := f.files("flush", "/").CheckPersistenceDone(ctx, &pb.CheckPersistenceDonePRequest{})
-	if err != nil || reply.GetDone() {
-		return Backlog{}, err
-	}
-	all := MountBacklog{Path: "/", Changes: 1}
-	if failed, _ := f.FailedPersistence(ctx); len(failed) > 0 { // it only explains
-		tries, _ := f.PersistTries(ctx, failed[0])
-		all.Changes, all.Failing, all.Reason = int64(len(failed)), int64(len(failed)), failed[0]+": "+tries.Reason
-	}
-	return Backlog{Mounts: []MountBacklog{all}}, nil
 }
 
 // progressEvery is the time between two lines of [ProgressLines].

@@ -6,12 +6,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -98,49 +96,5 @@ func TestFlushEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	if err := f.Flush(ctx, "/", func(Backlog) { cancel() }); !errors.Is(err, context.Canceled) {
 		t.Error(err)
-	}
-}
-
-// olderMaster has persisted all at the third question.
-type olderMaster struct {
-	pb.UnimplementedFileSystemMasterClientServiceServer
-	asked, made atomic.Int64
-}
-
-func (m *olderMaster) CreateDirectory(context.Context, *pb.CreateDirectoryPRequest) (*pb.CreateDirectoryPResponse, error) {
-	m.made.Add(1)
-	return &pb.CreateDirectoryPResponse{}, nil
-}
-
-func (m *olderMaster) CheckPersistenceDone(context.Context, *pb.CheckPersistenceDonePRequest) (*pb.CheckPersistenceDonePResponse, error) {
-	return &pb.CheckPersistenceDonePResponse{Done: new(m.asked.Add(1) >= 3)}, nil
-}
-
-func TestFlushWithOlderMasters(t *testing.T) {
-	p, m := newPlay(t, 0, 0), &olderMaster{}
-	p.serve("m0", 9200, func(s *grpc.Server) { pb.RegisterFileSystemMasterClientServiceServer(s, m) })
-	if err := p.client().Flush(t.Context(), "/", nil); err != nil || m.asked.Load() != 3 {
-		t.Errorf("asked %d times: %v", m.asked.Load(), err)
-	}
-}
-
-func TestNewDirectoryWithOlderMasters(t *testing.T) {
-	p, m := newPlay(t, 0, 0), &olderMaster{}
-	p.serve("m0", 9200, func(s *grpc.Server) { pb.RegisterFileSystemMasterClientServiceServer(s, m) })
-	if info, err := p.client().NewDirectory(t.Context(), "/d", 0o755); err != nil || info.ID != 0 || m.made.Load() != 1 {
-		t.Errorf("%+v, made %d times: %v", info, m.made.Load(), err)
-	}
-}
-
-func (m *olderMaster) Rename(context.Context, *pb.RenamePRequest) (*pb.RenamePResponse, error) {
-	m.made.Add(1)
-	return &pb.RenamePResponse{}, nil
-}
-
-func TestRenameFileWithOlderMasters(t *testing.T) {
-	p, m := newPlay(t, 0, 0), &olderMaster{}
-	p.serve("m0", 9200, func(s *grpc.Server) { pb.RegisterFileSystemMasterClientServiceServer(s, m) })
-	if info, err := p.client().RenameFile(t.Context(), "/a", "/b", true); err != nil || info.ID != 0 || m.made.Load() != 1 {
-		t.Errorf("%+v, renamed %d times: %v", info, m.made.Load(), err)
 	}
 }

@@ -16,7 +16,7 @@ type Facts struct {
 
 	Tiers []Finding `json:"tiers,omitempty"` // likely mistakes in a worker's configuration
 
-	// Abilities has those of the kernel that the process could try, by their names. It is nil for a process of an earlier release.
+	// Abilities has those of the kernel that the process could try, by their names.
 	Abilities map[string]bool `json:"abilities"`
 
 	TLS *Certificates `json:"tls,omitempty"` // nil: it is off

@@ -12,9 +12,8 @@ import (
 )
 
 const (
-	fewFiles     = 4096            // a worker has a file open for each that is read, and connections
-	clocksApart  = 2 * time.Second // of a difference that harms nothing
-	directKernel = "6.9"           // the first whose mounts read files of a worker directly
+	fewFiles    = 4096            // a worker has a file open for each that is read, and connections
+	clocksApart = 2 * time.Second // of a difference that harms nothing
 )
 
 // Findings are what is wrong with one host.
@@ -52,10 +51,6 @@ func (f Facts) Findings() []Finding {
 		if has, tried := f.Abilities[a.Name]; tried && !has && f.Kernel != "" {
 			add(CheckKernel, true, fmt.Sprintf("without %s, %s", a.Name, a.Without), fmt.Sprintf("If that matters, install Linux %s or later.", a.Since))
 		}
-	}
-	if f.Abilities == nil && f.Kernel != "" && olderThan(f.Kernel, directKernel) {
-		add(CheckKernel, true, fmt.Sprintf("Linux %s ends a mount with its process, and copies what mounts read; with %s and later, mounts outlive their process, and read the worker's disk directly", f.Kernel, directKernel),
-			"Install a newer kernel if programs are not to notice when a mount is upgraded or crashes, or if reads of cached files should be as fast as those of local ones.")
 	}
 	return found
 }
@@ -124,21 +119,6 @@ func orText(text, otherwise string) string {
 		return otherwise
 	}
 	return text
-}
-
-// olderThan compares the first two numbers of kernel releases.
-func olderThan(release, than string) bool {
-	numbers := func(text string) (n [2]int) {
-		for i, part := range strings.SplitN(text, ".", 3) {
-			if i < 2 {
-				digits := strings.TrimLeft(part, "0123456789")
-				n[i], _ = strconv.Atoi(strings.TrimSuffix(part, digits))
-			}
-		}
-		return n
-	}
-	a, b := numbers(release), numbers(than)
-	return a[0] < b[0] || a[0] == b[0] && a[1] < b[1]
 }
 
 // Clocks finds hosts whose clocks differ from those of most. Hosts that do not tell the time are left out.

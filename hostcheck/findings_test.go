@@ -48,13 +48,10 @@ func TestFindings(t *testing.T) {
 		"ramfs":     {Facts{Folders: []Folder{{Path: "/a", Quota: 2 * gb}}}, ""},
 		"read-only folder": {Facts{Folders: []Folder{{Property: "q", Path: "/a", Quota: 2 * gb, Error: "permission denied"}}},
 			"disk: nothing can be stored in /a (q): permission denied"},
-		"few files":       {Facts{OpenFiles: 1024}, "files: a process may have only 1024 files open"},
-		"no FUSE":         {Facts{Fuse: "open /dev/fuse: no such file or directory"}, "fuse: nothing can be mounted: open /dev/fuse: no such file or directory"},
-		"old kernel":      {Facts{Kernel: "5.10.0-28-amd64"}, "kernel: Linux 5.10.0-28-amd64 ends a mount with its process, and copies what mounts read; with 6.9 and later, mounts outlive their process, and read the worker's disk directly"},
-		"backports":       {Facts{Kernel: "5.14.0", Abilities: map[string]bool{"FUSE resend": true}}, ""},
-		"a filter":        {Facts{Kernel: "6.12.0", Abilities: map[string]bool{"cachestat": false}}, "kernel: without cachestat, reads from the cache take a little more CPU time"},
-		"just new enough": {Facts{Kernel: "6.9"}, ""},
-		"two digits":      {Facts{Kernel: "6.10-rc1"}, ""},
+		"few files": {Facts{OpenFiles: 1024}, "files: a process may have only 1024 files open"},
+		"no FUSE":   {Facts{Fuse: "open /dev/fuse: no such file or directory"}, "fuse: nothing can be mounted: open /dev/fuse: no such file or directory"},
+		"backports": {Facts{Kernel: "5.14.0", Abilities: map[string]bool{"FUSE resend": true}}, ""},
+		"a filter":  {Facts{Kernel: "6.12.0", Abilities: map[string]bool{"cachestat": false}}, "kernel: without cachestat, reads from the cache take a little more CPU time"},
 	} {
 		c.facts.Host = "w1"
 		if got := texts(c.facts.Findings()); got != c.want {

@@ -231,7 +231,7 @@ func (s *sourceMount) setAccess(ctx context.Context, masters *client.FS) error {
 // writeCheckWait is how long the start of a mount waits for the result of [sourceMount.checkWritable]. Writes wait for it in any case.
 const writeCheckWait = 3 * time.Second
 
-// checkWritable has the masters ask the source whether it takes writes, and warns if it does not. Masters of earlier releases do not ask.
+// checkWritable has the masters ask the source whether it takes writes, and warns if it does not.
 func (s *sourceMount) checkWritable(ctx context.Context, masters *client.FS, path string) {
 	if !s.Writable {
 		return

@@ -18,7 +18,7 @@ type administration interface {
 	HotFiles(ctx context.Context, addr string) (map[int64]int64, error)
 	FilePath(ctx context.Context, id int64) (string, error)
 	ConsoleLink(ctx context.Context, master string) (client.ConsoleLink, error)
-	MountSessions(ctx context.Context) (sessions []client.MountSession, older int64, err error)
+	MountSessions(ctx context.Context) (sessions []client.MountSession, err error)
 	Uploads(ctx context.Context) ([]client.Upload, error)
 	ClearMetrics(ctx context.Context) error
 	ClearWorkerMetrics(ctx context.Context, addr string) error

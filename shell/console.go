@@ -34,8 +34,6 @@ func consoleVerb() verb {
 			}
 			link, err := c.ConsoleLink(ctx, s.arg(0))
 			switch {
-			case isUnknownCall(err):
-				return faultf("console", "/", errnoOf(err), "The master is too old to have a console: upgrade it.")
 			case err != nil:
 				return err
 			case s.wantsJSON():

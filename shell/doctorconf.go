@@ -39,10 +39,7 @@ func checkConfiguration(ctx context.Context, s *session, c cluster) (healthy boo
 	values := make(map[process]map[string]string)
 	for _, p := range list {
 		properties, failed := propertiesOf(ctx, c, p)
-		switch {
-		case isUnknownCall(failed):
-			continue
-		case failed != nil:
+		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
 		}

@@ -23,12 +23,12 @@ func (c *checkup) leaveOut(address string) {
 	c.skip[address] = true
 }
 
-// printFaults prints the leader's faults of some kinds, and reports whether there are none. Older masters know of none.
+// printFaults prints the leader's faults of some kinds, and reports whether there are none.
 func (s *session) printFaults(ctx context.Context, c cluster, category string, kinds ...string) (healthy bool, err error) {
 	probe := category == "sources"
 	if s.checkup.health == nil || probe {
 		h, err := c.Health(ctx, probe)
-		if err != nil && !isUnknownCall(err) {
+		if err != nil {
 			return false, err
 		}
 		s.checkup.health = &h
@@ -80,7 +80,7 @@ func (s *session) printUnreachable(ctx context.Context, c cluster, live []client
 	_ = calls.Wait()
 	healthy = true
 	for i, err := range failures {
-		if at := addressOf(live[i]); err != nil && !isUnknownCall(err) && ctx.Err() == nil {
+		if at := addressOf(live[i]); err != nil && ctx.Err() == nil {
 			s.checkup.leaveOut(at)
 			healthy = false
 			s.finding("workers", "", fmt.Sprintf("Worker %s does not answer this host, though the masters list it as live: %v.", at, err),

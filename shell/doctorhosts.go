@@ -30,10 +30,7 @@ func checkHosts(ctx context.Context, s *session, c cluster) (healthy bool, err e
 	for _, p := range list {
 		sent := time.Now()
 		facts, failed := factsOf(ctx, c, p)
-		switch {
-		case isUnknownCall(failed):
-			continue // it is older than this question
-		case failed != nil:
+		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
 		}

@@ -89,7 +89,7 @@ func portsOf(ctx context.Context, c cluster, kind string, masters []client.Maste
 		_, web[i], failures[i] = c.CheckPorts(ctx, list[i].address, nil)
 	})
 	for i, p := range list {
-		if failures[i] != nil && !isUnknownCall(failures[i]) {
+		if failures[i] != nil {
 			if silent = append(silent, p.address); away[p.address] {
 				continue
 			}
@@ -134,7 +134,7 @@ func (s *session) printClosedPorts(ctx context.Context, c cluster, kind string, 
 				targets = append(targets, to.address)
 			}
 		}
-		closed[i], _, _ = c.CheckPorts(ctx, probers[i].address, targets) // it is too old, or other checks name it
+		closed[i], _, _ = c.CheckPorts(ctx, probers[i].address, targets) // other checks name a process that does not answer
 	})
 	healthy = true
 	for _, to := range ports {

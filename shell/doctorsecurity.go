@@ -73,7 +73,7 @@ func checkSecurity(ctx context.Context, s *session, c cluster) (healthy bool, er
 	at := make(map[opening][]string)
 	for _, p := range list {
 		properties, failed := propertiesOf(ctx, c, p)
-		if failed != nil && !isUnknownCall(failed) { // one that is older than the question has the defaults
+		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
 		}

@@ -1,7 +1,6 @@
 package shell
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,16 +15,16 @@ import (
 // printTakeovers names the mounts of this host that the installed program could not take over, and reports whether there are none.
 // Of other hosts it only knows the releases. Those differ during each upgrade, so they get a hint.
 func (s *session) printTakeovers(ctx context.Context, c cluster) (healthy bool, err error) {
-	mounts, older, err := c.MountSessions(ctx)
-	unlisted := isUnknownCall(err) || errors.Is(err, fs.ErrPermission)
+	mounts, err := c.MountSessions(ctx)
+	unlisted := errors.Is(err, fs.ErrPermission)
 	if err != nil && !unlisted {
 		return false, err
 	}
 	healthy = true
 	if s.env.fallbacks != nil {
 		for _, f := range s.env.fallbacks() {
-			ofCluster := slices.ContainsFunc(mounts, func(m client.MountSession) bool { return m.Point == f.Point || m.Point == "" })
-			if ofCluster || unlisted || older > 0 {
+			ofCluster := slices.ContainsFunc(mounts, func(m client.MountSession) bool { return m.Point == f.Point })
+			if ofCluster || unlisted {
 				healthy = false
 				s.finding("clients", "", fmt.Sprintf("The takeover of the mount at %s on this host failed: the earlier program serves it again.", shown(f.Point)),
 					fmt.Sprintf("The mount's log has the cause. Correct that and run kill -TERM %d, or unmount and mount again.", f.PID), false)
@@ -48,7 +47,7 @@ func otherReleases(mounts []client.MountSession, leader string) (problems []stri
 	const named = 5
 	places := map[string][]string{}
 	for _, m := range mounts {
-		if m.Connected && leader != "" && m.Release != leader {
+		if m.Connected && leader != "" && m.Release != "" && m.Release != leader {
 			places[m.Release] = append(places[m.Release], shown(m.Host+":"+m.Point))
 		}
 	}
@@ -58,7 +57,7 @@ func otherReleases(mounts []client.MountSession, leader string) (problems []stri
 			list = append(list[:named], fmt.Sprintf("and %d more", len(list)-named))
 		}
 		problems = append(problems, fmt.Sprintf("The leading master runs %s, but these mounts run %s: %s.",
-			shown(leader), shown(cmp.Or(release, "an older release")), strings.Join(list, ", ")))
+			shown(leader), shown(release), strings.Join(list, ", ")))
 	}
 	return problems
 }

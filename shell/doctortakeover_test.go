@@ -19,8 +19,8 @@ type upgradedCluster struct {
 	listErr, leaderErr error
 }
 
-func (c upgradedCluster) MountSessions(context.Context) ([]client.MountSession, int64, error) {
-	return c.mounts, 0, c.listErr
+func (c upgradedCluster) MountSessions(context.Context) ([]client.MountSession, error) {
+	return c.mounts, c.listErr
 }
 
 func (c upgradedCluster) Leader(context.Context) (string, error) { return "m:9200", c.leaderErr }
@@ -45,7 +45,6 @@ func TestPrintTakeovers(t *testing.T) {
 		"not upgraded":              {upgradedCluster{mounts: mount("/m", "1")}, true, "runs 2, but these mounts run 1: h:/m.", nil},
 		"many":                      {upgradedCluster{mounts: slices.Repeat(mount("/m", "1"), 8)}, true, "h:/m, and 3 more.", nil},
 		"no superuser":              {upgradedCluster{listErr: syscall.EACCES}, false, failed, nil},
-		"older master":              {upgradedCluster{listErr: syscall.ENOTSUP}, false, failed, nil},
 		"no list":                   {upgradedCluster{listErr: syscall.EIO}, false, "", syscall.EIO},
 		"no leader":                 {upgradedCluster{mounts: mount("/m", "1"), leaderErr: syscall.EIO}, true, "", nil},
 	} {

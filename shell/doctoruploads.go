@@ -17,7 +17,7 @@ const (
 // checkUploads tells of the caller's multipart uploads that get no parts; a superuser hears of all. said is false if there are none.
 func checkUploads(ctx context.Context, s *session, c cluster) (said, healthy bool, err error) {
 	uploads, err := c.Uploads(ctx)
-	if isUnknownCall(err) || errnoOf(err) == syscall.EACCES || err == nil && len(uploads) == 0 { // older masters have none
+	if errnoOf(err) == syscall.EACCES || err == nil && len(uploads) == 0 {
 		return false, true, nil
 	} else if err != nil {
 		return false, false, err

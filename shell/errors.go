@@ -135,8 +135,3 @@ func errnoOf(err error) syscall.Errno {
 	}
 	return syscall.EIO
 }
-
-// isUnknownCall says that a master or worker of an older version does not know what it was asked.
-func isUnknownCall(err error) bool {
-	return errors.Is(err, syscall.ENOSYS) || errors.Is(err, syscall.ENOTSUP)
-}

@@ -96,12 +96,12 @@ func (f *fakeCluster) ConsoleLink(_ context.Context, master string) (client.Cons
 	return client.ConsoleLink{URL: url, User: "hadoop", Valid: 2 * time.Minute}, f.mu.fails["console "+master]
 }
 
-func (f *fakeCluster) MountSessions(context.Context) ([]client.MountSession, int64, error) {
+func (f *fakeCluster) MountSessions(context.Context) ([]client.MountSession, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return []client.MountSession{
 		{Host: "10.0.0.7", Connected: true}, {Host: "gpu-1", Point: "/mnt/a\nb", Release: "0.5.0", OpenFiles: 1200},
-	}, 1, f.mu.fails["sessions /"]
+	}, f.mu.fails["sessions /"]
 }
 
 func (f *fakeCluster) SetLogLevel(_ context.Context, addr, level string) (string, error) {
@@ -189,7 +189,7 @@ func fakeHost(props []string) surroundings {
 				Folders: []hostcheck.Folder{{Property: "goosefs.worker.tieredstore.level0.dirs.quota", Path: "/mnt/ssd", Quota: 1 << 30, Disk: 1, Size: 4 << 30}},
 			}
 			if slices.Contains(props, "-Djava.test.sick=true") {
-				f.Kernel, f.Folders[0].Quota = "5.10.0", 8<<30
+				f.Kernel, f.Abilities, f.Folders[0].Quota = "5.10.0", map[string]bool{"FUSE resend": false}, 8<<30
 			}
 			return f
 		},

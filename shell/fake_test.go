@@ -36,7 +36,6 @@ type fakeCluster struct {
 
 		persistTries int64
 		pending      []fakeChange
-		older        bool // the masters have no write-back log
 
 		jobs    []client.Job
 		jobsRun bool // they do not end

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -24,11 +23,7 @@ type fakeChange struct {
 // pendLocked is the directive
 //
 //	pending mount=M path=P [kind=K] [from=P] [bytes=N] [age=SECONDS] [parked=WHY] [stopped]   with the reason below
-//	pending older                                                                             the masters have no log
 func (f *fakeCluster) pendLocked(t *testing.T, d *datadriven.TestData) {
-	if f.mu.older = d.HasArg("older"); f.mu.older {
-		return
-	}
 	c, age := fakeChange{stopped: d.HasArg("stopped")}, 0
 	c.Kind, c.Reason = "put", d.Input
 	for key, into := range map[string]any{"mount": &c.mount, "path": &c.Path, "kind": &c.Kind, "from": &c.From, "bytes": &c.Bytes, "age": &age, "parked": &c.Parked} {
@@ -47,9 +42,6 @@ func (c fakeChange) below(p string) bool {
 func (f *fakeCluster) Backlog(_ context.Context, p string, most int) (b client.Backlog, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.mu.older {
-		return b, faultf("backlog", p, syscall.ENOTSUP, "The server runs an older version of goosefs")
-	}
 	for _, c := range f.mu.pending {
 		if !c.below(p) {
 			continue

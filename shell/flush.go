@@ -145,14 +145,11 @@ func (s *session) drain(ctx context.Context, c cluster, path string, patience ti
 	return left, err
 }
 
-// backlog is [client.FS.Backlog] for reports. Only superusers get names. Masters without the write-back log have none.
+// backlog is [client.FS.Backlog] for reports. Only superusers get names.
 func backlog(ctx context.Context, c cluster, path string, most int) (client.Backlog, error) {
 	b, err := c.Backlog(ctx, path, most)
 	if most > 0 && errors.Is(err, fs.ErrPermission) {
 		b, err = c.Backlog(ctx, path, 0)
-	}
-	if isUnknownCall(err) {
-		return client.Backlog{}, nil
 	}
 	return b, err
 }

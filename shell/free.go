@@ -30,7 +30,7 @@ func freeVerb() verb {
 					return faultf("free", path, syscall.EPERM, "Nothing was freed. To free everything in the cache: free -f %s", shellWord(cmp.Or(s.mount.Point, "/")))
 				}
 				if !s.flags.Bool("f") {
-					settings, err := s.settings(ctx, c)
+					settings, err := c.PathSettings(ctx)
 					if err == nil {
 						err = pinnedBelow(settings, path)
 					}

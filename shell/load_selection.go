@@ -83,11 +83,7 @@ func (s *session) loadLists(ctx context.Context, o client.LoadOptions) error {
 	if len(paths) == 1 || s.flags.Bool("dryrun") {
 		return s.loadEach(ctx, paths, o)
 	}
-	jobs, err := s.loadList(ctx, paths, o)
-	switch errno := errnoOf(err); {
-	case err != nil && o.Only == nil && (errno == syscall.EINVAL || errno == syscall.ENOTSUP): // the masters are older
-		return s.loadEach(ctx, paths, o)
-	case err != nil || jobs == 1:
+	if jobs, err := s.loadList(ctx, paths, o); err != nil || jobs == 1 {
 		return err
 	}
 	return s.jobsLoaded(ctx, paths, o)

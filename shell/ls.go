@@ -98,7 +98,7 @@ func runLs(ctx context.Context, s *session) error {
 	}
 	var settings client.PathSettings
 	if s.flags.Bool("p") {
-		if settings, err = s.settings(ctx, c); err != nil {
+		if settings, err = c.PathSettings(ctx); err != nil {
 			return err
 		}
 	}

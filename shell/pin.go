@@ -69,15 +69,6 @@ func (s *session) set(ctx context.Context, change client.SettingsChange, said st
 	return s.result()
 }
 
-// settings are what is set for paths. Masters of an older version know of none.
-func (s *session) settings(ctx context.Context, c cluster) (client.PathSettings, error) {
-	settings, err := c.PathSettings(ctx)
-	if isUnknownCall(err) {
-		return client.PathSettings{}, nil
-	}
-	return settings, err
-}
-
 // pinnedBelow names what keeps a path from being freed.
 func pinnedBelow(settings client.PathSettings, path string) error {
 	pinned := ""

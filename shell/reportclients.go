@@ -8,7 +8,7 @@ import (
 )
 
 func reportClients(ctx context.Context, s *session, c cluster) error {
-	sessions, older, err := c.MountSessions(ctx)
+	sessions, err := c.MountSessions(ctx)
 	if err != nil {
 		return err
 	}
@@ -17,20 +17,17 @@ func reportClients(ctx context.Context, s *session, c cluster) error {
 			return map[string]any{"host": m.Host, "mountPoint": m.Point, "release": m.Release, "connected": m.Connected, "openFiles": m.OpenFiles}
 		})
 	}
-	s.printf("FUSE mounts: %d\n", int64(len(sessions))+older)
+	s.printf("FUSE mounts: %d\n", len(sessions))
 	rows := [][]string{{"Host", "Mount point", "Release", "Open files", "State"}}
 	for _, m := range sessions {
 		state := "connected"
 		if !m.Connected {
 			state = "away"
 		}
-		rows = append(rows, []string{shown(m.Host), shown(cmp.Or(m.Point, "-")), shown(cmp.Or(m.Release, "older")), commas(m.OpenFiles), state})
+		rows = append(rows, []string{shown(m.Host), shown(cmp.Or(m.Point, "-")), shown(cmp.Or(m.Release, "-")), commas(m.OpenFiles), state})
 	}
 	if len(sessions) > 0 {
 		s.printColumns(rows, make([]int, len(rows[0])))
-	}
-	if older > 0 {
-		s.printf("%d of them are of an older release, which tells nothing of itself.\n", older)
 	}
 	return nil
 }

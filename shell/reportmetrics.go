@@ -68,16 +68,11 @@ func metricsOf(state client.Cluster, workers []client.Worker, counted map[string
 		cachedRate += perMinute(w.FromCache, state.Now.Sub(w.Since))
 		fetchedRate += perMinute(w.FromUFS, state.Now.Sub(w.Since))
 	}
-	local := counted["Client.BytesReadLocal"]
-	localRate, told := counted["Cluster.BytesReadLocalThroughput"]
-	if !told { // by an older master
-		localRate = perMinute(local, state.Now.Sub(state.Started))
-	}
 	metrics := []metric{
 		{"Cluster.BlocksCached", "GAUGE", blocks},
 		{"Cluster.BlocksEvicted", "COUNTER", evicted},
-		{"Cluster.BytesReadLocal", "COUNTER", local},
-		{"Cluster.BytesReadLocalThroughput", "GAUGE", localRate},
+		{"Cluster.BytesReadLocal", "COUNTER", counted["Client.BytesReadLocal"]},
+		{"Cluster.BytesReadLocalThroughput", "GAUGE", counted["Cluster.BytesReadLocalThroughput"]},
 		{"Cluster.BytesReadRemote", "COUNTER", cached},
 		{"Cluster.BytesReadRemoteThroughput", "GAUGE", cachedRate},
 		{"Cluster.BytesReadUfsAll", "COUNTER", fetched},

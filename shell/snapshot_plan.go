@@ -177,11 +177,7 @@ func checkExtra(ctx context.Context, one snapshot, plan restorePlan, force bool,
 		}
 	}
 	omitted, expiry, err := findOmitted(ctx, plan.from, names)
-	switch {
-	case isUnknownCall(err) && one.Instant.IsZero(): // two listings were compared when it was made
-	case isUnknownCall(err):
-		return []error{faultf("restore", plan.to, syscall.ENOTSUP, "nothing is deleted, because the masters cannot check that %s is complete: upgrade them", one.Name)}
-	case err != nil:
+	if err != nil {
 		return []error{faultf("restore", plan.to, errnoOf(err), "nothing is deleted, because %s cannot be compared with its source: %v", one.Name, err)}
 	}
 	if expiry != "" && !force {

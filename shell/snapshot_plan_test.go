@@ -2,20 +2,16 @@ package shell
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 )
 
-func TestRollBackWithOlderMasters(t *testing.T) {
-	older := func(context.Context, string, []string) ([]string, string, error) { return nil, "", syscall.ENOSYS }
-	var one snapshot
-	if conflicts := checkExtra(t.Context(), one, restorePlan{}, false, older); conflicts != nil {
-		t.Errorf("a snapshot of the present: %v", conflicts)
-	}
-	one.Instant = time.Unix(1, 0)
-	if conflicts := checkExtra(t.Context(), one, restorePlan{}, false, older); len(conflicts) != 1 || !strings.Contains(conflicts[0].Error(), "upgrade them") {
-		t.Errorf("a snapshot of the past: %v", conflicts)
+func TestRollBackDeletesNothingUnchecked(t *testing.T) {
+	failing := func(context.Context, string, []string) ([]string, string, error) { return nil, "", syscall.EIO }
+	conflicts := checkExtra(t.Context(), snapshot{}, restorePlan{}, true, failing)
+	if len(conflicts) != 1 || !errors.Is(conflicts[0], syscall.EIO) || !strings.Contains(conflicts[0].Error(), "nothing is deleted") {
+		t.Error(conflicts)
 	}
 }

@@ -219,7 +219,7 @@ func (r *restoration) content(ctx context.Context, step restoreStep) (err error)
 	if i.Symlink != "" {
 		return viaHiddenName(ctx, r.c, to, exists, func(hidden string) error { return r.c.Symlink(ctx, i.Symlink, hidden, client.SymlinkOptions{}) })
 	}
-	if err = r.c.RestoreFile(ctx, i.Path, to, old.ID); isUnknownCall(err) || errors.Is(err, fs.ErrPermission) {
+	if err = r.c.RestoreFile(ctx, i.Path, to, old.ID); errors.Is(err, errors.ErrUnsupported) || errors.Is(err, fs.ErrPermission) {
 		from := r.c.OpenChecked(i)
 		defer from.Close()
 		err = writeWhole(ctx, r.c, to, client.CreateOptions{Default: client.AsyncThrough, Mode: i.Mode&0o700 | 0o600}, exists, func(w newFile) error {

@@ -37,7 +37,7 @@ func runStat(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	settings, err := s.settings(ctx, c)
+	settings, err := c.PathSettings(ctx)
 	if err != nil {
 		return err
 	}

@@ -41,25 +41,24 @@ func unmountVerb() verb {
 // removeMount calls remove when the pending changes of the mount at path are stored. With --discard it drops them and the mount.
 func (s *session) removeMount(ctx context.Context, c cluster, path string, remove func() error) error {
 	if s.flags.Bool("discard") {
-		return s.discardMount(ctx, c, path, remove)
+		return s.discardMount(ctx, c, path)
 	}
-	// If the question fails otherwise, the master's answer to remove says why, or refuses.
-	b, err := c.Backlog(ctx, path, 0)
-	if isUnknownCall(err) || slices.ContainsFunc(b.Mounts, func(m client.MountBacklog) bool { return m.Path == path }) {
-		_, err = s.drain(ctx, c, path, s.env.failingFor)
-	} else {
-		err = nil
-	}
-	if _, stuck := errors.AsType[*client.StuckError](err); stuck {
-		return faultf("unmount", path, syscall.EBUSY, "%s; or add --discard to remove the mount and lose these changes", err)
-	}
-	if err != nil {
-		return err
+	// If the question fails, the master's answer to remove says why, or refuses.
+	b, _ := c.Backlog(ctx, path, 0)
+	if slices.ContainsFunc(b.Mounts, func(m client.MountBacklog) bool { return m.Path == path }) {
+		_, err := s.drain(ctx, c, path, s.env.failingFor)
+		if _, stuck := errors.AsType[*client.StuckError](err); stuck {
+			return faultf("unmount", path, syscall.EBUSY, "%s; or add --discard to remove the mount and lose these changes", err)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	if err := checkNothingCacheOnly(ctx, c, path); err != nil {
 		return err
 	}
-	if err = remove(); errors.Is(err, syscall.EBUSY) && !strings.Contains(err.Error(), "--discard") {
+	err := remove()
+	if errors.Is(err, syscall.EBUSY) && !strings.Contains(err.Error(), "--discard") {
 		if b, _ := c.Backlog(ctx, path, 0); len(b.Mounts) > 0 && b.Mounts[0].Path == path {
 			return faultf("unmount", path, syscall.EBUSY, "%s; stop the programs that write there, or add --discard to remove the mount and lose its pending changes", err)
 		}
@@ -79,15 +78,9 @@ func checkNothingCacheOnly(ctx context.Context, c cluster, path string) error {
 	return err
 }
 
-func (s *session) discardMount(ctx context.Context, c cluster, path string, remove func() error) error {
+func (s *session) discardMount(ctx context.Context, c cluster, path string) error {
 	before, _ := c.Backlog(ctx, path, mostChanges) // it only gives the names
 	changes, bytes, err := c.DiscardMount(ctx, path)
-	if isUnknownCall(err) {
-		if err := remove(); err != nil {
-			return err
-		}
-		return s.sayf("Files that were not persisted are lost; the masters are too old to count them\n")
-	}
 	if err != nil || changes == 0 {
 		return err
 	}

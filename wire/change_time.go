@@ -19,7 +19,7 @@ func TellChangeTime(ctx context.Context, millis int64) {
 	}
 }
 
-// ChangeTime is what [TellChangeTime] has put into a trailer. Older masters tell nothing: then it is now.
+// ChangeTime is what [TellChangeTime] has put into a trailer. If there is nothing, it is now.
 func ChangeTime(trailer metadata.MD) time.Time {
 	for _, told := range trailer.Get(changeTimeKey) {
 		if millis, err := strconv.ParseInt(told, 10, 64); err == nil {

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -80,28 +81,8 @@ func clientConfig(own *tls.Certificate, verify func([]*x509.Certificate) error) 
 	return config
 }
 
-// voucherProtocol is h2 with a server that takes vouchers.
+// voucherProtocol is another name of h2. A client of release 0.7 shows its voucher only to a server that chooses it.
 const voucherProtocol = "goosefs-voucher"
-
-func withVouchers(protocols []string) []string {
-	return append([]string{voucherProtocol}, protocols...)
-}
-
-// offerVoucher has a client show a voucher, which may be nil, if the server takes those. One of release 0.6 would end the connection.
-func offerVoucher(config *tls.Config, voucher *tls.Certificate) {
-	if voucher == nil {
-		return
-	}
-	verify, shown := config.VerifyConnection, new(tls.Certificate)
-	config.NextProtos = withVouchers(config.NextProtos)
-	config.VerifyConnection = func(s tls.ConnectionState) error {
-		if s.NegotiatedProtocol == voucherProtocol {
-			shown = voucher
-		}
-		return verify(s)
-	}
-	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return shown, nil }
-}
 
 func verifyServer(c *pki.Credentials, chain []*x509.Certificate, want pki.Role) error {
 	name, err := c.Verify(chain, x509.ExtKeyUsageServerAuth, time.Now())
@@ -124,12 +105,11 @@ func (n *TLS) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if ctx.Value(mastersKey{}) != nil {
 		want = pki.Master
 	}
-	config := clientConfig(c.Own, func(chain []*x509.Certificate) error { return verifyServer(c, chain, want) })
 	var voucher *tls.Certificate
 	if c.Own == nil && n.Voucher != nil {
 		voucher = n.Voucher()
-		offerVoucher(config, voucher)
 	}
+	config := clientConfig(cmp.Or(c.Own, voucher), func(chain []*x509.Certificate) error { return verifyServer(c, chain, want) })
 	limitUnacknowledged(raw, clientPingTimeout)
 	conn := n.newConn(raw)
 	conn.Conn = tls.Client(conn.below, config)
@@ -211,7 +191,7 @@ func (a accepted) handshake() (net.Conn, pki.Peer, error) {
 	if c.Own != nil {
 		config.Certificates = []tls.Certificate{*c.Own}
 	}
-	config.ClientAuth, config.NextProtos = tls.RequestClientCert, withVouchers(config.NextProtos)
+	config.ClientAuth, config.NextProtos = tls.RequestClientCert, append([]string{voucherProtocol}, config.NextProtos...)
 	config.VerifyConnection = func(s tls.ConnectionState) (err error) {
 		if pki.IsVoucher(s.PeerCertificates) {
 			peer.Voucher, err = c.VerifyVoucher(s.PeerCertificates, time.Now())

@@ -39,29 +39,15 @@ func TestRevocationOfAHostEndsTheConnectionsOfItsUsers(t *testing.T) {
 	}
 }
 
-func TestOlderServerIsShownNoVoucher(t *testing.T) {
-	a := pkitest.New(t)
-	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{
-		Certificates: []tls.Certificate{*a.Folder(pki.Master, "m").Load().Own}, NextProtos: []string{"h2"}, ClientAuth: tls.RequestClientCert,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	shown := make(chan int, 1)
-	go func() {
-		if conn, err := l.Accept(); err == nil {
-			defer conn.Close()
-			conn.Write([]byte{0})
-			shown <- len(conn.(*tls.Conn).ConnectionState().PeerCertificates)
-		}
-	}()
-	conn, err := vouched(t, a).Dial(t.Context(), l.Addr().String())
+// A client of release 0.7 shows its voucher only if the server chooses this protocol.
+func TestServerChoosesTheProtocolOfVouchers(t *testing.T) {
+	server := wire.NewTLS(wire.TCP{}, pkitest.New(t).Folder(pki.Master, "m"), true, nil)
+	conn, err := tls.Dial("tcp", serveMirror(t, server), &tls.Config{NextProtos: []string{"goosefs-voucher", "h2"}, InsecureSkipVerify: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if n := <-shown; n != 0 {
-		t.Errorf("it was shown %d certificates", n)
+	if got := conn.ConnectionState().NegotiatedProtocol; got != "goosefs-voucher" {
+		t.Errorf("it chooses %q", got)
 	}
 }

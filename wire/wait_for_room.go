@@ -9,7 +9,7 @@ import (
 const waitForRoomKey = "goosefs-wait-for-room"
 
 // WaitForRoom is a context whose writes of blocks wait at a full worker while the under file systems make room. It is for writers that
-// cannot send their bytes again. An older worker refuses at once.
+// cannot send their bytes again.
 func WaitForRoom(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, waitForRoomKey, "1")
 }

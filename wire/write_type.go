@@ -9,7 +9,7 @@ import (
 )
 
 // GooseFS's calls that rename and remove have no write type, and those that have one cannot say whether a user chose it. So it
-// travels in the metadata of the call, where older masters overlook it.
+// travels in the metadata of the call.
 const (
 	defaultTypeKey = "goosefs-default-write-type"
 	chosenTypeKey  = "goosefs-chosen-write-type"

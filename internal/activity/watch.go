@@ -19,7 +19,7 @@ var ErrRefused = errors.New("only root and the user who runs the mount may watch
 func Watch(ctx context.Context, device string, owner uint32, period time.Duration, each func(Line) bool) error {
 	conn, err := net.DialUnix("unix", nil, address(device))
 	if err != nil {
-		return errors.New("its process does not answer: it has ended, is of an older release, or runs in another network namespace, such as a pod's")
+		return errors.New("its process does not answer: it has ended, or runs in another network namespace, such as a pod's")
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()

@@ -7,7 +7,7 @@
 // workers refuse a call for another history than their own ([Guard]). A client that keeps much by id, as a mount does, pins all its calls
 // by a [Binding], and starts afresh when that ends.
 //
-// Calls without the header are served. Those are calls by path, and those of official and older clients.
+// Calls without the header are served. Those are calls by path, and those of official clients.
 //
 // # When a history ends
 //

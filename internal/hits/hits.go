@@ -21,9 +21,9 @@ type Counts struct {
 	Passthrough int64 // at most; not in Read
 }
 
-// OfWorker returns what a worker has counted. One of an earlier release reports only what it sent from its cache.
+// OfWorker returns what a worker has counted.
 func OfWorker(c *clusterpb.Counters) Counts {
-	return Counts{Read: max(c.GetBytesSent(), c.GetBytesFromCache()), Misses: c.GetBytesFromUfs() - c.GetBytesLoaded(), Wasted: c.GetBytesWasted()}
+	return Counts{Read: c.GetBytesSent(), Misses: c.GetBytesFromUfs() - c.GetBytesLoaded(), Wasted: c.GetBytesWasted()}
 }
 
 // OfClients returns what passed no worker, from the leader's metrics.

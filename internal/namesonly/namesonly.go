@@ -1,5 +1,5 @@
 // Package namesonly is how a mount asks for a listing of which it needs only the names. The leader may then answer with placeholders,
-// which cost no request to a bucket. Older masters ignore the wish.
+// which cost no request to a bucket.
 package namesonly
 
 import (

@@ -56,8 +56,8 @@ type Name struct {
 // String is ROLE/USER.
 func (n Name) String() string { return string(n.Role) + "/" + n.User }
 
-// Stored is the name as certificates, lists of revocations and calls have it. Release 0.6 refuses all of those if they have a role that it
-// does not know. So mount/HOST is stored as client/mount:HOST, which is an ordinary user to that release, and admin/HOST likewise.
+// Stored is the name as certificates, lists of revocations and calls have it. Those know only the roles master, worker and client. So
+// mount/HOST is stored as client/mount:HOST, and admin/HOST likewise.
 func (n Name) Stored() (role, user string) {
 	if n.Role == Mount || n.Role == Admin {
 		return string(Client), string(n.Role) + ":" + n.User

@@ -60,7 +60,7 @@ func TestIncludes(t *testing.T) {
 	}
 }
 
-// Release 0.6 refuses a certificate, and a whole list of revocations, with a role other than master, worker and client.
+// Certificates and lists of revocations have no role other than master, worker and client.
 func TestHostsThatMountAreStoredAsClients(t *testing.T) {
 	now, name := time.Unix(1e9, 0), Name{Mount, "c1"}
 	if got := name.subject().String(); got != "CN=mount:c1,O=goosefs:client" {

@@ -15,7 +15,7 @@ import (
 // certified the server of their TLS connection. This is channel binding as in RFC 5929: a false master cannot make the master's
 // proof, and the host's proof is of no use to it at a true one.
 type Request struct {
-	Token     string // as [ParseToken] reads it, without the secret. Hosts of release 0.5 and earlier send the secret, and no proof
+	Token     string // as [ParseToken] reads it, without the secret
 	Host      string
 	Role      Role   // that the host wants: see [Token.NameFor]
 	PublicKey []byte // PKIX, DER
@@ -60,9 +60,10 @@ func (c *Credentials) Answer(r Request, now time.Time) (Name, Files, []byte, err
 		return Name{}, nil, nil, err
 	}
 	authority := Hash(c.Authority.Certificate)
-	if hmac.Equal(r.Proof, r.proof(hostSide, secret, authority)) {
-		t.secret = secret
+	if !hmac.Equal(r.Proof, r.proof(hostSide, secret, authority)) {
+		return Name{}, nil, nil, errDamagedToken
 	}
+	t.secret = secret
 	name, err := c.admit(t, r.Host, r.Role, now)
 	if err != nil {
 		return Name{}, nil, nil, err
@@ -86,6 +87,8 @@ func (c *Credentials) secretOf(t Token) (string, error) {
 	return string(c.tokenKey), nil
 }
 
+var errDamagedToken = errors.New("the token is damaged, or of another cluster")
+
 const newTokenRemedy = "make a new one on a master, with goosefs token --valid 1h, or with goosefs tls token master for a master"
 
 // Admit checks a token, and returns the name that it gives to a host.
@@ -107,7 +110,7 @@ func (c *Credentials) admit(t Token, host string, want Role, now time.Time) (Nam
 	case err != nil:
 		return Name{}, err
 	case !hmac.Equal([]byte(secret), []byte(t.secret)):
-		return Name{}, errors.New("the token is damaged, or of another cluster")
+		return Name{}, errDamagedToken
 	case t.IsCluster() && !c.HasClusterToken():
 		return Name{}, errors.New("the cluster token is revoked: " + newTokenRemedy)
 	case !t.IsCluster() && now.After(t.Until):

@@ -26,7 +26,8 @@ const (
 	voucherLife = time.Hour
 )
 
-// Vouches says whether the holder of a name may vouch for users: it can use their files anyway. Hosts that mount had root's name in 0.6.
+// Vouches says whether the holder of a name may vouch for users: it can use their files anyway. So may client/root, the name that release
+// 0.6 stored in the certificates of hosts that mount.
 func (n Name) Vouches() bool { return n.Role != "" && n.Role != Client || n == Name{Client, "root"} }
 
 // IsVoucher says whether a chain of certificates claims to be a voucher.

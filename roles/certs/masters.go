@@ -49,7 +49,7 @@ func (m masters) ask(ctx context.Context, call func(context.Context, clusterpb.C
 			next = slices.Insert(next, 0, leader)
 		} else if !wire.Unreached(err) {
 			switch status.Code(err) {
-			case codes.DeadlineExceeded, codes.Unimplemented, codes.FailedPrecondition: // silent, older, founding, or without TLS or the key
+			case codes.DeadlineExceeded, codes.Unimplemented, codes.FailedPrecondition: // silent, no master, founding, or without TLS or the key
 			default:
 				return errors.New(wire.Reason(err))
 			}

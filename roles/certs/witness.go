@@ -54,7 +54,7 @@ func (w *witness) compare(ctx context.Context, c clusterpb.CertificatesClient, s
 	own := w.network.Folder.Load()
 	told, err := own.ReadStatement(signed)
 	if err != nil {
-		return nil // an older master signs nothing
+		return nil // a statement that this host cannot verify is not kept
 	}
 	known, _ := own.ReadStatement(w.kept) // one of a former authority or of a revoked master counts as none
 	if told.Includes(known) {

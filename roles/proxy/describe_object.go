@@ -22,9 +22,6 @@ func (q *request) describe(ctx context.Context, info client.Info, present bool) 
 		return info.Object(), nil
 	}
 	reply, err := q.fs.DescribeObject(ctx, info, present)
-	if errnoOf(err) == syscall.ENOTSUP { // the masters are older
-		return info.Object(), nil
-	}
 	if reply.GetPlain() {
 		q.proxy.plain.Store(in, true)
 	}

@@ -15,7 +15,7 @@ type placer func(ctx context.Context, id int64) (*clusterpb.PartPlace, error)
 func (q *request) placePart(upload int64, number int32, length int64) placer {
 	return func(ctx context.Context, id int64) (*clusterpb.PartPlace, error) {
 		place, err := q.fs.PlacePart(ctx, &clusterpb.PlacePartRequest{Path: q.path(), Upload: upload, Number: number, Id: id, Length: length})
-		if errnoOf(err) == syscall.ENOTSUP { // an older master has only the cache for it
+		if errnoOf(err) == syscall.ENOTSUP { // no under file system takes parts there, so the cache does
 			return nil, nil
 		}
 		return place, err

@@ -82,7 +82,7 @@ func (q *request) putDirectory(b *body, req *clusterpb.PutObjectRequest) error {
 	exclusive, d := req.GetIfNoneMatch() != "", b.describe(req.GetDescription())
 	if _, err := q.fs.Stat(q.ctx, q.path(), client.StatOptions{}); isAbsent(err) {
 		err := q.fs.MarkDirectory(q.ctx, &clusterpb.MarkDirectoryRequest{Path: q.path(), Description: d, Create: true, Exclusive: exclusive})
-		if errno := errnoOf(err); errno != syscall.ENOTDIR && errno != syscall.EEXIST && errno != syscall.EISDIR { // else another came first, or a master is older
+		if errno := errnoOf(err); errno != syscall.ENOTDIR && errno != syscall.EEXIST && errno != syscall.EISDIR { // else another came first
 			return err
 		}
 	}

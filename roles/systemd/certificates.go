@@ -50,17 +50,13 @@ func (c cluster) issues() bool {
 
 func (c cluster) secured() bool { return c.tls != "" && c.tls != "OFF" }
 
-// nameOf is the name in a host's certificate, given the files that it had. One that only mounts keeps the name that release 0.6 gave it,
-// which the servers of that release need.
-func (c cluster) nameOf(host string, had pki.Files) pki.Name {
-	root := pki.Name{Role: pki.Client, User: "root"}
-	switch old, err := had.Parse(); {
+// nameOf is the name in a host's certificate.
+func (c cluster) nameOf(host string) pki.Name {
+	switch {
 	case slices.Contains(c.masters, host):
 		return pki.Name{Role: pki.Master, User: host}
 	case slices.Contains(c.workers, host):
 		return pki.Name{Role: pki.Worker, User: host}
-	case err == nil && old.Name == root:
-		return root
 	}
 	return pki.Name{Role: pki.Mount, User: host}
 }
@@ -95,7 +91,7 @@ func (c cluster) certificates(out string, now time.Time) (files []file, err erro
 	for _, host := range c.hosts() {
 		had, err := pki.Read(filepath.Join(out, host, tlsFolder))
 		if err == nil {
-			had, err = authority.Refresh(had, c.nameOf(host, had), now)
+			had, err = authority.Refresh(had, c.nameOf(host), now)
 		}
 		if err != nil {
 			return nil, err

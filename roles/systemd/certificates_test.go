@@ -13,7 +13,6 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/pki"
-	"goosefs/internal/pki/pkitest"
 
 	"github.com/urfave/cli/v2"
 )
@@ -53,12 +52,6 @@ func filesIn(t *testing.T, path ...string) pki.Files {
 		t.Fatal(err)
 	}
 	return files
-}
-
-func TestHostThatMountsKeepsRootsName(t *testing.T) {
-	if name := (cluster{}).nameOf("h", pkitest.New(t).Files(pki.Client, "root", 0)); name.String() != "client/root" {
-		t.Errorf("it becomes %s", name)
-	}
 }
 
 func TestNewClusterHasCertificates(t *testing.T) {

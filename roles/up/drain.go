@@ -14,7 +14,7 @@ import (
 // failingFor is how long changes may fail before a stop no longer waits for them.
 const failingFor = 10 * time.Second
 
-// noWaitSignal tells a running `up` to stop without waiting for pending changes. Older versions ignore it.
+// noWaitSignal tells a running `up` to stop without waiting for pending changes.
 const noWaitSignal = syscall.SIGUSR1
 
 // drain waits until the under file systems have all pending changes. Masters that do not answer at once are not waited for.
@@ -22,7 +22,7 @@ func drain(ctx context.Context, c cluster, say func(format string, args ...any))
 	soon, cancel := context.WithTimeout(ctx, silent)
 	defer cancel()
 	b, err := c.Backlog(soon, "/", 0)
-	if !errors.Is(err, syscall.ENOTSUP) && (err != nil || len(b.Mounts) == 0) {
+	if err != nil || len(b.Mounts) == 0 {
 		return err
 	}
 	return c.Drain(ctx, "/", failingFor, client.ProgressLines(say))

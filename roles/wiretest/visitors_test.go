@@ -1,9 +1,7 @@
 package wiretest
 
 import (
-	"context"
 	"errors"
-	"log/slog"
 	"syscall"
 	"testing"
 
@@ -11,8 +9,6 @@ import (
 	"goosefs/internal/pki"
 	"goosefs/wire"
 	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 )
 
 // listFor lists a directory as the console does.
@@ -44,27 +40,5 @@ func TestOnlyMastersCallForVisitors(t *testing.T) {
 		if _, err := listFor(t, network, s.address(0), user("alice"), "/alice"); !errors.Is(err, syscall.ENOKEY) {
 			t.Errorf("%s calls for alice: %v", name, err)
 		}
-	}
-}
-
-// olderMaster knows no visitors, and answers everybody.
-type olderMaster struct {
-	clusterpb.UnimplementedConsoleServer
-}
-
-func (olderMaster) ListPage(context.Context, *clusterpb.ListPageRequest) (*clusterpb.ListedPage, error) {
-	return &clusterpb.ListedPage{Entries: []*clusterpb.PageEntry{{Info: &pb.FileInfo{Name: new("hidden")}}}}, nil
-}
-
-func TestVisitorGetsNoAnswerOfAnOlderMaster(t *testing.T) {
-	network := wire.NewMemory().Host("old")
-	l, err := network.Listen("old:9200")
-	must(t, err)
-	server := wire.NewServer(slog.Default())
-	clusterpb.RegisterConsoleServer(server, olderMaster{})
-	go server.Serve(l)
-	defer server.Stop()
-	if entries, err := listFor(t, network, "old:9200", auth.Identity{User: "bob"}, "/"); !errors.Is(err, syscall.ENOTSUP) || len(entries) > 0 {
-		t.Errorf("%v, %v", entries, err)
 	}
 }

@@ -94,23 +94,15 @@ func (g *Gate) actor(ctx context.Context, caller Identity) (Identity, error) {
 	}
 	id, err := g.options.actFor(caller, *p, g.uidOf)
 	if err == nil && p.identified {
-		_ = grpc.SetHeader(ctx, metadata.Pairs(visitorKey, "")) // without it, the caller drops the answer
+		_ = grpc.SetHeader(ctx, metadata.Pairs(visitorKey, "")) // without it, a console of release 0.7 drops the answer
 	}
 	return id, err
 }
 
-// dialOptions have all calls of a connection made for the principal.
-//
-// An older server ignores the metadata, and answers as it would answer the caller. A proxy never meets one, since such masters issue no
-// access keys. A console may: so its calls fail without the server's confirmation, and it opens no streams.
+// dialOptions have all calls of a connection made for the principal. The console needs no streams, so a visitor gets none.
 func (p principal) dialOptions() []grpc.DialOption {
 	unary := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
-		if !p.identified {
-			return invoke(p.mark(ctx), method, req, reply, cc, options...)
-		}
-		var header metadata.MD
-		err := invoke(p.mark(ctx), method, req, reply, cc, append(options, grpc.Header(&header))...)
-		return confirmed(header, reply, err)
+		return invoke(p.mark(ctx), method, req, reply, cc, options...)
 	}
 	stream := func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
 		switch {
@@ -122,21 +114,6 @@ func (p principal) dialOptions() []grpc.DialOption {
 		return open(ctx, desc, cc, method, options...)
 	}
 	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream)}
-}
-
-// confirmed is the outcome of a call, unless the server has answered without a confirmation. Then it empties the reply.
-func confirmed(header metadata.MD, reply any, err error) error {
-	switch status.Code(err) {
-	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Unauthenticated, codes.ResourceExhausted: // no answer
-		return err
-	}
-	if len(header.Get(visitorKey)) > 0 {
-		return err
-	}
-	if filled, ok := reply.(interface{ Reset() }); ok {
-		filled.Reset()
-	}
-	return status.Error(codes.Unimplemented, "the master that was asked is too old for the console: upgrade it")
 }
 
 // ForVisitor has a master make each call of a connection for a visitor of its console. [Login.For] is the same for a user of whom only

@@ -20,8 +20,7 @@ func (s Superusers) Has(user string) bool {
 	return user != "" && (user == s.User || s.Group != "" && slices.Contains(s.Groups.Of(user), s.Group))
 }
 
-// Include says whether no permission of a file stops the caller. None stops a master, a worker or a host that mounts, which had root's
-// certificate in release 0.6.
+// Include says whether no permission of a file stops the caller. None stops a master, a worker or a host that mounts.
 func (s Superusers) Include(id Identity) bool {
 	return !id.Limited && (id.Role != Client || id.Host || id.CertifiedRoot() || s.Has(id.User))
 }

@@ -103,7 +103,10 @@ func read(ctx context.Context, f *client.FS) (r reading, err error) {
 	if err != nil {
 		return r, err
 	}
-	health, _ := f.Health(ctx, false) // an older leader counts no changes
+	health, err := f.Health(ctx, false)
+	if err != nil {
+		return r, err
+	}
 	metrics, err := f.MasterMetrics(ctx)
 	local := hits.OfClients(metrics)
 	r = reading{time.Now(), map[string]counter{

@@ -46,7 +46,7 @@ func (c *Console) overview(ctx context.Context, v *visit) (any, error) {
 	}
 	o.Workers, o.Fleet = sumOf(workers), fleetOf(workers)
 	health, err := v.fs.Health(ctx, false)
-	if err == nil { // an older leader cannot tell
+	if err == nil { // else the page says that the risk is not known
 		o.Risk = &risk{Stranded: health.FilesAtRisk}
 	}
 	lacking, err := v.fs.Unstored(ctx, "/")

@@ -16,7 +16,6 @@ type workers struct {
 	Direct  int64 // bytes that clients have read from the disks of workers, by their estimate
 
 	Mounts       []client.MountSession
-	OlderMounts  int64
 	MountsHidden bool // they are for superusers
 }
 
@@ -60,7 +59,7 @@ func workersPage(ctx context.Context, v *visit) (any, error) {
 	if page.Direct, err = v.fs.LocalReads(ctx); err != nil {
 		return page, err
 	}
-	page.Mounts, page.OlderMounts, err = v.fs.MountSessions(ctx)
+	page.Mounts, err = v.fs.MountSessions(ctx)
 	if page.MountsHidden = isDenied(err); page.MountsHidden {
 		err = nil
 	}

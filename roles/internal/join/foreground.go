@@ -39,11 +39,6 @@ func (s *setup) predecessors() (list []predecessor, err error) {
 			if r.Role != string(role) || r.PID == 0 || !managed && (!ofCluster || role == conf.RoleFuse && !mountsAt(r.PID, s.Mount)) {
 				continue
 			}
-			if locked := lockedFolders(r.PID, "LOCK"); r.Folder == "" && role == conf.RoleMaster && len(locked) == 1 { // release 0.5 does not tell it
-				if real, _ := filepath.EvalSymlinks(stateFolder(c, role)); real != locked[0] {
-					r.Folder = locked[0]
-				}
-			}
 			if is := stateFolder(c, role); r.Folder != "" && r.Folder != is {
 				return nil, fmt.Errorf("the running %s (process %d) has its state in %s, and would start anew in %s: give join the same --dir", role, r.PID, r.Folder, is)
 			}

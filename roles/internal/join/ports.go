@@ -113,10 +113,10 @@ func openFiles(pid int) (files []string) {
 	return files
 }
 
-// lockedFolders returns the folders in which a process has a lock file of some name open.
-func lockedFolders(pid int, name string) (folders []string) {
+// lockedFolders returns the folders in which a process has the lock file of a cache open.
+func lockedFolders(pid int) (folders []string) {
 	for _, file := range openFiles(pid) {
-		if filepath.Base(file) == name {
+		if filepath.Base(file) == "lock" {
 			folders = append(folders, filepath.Dir(file))
 		}
 	}

@@ -93,7 +93,7 @@ func (h *host) checkTiers(p *plan, old *conf.Conf) error {
 	}
 	for _, r := range p.running {
 		if r.Role == string(conf.RoleWorker) && !r.managed {
-			former = append(former, lockedFolders(r.PID, "lock")...)
+			former = append(former, lockedFolders(r.PID)...)
 		}
 	}
 	abandoned, err := h.CheckWorker(c, former)

@@ -70,7 +70,7 @@ final class Server implements AutoCloseable {
     return Metadata.Key.of(name, Metadata.ASCII_STRING_MARSHALLER);
   }
 
-  /** The headers of a call that uses the ids of a file. Servers of another cluster refuse it. Older masters name no cluster. */
+  /** The headers of a call that uses the ids of a file. Servers of another cluster refuse it. */
   static Metadata pinnedTo(FileInfo file) {
     Metadata headers = new Metadata();
     if (!file.getClusterId().isEmpty()) {

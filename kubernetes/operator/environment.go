@@ -6,7 +6,6 @@ import (
 	"errors"
 
 	"goosefs/kubernetes/internal/defaults"
-	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/plan"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -37,7 +36,7 @@ func ignoreForbidden(err error) error {
 	return err
 }
 
-// chooseDefaults gives a cluster its environment and its history. It returns the DaemonSet of the mounts, or nil if no operator has made one.
+// chooseDefaults gives a cluster its environment. It returns the DaemonSet of the mounts, or nil if no operator has made one.
 func (o *Operator) chooseDefaults(ctx context.Context, runtime client.Object, c *plan.Cluster) (mounts client.Object, err error) {
 	if c.Environment, err = o.environment(ctx, runtime.GetNamespace()); err != nil {
 		return nil, err
@@ -45,14 +44,6 @@ func (o *Operator) chooseDefaults(ctx context.Context, runtime client.Object, c 
 	mounts, err = o.findIfOwn(ctx, runtime, &appsv1.DaemonSet{ObjectMeta: setOf(runtime, "-fuse").ObjectMeta})
 	if mounts == nil || plan.MakerOf(mounts, runtime) != plan.ByOperator {
 		return nil, err
-	}
-	if runtime.GetAnnotations()[defaults.Annotation] != "true" {
-		c.Environment.History = defaults.HistoryOf(mounts.GetAnnotations(), c.Pods.Fuse.CleanPolicy)
-	}
-	if c.Environment.IgnoredPolicy != "" {
-		c.Pods.Fuse.CleanPolicy = demand.Everywhere
-		o.note(runtime, "MountsKept", "spec.fuse.cleanPolicy had no effect when this runtime began, so every node keeps its mount: to follow it, set the annotation %s=true",
-			defaults.Annotation)
 	}
 	return mounts, nil
 }

@@ -2,7 +2,6 @@ package operator
 
 import (
 	"context"
-	"errors"
 	"net"
 	"slices"
 	"strconv"
@@ -60,27 +59,20 @@ func (o *Operator) exposure(ctx context.Context, runtime client.Object) (e plan.
 
 // backlog is what is pending now, or nil if the masters do not tell. With hurry they start it.
 func backlog(ctx context.Context, masters *goosefs.FS, hurry bool) *goosefs.MountBacklog {
-	if !hurry {
-		left, err := masters.Backlog(ctx, "/", 0)
-		if err == nil {
-			return new(left.Total())
+	if hurry {
+		flushing, cancel := context.WithCancel(ctx)
+		defer cancel()
+		var total *goosefs.MountBacklog
+		err := masters.Flush(flushing, "/", func(left goosefs.Backlog) {
+			total = new(left.Total())
+			cancel()
+		})
+		if err != nil {
+			return total
 		}
-		if !errors.Is(err, errors.ErrUnsupported) { // masters without the write-back log answer only a flush
-			return nil
-		}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var total *goosefs.MountBacklog
-	err := masters.Flush(ctx, "/", func(left goosefs.Backlog) {
-		total = new(left.Total())
-		cancel()
-	})
-	if err != nil {
-		return total
 	}
 	left, err := masters.Backlog(ctx, "/", 0) // a flush leaves out what came after it began
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if err != nil {
 		return nil
 	}
 	return new(left.Total())

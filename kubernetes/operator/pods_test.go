@@ -73,26 +73,6 @@ func changeToOnDemand(t *testing.T, i *installation) {
 	labeled()
 }
 
-// A runtime of an operator without defaults keeps its mounts and asks for no more, until it opts in.
-func inheritedRuntime(t *testing.T, i *installation) {
-	n := i.tenant(t)
-	n.runtime("fuse: {cleanPolicy: OnDemand}")
-	n.runs()
-	set := n.mounts()
-	set.Annotations = nil
-	n.must(n.admin.Update(t.Context(), set))
-	for _, optedIn := range []bool{false, false, true} {
-		if optedIn {
-			n.must(n.annotate(t.Context(), n.get("GooseFSRuntime"), "goosefs.io/defaults", "true"))
-		}
-		n.runs()
-		selector, requests := n.mounts().Spec.Template.Spec.NodeSelector, n.set("worker").Spec.Template.Spec.Containers[0].Resources.Requests
-		if (len(selector) > 0) != optedIn || (len(requests) > 0) != optedIn {
-			t.Errorf("opted in: %t; the mounts select %v, and the workers ask for %v", optedIn, selector, requests)
-		}
-	}
-}
-
 // An upgrade restarts a single master within its pod, and so the workers after a wait. An edit replaces pods.
 func upgradeKeepsPods(t *testing.T, i *installation) {
 	n := i.tenant(t)

@@ -80,7 +80,7 @@ func TestHeal(t *testing.T) {
 		"the survivor refuses":   {masters: leftMasters{others: gone, refuse: syscall.EBUSY}, why: "has not begun"},
 		"a master leads":         {masters: leftMasters{others: gone, state: goosefs.Cluster{Leader: "d-master-1:26000"}}},
 		"an election":            {masters: leftMasters{planErr: syscall.EALREADY}},
-		"an older version":       {masters: leftMasters{planErr: syscall.ENOTSUP}, why: "no master leads: "},
+		"a refusal of the plan":  {masters: leftMasters{planErr: syscall.ENOTSUP}, why: "no master leads: "},
 		"no survivor":            {masters: leftMasters{planErr: syscall.EHOSTUNREACH}, why: "no master with a journal"},
 		"no pod":                 {masters: leftMasters{others: gone}, there: unreadyMasters()[:1], why: "no master with a journal"},
 		"the first start":        {masters: leftMasters{planErr: syscall.EHOSTUNREACH}, isNew: true},

@@ -33,7 +33,7 @@ func TestSafety(t *testing.T) {
 		{"Isolation", isolation}, {"LateIsolation", lateIsolation}, {"PolicyOfOthers", policyOfOthers},
 		{"LateRound", lateRound}, {"QuietRounds", quietRounds}, {"ClaimInUse", claimInUse}, {"SourceWithPendingChanges", sourceWithPendingChanges},
 		{"StartWithoutWorkers", startWithoutWorkers},
-		{"ChangeToOnDemand", changeToOnDemand}, {"InheritedRuntime", inheritedRuntime}, {"UpgradeKeepsPods", upgradeKeepsPods}, {"BucketVolume", bucketVolume},
+		{"ChangeToOnDemand", changeToOnDemand}, {"UpgradeKeepsPods", upgradeKeepsPods}, {"BucketVolume", bucketVolume},
 		{"LoadWithWrongTarget", loadWithWrongTarget}, {"LoadAcrossEmptyJournal", loadAcrossEmptyJournal}, {"LoadWithWrongDataset", loadWithWrongDataset},
 		{"ReferenceFollowsOwner", referenceFollowsOwner}, {"ReferenceRevokedInUse", referenceRevokedInUse}, {"ReferenceEdited", referenceEdited},
 		{"ReferenceDeleted", referenceDeleted}, {"ReferenceWithTakenName", referenceWithTakenName}, {"ReferenceIsMadeReadOnly", referenceIsMadeReadOnly},

@@ -16,7 +16,6 @@ import (
 	"goosefs/kubernetes/plan"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -31,10 +30,8 @@ import (
 
 type parkedMaster struct {
 	clusterpb.UnimplementedWritebackServer
-	pb.UnimplementedFileSystemMasterClientServiceServer
 	clusterpb.UnimplementedClusterServer
 	parked atomic.Int64
-	old    atomic.Bool // it has no write-back log
 
 	clusterpb.UnimplementedAdminServer
 	worker    atomic.Pointer[clusterpb.WorkerStatus] // nil: it is down
@@ -46,14 +43,7 @@ func (m *parkedMaster) Decommission(_ context.Context, req *clusterpb.Decommissi
 	return &clusterpb.DecommissionReply{}, nil
 }
 
-func (m *parkedMaster) CheckPersistenceDone(context.Context, *pb.CheckPersistenceDonePRequest) (*pb.CheckPersistenceDonePResponse, error) {
-	return &pb.CheckPersistenceDonePResponse{Done: new(m.parked.Load() == 0)}, nil
-}
-
-func (m *parkedMaster) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
-	if m.old.Load() {
-		return m.UnimplementedWritebackServer.Backlog(ctx, req)
-	}
+func (m *parkedMaster) Backlog(context.Context, *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
 	n := m.parked.Load()
 	return &clusterpb.BacklogReport{Mounts: []*clusterpb.MountBacklog{{Path: "/data", Changes: n, Bytes: n << 20, Parked: n, Reason: "a conflict"}}}, nil
 }
@@ -124,7 +114,6 @@ func withParked(t *testing.T) (w *writing, master *corev1.Pod) {
 	w.must(err)
 	server := wire.NewServer(slog.New(slog.DiscardHandler))
 	clusterpb.RegisterWritebackServer(server, &w.master)
-	pb.RegisterFileSystemMasterClientServiceServer(server, &w.master)
 	clusterpb.RegisterClusterServer(server, &w.master)
 	clusterpb.RegisterAdminServer(server, &w.master)
 	go server.Serve(l)
@@ -300,10 +289,9 @@ func TestBudgetsFollowPendingChanges(t *testing.T) {
 	}
 }
 
-// The pods of an earlier operator are replaced only when their masters have nothing left to persist.
+// Workers without the time to hand over are replaced only when their masters have nothing left to persist.
 func TestUpgradeWaitsForEarlierPods(t *testing.T) {
 	w, _ := withParked(t)
-	w.master.old.Store(true)
 	worker := &corev1.Pod{ObjectMeta: at("d-worker-0")}
 	w.reread(worker)
 	worker.Spec.TerminationGracePeriodSeconds = new(int64(45))

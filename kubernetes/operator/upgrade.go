@@ -29,15 +29,16 @@ func templateOf(objects []plan.Object, runtime client.Object, role string) *core
 
 // keepPods decides [plan.Cluster.Kept], and returns the names of the pods that are to be updated in place now: see package rollout.
 func (o *Operator) keepPods(ctx context.Context, runtime client.Object, c *plan.Cluster, pods map[string][]corev1.Pod) (inPlace []string, err error) {
+	masters, workers := pods["master"], pods["worker"]
+	single := len(masters) == 1 && c.Runtime.Master.Replicas == 1 && len(c.Pods.Master.Claims) == 0
+	c.OldMaster = single && isOldMaster(&masters[0], runtime, *c)
 	objects, err := c.Processes()
 	if err != nil {
 		return nil, refusal(err.Error())
 	}
-	masters, workers := pods["master"], pods["worker"]
 	// The holds of a writable cluster take care of its journal.
-	c.Kept.Masters = len(masters) == 1 && c.Runtime.Master.Replicas == 1 && !c.Writable() && len(c.Pods.Master.Claims) == 0 &&
-		rollout.Unedited(&masters[0], templateOf(objects, runtime, "master"))
-	if c.Kept.Masters {
+	c.Kept.Masters = single && (!c.Writable() || c.OldMaster) && rollout.Unedited(&masters[0], templateOf(objects, runtime, "master"))
+	if c.Kept.Masters && !(c.Writable() && c.Holds.MasterUpdate) {
 		inPlace = append(inPlace, masters[0].Name)
 	}
 

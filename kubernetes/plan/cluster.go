@@ -78,6 +78,8 @@ type Cluster struct {
 	Environment defaults.Environment
 	// Kept says whose pods the StatefulSets must not replace now, because an upgrade would disturb jobs.
 	Kept struct{ Masters, Workers bool }
+	// OldMaster gives the masters the hash of their spec that releases 0.6 and 0.7 stored in the pods of a runtime without defaults.
+	OldMaster bool
 }
 
 // Ports of the processes. A property in the runtime may change them.

@@ -79,8 +79,8 @@ func (c Cluster) ownJournal(pod *corev1.PodSpec) {
 	})
 }
 
-// copies are the properties for a second copy of written data while there is a worker for it, which images before 0.7 do not make by default.
-// A runtime that names the number of copies gets just that.
+// copies are the properties for a second copy of written data while there is a worker for it. They equal the defaults, but are
+// part of the hash in running pods, which would be replaced without them. A runtime that names the number of copies gets just that.
 func (c Cluster) copies() map[string]string {
 	const durable = "goosefs.user.file.replication.durable"
 	if c.Durable == nil || merged(c.Runtime.Properties, c.Runtime.Fuse.Properties, c.Runtime.Master.Properties)[durable] != "" {

@@ -44,7 +44,7 @@ func NextHolds(last Holds, e Exposure) Holds {
 	switch b := e.Backlog; {
 	case b != nil:
 		alone, abrupt := Serving(e.Workers) < 2, false
-		for _, p := range e.Workers { // those of earlier operators stop without handing over, and their masters tell no bytes
+		for _, p := range e.Workers { // one that began in a read-only cluster stops without handing over
 			grace := p.Spec.TerminationGracePeriodSeconds
 			abrupt = abrupt || grace == nil || *grace < int64(stopWithin.Seconds())
 		}

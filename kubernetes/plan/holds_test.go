@@ -14,7 +14,7 @@ import (
 
 var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
-// podsLike makes a pod of each word. Its letters: r ready, c on a claim, o of an earlier operator, d deleted at noon, p pending.
+// podsLike makes a pod of each word. Its letters: r ready, c on a claim, o without time to hand over, d deleted at noon, p pending.
 func podsLike(words string) (pods []corev1.Pod) {
 	for word := range strings.FieldsSeq(words) {
 		p := corev1.Pod{Spec: corev1.PodSpec{
@@ -64,7 +64,7 @@ func TestNextHolds(t *testing.T) {
 		"others can take over":        {all, exposed(stuck, "r r r", "r r"), Holds{Pending: true}},
 		"the other worker goes":       {Holds{}, exposed(bytes, "r r r", "r rd"), Holds{Pending: true, WorkerEviction: true}},
 		"a worker could not stop":     {Holds{}, exposed(stuck, "r r r", "r"), Holds{Pending: true, WorkerEviction: true, WorkerUpdate: true}},
-		"pods of an earlier operator": {Holds{}, exposed(names, "ro", "ro r"), all},
+		"pods that stop at once":      {Holds{}, exposed(names, "ro", "ro r"), all},
 		"a master has no vote yet":    {Holds{}, exposed(none, "r r r", "r", func(e *Exposure) { e.Voters = 2 }), Holds{MasterEviction: true}},
 		"a master is about to start":  {Holds{}, exposed(none, "r r p", "r"), Holds{MasterEviction: true}},
 		"no answer":                   {all, exposed(nil, "p", "r"), all},

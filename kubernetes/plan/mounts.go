@@ -4,6 +4,7 @@ import (
 	"path"
 	"strings"
 
+	"goosefs/kubernetes/internal/defaults"
 	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/manifest/properties"
@@ -48,7 +49,7 @@ func (c Cluster) mountSet(p ports, config string) *appsv1.DaemonSet {
 		template.Spec.NodeSelector = merged(template.Spec.NodeSelector, map[string]string{nodelabel.Mount(c.key()): "true"})
 	}
 	meta := c.meta(c.name()+"-fuse", roleFuse)
-	meta.Annotations = c.Environment.History.Annotations(c.Pods.Fuse.CleanPolicy)
+	meta.Annotations = defaults.MountAnnotations(c.Pods.Fuse.CleanPolicy)
 	return &appsv1.DaemonSet{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "apps/v1", Kind: "DaemonSet"},
 		ObjectMeta: meta,

@@ -141,7 +141,7 @@ func (c Cluster) defaultsOf(role string) (kind defaults.Role, tiers int64) {
 // specSum is the value of [rollout.SpecAnnotation]. It leaves out what the pods follow without a restart.
 func (c Cluster) specSum(role string, of Pod, process manifest.Process) string {
 	of.Claims = nil
-	said := []any{of, process, c.Pods.Meta, c.Pods.Pull, c.Pods.Volumes, c.Pods.Account, c.Pods.Hadoop, c.Environment.Inherited}
+	said := []any{of, process, c.Pods.Meta, c.Pods.Pull, c.Pods.Volumes, c.Pods.Account, c.Pods.Hadoop, role == roleMaster && c.OldMaster}
 	if role != roleFuse {
 		said = append(said, c.Native)
 	}

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"goosefs/kubernetes/internal/demand"
-
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 )
@@ -32,9 +30,6 @@ func TestResources(t *testing.T) {
 		{"a range and a tier", ranges, "", 512, "0 640Mi, 0 768Mi, 512"},
 		{"a maximum", capped, "", 1024, "20m 1Gi, 0 1Gi, 512"},
 		{"a limit and a maximum", capped, "limits: {memory: 256Mi}", 1024, "20m 1Gi, 0 1Gi, 768"},
-		{"inherited", "inherited: true", "", 512, "0 0, 0 0, 512"},
-		{"an inherited limit", "inherited: true", "limits: {memory: 256Mi}", 512, "0 256Mi, 0 768Mi, 512"},
-		{"inherited under a quota", "inherited: true," + quota, "limits: {memory: 256Mi}", 512, "0 0, 0 256Mi, 512"},
 	} {
 		var e Environment
 		var given corev1.ResourceRequirements
@@ -47,17 +42,5 @@ func TestResources(t *testing.T) {
 		if got != c.want || given.String() != before {
 			t.Errorf("%s: got %s, want %s; the user's are %s", c.name, got, c.want, &given)
 		}
-	}
-}
-
-func TestHistory(t *testing.T) {
-	h := HistoryOf(nil, demand.OnDemand)
-	for _, step := range []struct{ written, ignored demand.Policy }{{demand.OnDemand, demand.OnDemand}, {demand.OnFuseChanged, ""}, {demand.OnDemand, ""}} {
-		if h = HistoryOf(h.Annotations(""), step.written); h != (History{true, step.ignored}) {
-			t.Errorf("with %s: %+v", step.written, h)
-		}
-	}
-	if h := HistoryOf(History{}.Annotations(demand.OnDemand), demand.OnDemand); h != (History{}) {
-		t.Errorf("a new runtime has %+v", h)
 	}
 }

@@ -10,7 +10,6 @@ type Environment struct {
 	HasPriorityClass bool // [PriorityClass] exists
 	Ranges           []corev1.LimitRange
 	Quotas           []corev1.ResourceQuota
-	History
 }
 
 // Priority returns the priority class of a pod.
@@ -26,9 +25,6 @@ func (e Environment) Priority(given string) string {
 // tiers are the bytes that it caches in memory. As in Fluid, a memory limit is meant for the process alone, so they are added to it, and to
 // a request that the user has not written. room is how many of them fit below the maximum of a LimitRange.
 func (e Environment) Resources(role Role, given corev1.ResourceRequirements, tiers int64) (r corev1.ResourceRequirements, room int64) {
-	if e.Inherited && (len(e.Ranges) > 0 || e.demandsLimit(corev1.ResourceMemory)) {
-		return given, tiers
-	}
 	r = *given.DeepCopy()
 	e.fill(&r, role, corev1.ResourceCPU, 0)
 	room = e.fill(&r, role, corev1.ResourceMemory, tiers)
@@ -47,14 +43,14 @@ func (e Environment) fill(r *corev1.ResourceRequirements, role Role, name corev1
 		request = limit
 	case !rangeRequest.IsZero():
 		request = rangeRequest
-	case !e.Inherited:
+	default:
 		request, tableRequest = role.row().requests[name], true
 	}
 	switch {
 	case ownLimit:
 	case !rangeLimit.IsZero():
 		limit = rangeLimit
-	case !e.Inherited && e.demandsLimit(name):
+	case e.demandsLimit(name):
 		if limit, tableLimit = role.row().limits[name], true; limit.Cmp(request) < 0 {
 			limit = request
 		}
@@ -72,11 +68,7 @@ func (e Environment) fill(r *corev1.ResourceRequirements, role Role, name corev1
 	if tableLimit || room > 0 && !limit.IsZero() {
 		put(&r.Limits, name, limit, room)
 	}
-	switch {
-	case ownRequest:
-	case e.Inherited && ownLimit && room > 0: // it would follow the limit
-		put(&r.Requests, name, request, 0)
-	case !e.Inherited && (tableRequest || room > 0):
+	if !ownRequest && (tableRequest || room > 0) {
 		put(&r.Requests, name, request, room)
 	}
 	return room

@@ -55,7 +55,7 @@ func UserNamespace(pod *corev1.Pod, node *corev1.Node) string {
 		return fmt.Sprintf("a pod with hostUsers: false needs an id-mapped mount, which FUSE has from Linux 6.12, and node %s has %s: %s", node.Name, kernel, remedy)
 	}
 	if refusesIDMap(pod) {
-		return fmt.Sprintf("the mount on node %s cannot be id-mapped, as when goosefs 0.6 or older has made it: end the pods that use it there and delete the mount's pod, %s", node.Name, remedy)
+		return fmt.Sprintf("the mount on node %s cannot be id-mapped: end the pods that use it there and delete the mount's pod, %s", node.Name, remedy)
 	}
 	return ""
 }

@@ -52,7 +52,7 @@ func Run(ctx context.Context, args []string, uid string) error {
 	wait(ctx, func(ctx context.Context) bool {
 		left, err := masters.Backlog(ctx, "/", 0)
 		if err != nil { // the names of the masters go with their namespace: a follower may have a leader that it cannot ask
-			return !errors.Is(err, errors.ErrUnsupported) && call(ctx, http.MethodGet, net.JoinHostPort("127.0.0.1", args[1]), "readyz") == nil
+			return call(ctx, http.MethodGet, net.JoinHostPort("127.0.0.1", args[1]), "readyz") == nil
 		}
 		return left.Total().Changes > 0
 	})

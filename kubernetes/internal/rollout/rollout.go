@@ -25,27 +25,12 @@ const (
 	replacedAnnotation = "goosefs.io/replaced-container"
 )
 
-// Unedited reports whether a running pod differs from a template only by what the operator chooses. Earlier operators wrote
-// only [ConfigAnnotation].
+// Unedited reports whether a running pod differs from a template only by what the operator chooses. For a pod without
+// [SpecAnnotation], see [Adopt].
 func Unedited(pod *corev1.Pod, template *corev1.PodTemplateSpec) bool {
 	spec, known := pod.Annotations[SpecAnnotation]
 	return pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp.IsZero() &&
 		pod.Annotations[ConfigAnnotation] == template.Annotations[ConfigAnnotation] && (!known || spec == template.Annotations[SpecAnnotation])
-}
-
-// Adopt gives a pod of such an operator the annotations of a template that it lacks, such as those for autoscalers.
-func Adopt(pod *corev1.Pod, template *corev1.PodTemplateSpec) {
-	if _, known := pod.Annotations[SpecAnnotation]; known {
-		return
-	}
-	if pod.Annotations == nil {
-		pod.Annotations = map[string]string{}
-	}
-	for name, value := range template.Annotations {
-		if _, has := pod.Annotations[name]; !has {
-			pod.Annotations[name] = value
-		}
-	}
 }
 
 // NeedsNewPod reports whether a template has what a running pod cannot get, and must not go without: a memory limit with room for its tiers,

@@ -12,7 +12,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"goosefs/test/wait"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -31,12 +34,18 @@ func testLines(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
+// closedAtFailure has a member close its journal when it fails. Otherwise that is left to the end of the process, and the journal's
+// goroutine would outlive the bubble.
+func closedAtFailure(cfg *Config) {
+	cfg.hooks.write = func(write func() error) error { return write() }
+}
+
 // ended waits for a log to fail by itself and checks everybody is told. It is closed afterwards.
 func ended(t *testing.T, l *Log, want error, words string) {
 	t.Helper()
 	select {
 	case <-l.Failed():
-	case <-time.After(20 * time.Second):
+	case <-time.After(wait.Limit):
 		t.Fatal("it did not fail")
 	}
 	if err := l.Err(); !errors.Is(err, want) || !strings.Contains(err.Error(), words) {
@@ -83,11 +92,13 @@ func TestFailedDisk(t *testing.T) {
 }
 
 // In a cluster the others go on.
-func TestFailedDiskOfOne(t *testing.T) {
+func TestFailedDiskOfOne(t *testing.T) { synctest.Test(t, testFailedDiskOfOne) }
+
+func testFailedDiskOfOne(t *testing.T) {
 	var bad atomic.Uint64
 	c := newCluster(t, 3, func(cfg *Config) {
+		closedAtFailure(cfg)
 		id := cfg.ID
-		cfg.Tick = 10 * time.Millisecond
 		cfg.hooks.save = func(int) error {
 			if bad.Load() == id {
 				return syscall.EIO
@@ -142,14 +153,16 @@ func TestFailedCheckpoint(t *testing.T) {
 	ended(t, l, syscall.EROFS, "checkpoint")
 }
 
-func TestFailedRestore(t *testing.T) {
+func TestFailedRestore(t *testing.T) { synctest.Test(t, testFailedRestore) }
+
+func testFailedRestore(t *testing.T) {
 	for _, test := range []struct {
 		sick
 		want error
 	}{{sick{restore: syscall.ENOSPC}, syscall.ENOSPC}, {sick{lost: true}, syscall.EIO}} {
 		c := newCluster(t, 3, func(cfg *Config) {
 			often(cfg)
-			cfg.Tick = 10 * time.Millisecond
+			closedAtFailure(cfg)
 			cfg.StateMachine = &sick{list: cfg.StateMachine.(*list), restore: test.restore, lost: test.lost}
 		})
 		leader, follower := c.leader(), c.follower()
@@ -187,10 +200,11 @@ type closing struct {
 
 func (c *closing) Close() error { c.closed = true; return nil }
 
-func TestImageCannotBeTaken(t *testing.T) {
+func TestImageCannotBeTaken(t *testing.T) { synctest.Test(t, testImageCannotBeTaken) }
+
+func testImageCannotBeTaken(t *testing.T) {
 	c := newCluster(t, 3, func(cfg *Config) {
 		often(cfg)
-		cfg.Tick = 10 * time.Millisecond
 		s := &shy{list: cfg.StateMachine.(*list)}
 		s.refusals.Store(2)
 		cfg.StateMachine = s
@@ -234,7 +248,7 @@ func TestPanicsEndTheLog(t *testing.T) {
 		cause(l)
 		select {
 		case <-l.Failed():
-		case <-time.After(20 * time.Second):
+		case <-time.After(wait.Limit):
 			t.Fatalf("%s: it did not fail", name)
 		}
 		if err := l.Close(); err == nil {
@@ -293,8 +307,10 @@ func TestLoggersOfOthers(t *testing.T) {
 
 // A disk that lost what it had said was written: the leader's next heartbeat shows it, and the member says what to do
 // rather than vote with less than it promised to have.
-func TestDiskThatLied(t *testing.T) {
-	c := newCluster(t, 3, nil)
+func TestDiskThatLied(t *testing.T) { synctest.Test(t, testDiskThatLied) }
+
+func testDiskThatLied(t *testing.T) {
+	c := newCluster(t, 3, closedAtFailure)
 	defer c.close()
 	leader := c.leader()
 	follower := c.follower().cfg.ID

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/client"
@@ -297,8 +298,10 @@ func TestLargerThanTheCache(t *testing.T) {
 }
 
 // Right after a load, every byte is said to be cached.
-func TestLoadIsSeenAtOnce(t *testing.T) {
-	c, s := start(t, rolestest.Options{})
+func TestLoadIsSeenAtOnce(t *testing.T) { synctest.Test(t, testLoadIsSeenAtOnce) }
+
+func testLoadIsSeenAtOnce(t *testing.T) {
+	c, s := start(t, rolestest.Options{Simulated: true})
 	f := c.Client()
 	for i := range int64(5) {
 		name := string(rune('a' + i))

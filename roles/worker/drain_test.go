@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -55,7 +56,9 @@ func testDrain(t *testing.T, w *Worker, method string, active *activeStreams) {
 }
 
 // Idle workers drain at once, and registered ones say so.
-func TestDrainAndRegistration(t *testing.T) {
+func TestDrainAndRegistration(t *testing.T) { synctest.Test(t, testDrainAndRegistration) }
+
+func testDrainAndRegistration(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	if err := s.worker.AwaitRegistration(t.Context()); err != nil {
 		t.Error(err)

@@ -69,7 +69,9 @@ func (p *poisoned) Put(buf *[]byte) {
 
 // No byte of a buffer that went back to the pool is sent, in messages of any size, and all buffers go back. Those of a
 // client that leaves in the middle may stay out, for gRPC drops some; but nobody holds them.
-func TestBuffersOfStreams(t *testing.T) {
+func TestBuffersOfStreams(t *testing.T) { synctest.Test(t, testBuffersOfStreams) }
+
+func testBuffersOfStreams(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	pool := new(poisoned)
 	s.worker.frames.BufferPool = pool

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/test/wait"
 	"goosefs/wire"
@@ -52,7 +53,9 @@ func TestLargeFileIsNotCompleted(t *testing.T) {
 	mustFail(t, s.worker.complete(t.Context(), 9<<24|wire.BlockMask), syscall.ESTALE)
 }
 
-func TestHints(t *testing.T) {
+func TestHints(t *testing.T) { synctest.Test(t, testHints) }
+
+func testHints(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	block := s.put(1, "f", randomBytes(6*mib))
 	hint := func(position int64, bounds ...int64) (*clusterpb.HintReply, error) {
@@ -76,6 +79,10 @@ func TestHints(t *testing.T) {
 
 // An official client asks for readahead with its reads.
 func TestStreamsInOrderAreFetchedAhead(t *testing.T) {
+	synctest.Test(t, testStreamsInOrderAreFetchedAhead)
+}
+
+func testStreamsInOrderAreFetchedAhead(t *testing.T) {
 	for _, inOrder := range []bool{true, false} {
 		s := newTestWorker(t, 1, Options{FillRange: mib})
 		req := request(s.put(1, "f", randomBytes(16*mib)), 0, mib)

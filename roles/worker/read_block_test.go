@@ -30,7 +30,9 @@ func request(block, off, n int64) *pb.ReadRequest {
 }
 
 // Every way to ask for bytes gives just those bytes, cold and warm.
-func TestReadBlock(t *testing.T) {
+func TestReadBlock(t *testing.T) { synctest.Test(t, testReadBlock) }
+
+func testReadBlock(t *testing.T) {
 	s := newTestWorker(t, 1, Options{FillRange: mib})
 	data := randomBytes(9*mib + 5)
 	block := s.put(1, "f", data) // three blocks of 4 MiB
@@ -75,7 +77,9 @@ func TestReadBlock(t *testing.T) {
 }
 
 // A range that goes past the end of its block ends there: with a block that was fetched, and with one that a client wrote.
-func TestReadPastTheEndOfABlock(t *testing.T) {
+func TestReadPastTheEndOfABlock(t *testing.T) { synctest.Test(t, testReadPastTheEndOfABlock) }
+
+func testReadPastTheEndOfABlock(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	data := randomBytes(5 * mib)
 	fetched := s.put(1, "f", data)
@@ -160,7 +164,9 @@ func TestHostileRequests(t *testing.T) {
 }
 
 // A client that acknowledges every message, and thousands of times, is served like any other.
-func TestAcknowledgements(t *testing.T) {
+func TestAcknowledgements(t *testing.T) { synctest.Test(t, testAcknowledgements) }
+
+func testAcknowledgements(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	data := randomBytes(4 * mib)
 	block := s.put(1, "f", data)
@@ -198,7 +204,9 @@ func TestAcknowledgements(t *testing.T) {
 }
 
 // A client that goes away once it has enough costs nothing but what was under way, which is kept.
-func TestClientLeaves(t *testing.T) {
+func TestClientLeaves(t *testing.T) { synctest.Test(t, testClientLeaves) }
+
+func testClientLeaves(t *testing.T) {
 	s := newTestWorker(t, 1, Options{FillRange: mib})
 	block := s.put(1, "f", randomBytes(4*mib))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -250,7 +258,9 @@ func TestHeartbeat(t *testing.T) {
 }
 
 // What is cached is read while no master answers; what is not fails in time, and works again with the masters.
-func TestNoMasters(t *testing.T) {
+func TestNoMasters(t *testing.T) { synctest.Test(t, testNoMasters) }
+
+func testNoMasters(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	data := randomBytes(2 * mib)
 	block := s.put(1, "f", data)
@@ -275,7 +285,9 @@ func TestNoMasters(t *testing.T) {
 }
 
 // A client may want its bytes not to be kept.
-func TestNoCache(t *testing.T) {
+func TestNoCache(t *testing.T) { synctest.Test(t, testNoCache) }
+
+func testNoCache(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	data := randomBytes(mib)
 	block := s.put(1, "f", data)

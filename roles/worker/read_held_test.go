@@ -7,13 +7,16 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/test/wait"
 	"goosefs/wire"
 )
 
 // Other workers get what is here, or just comes, and nothing is fetched for them. A damaged byte is not here.
-func TestReadHeld(t *testing.T) {
+func TestReadHeld(t *testing.T) { synctest.Test(t, testReadHeld) }
+
+func testReadHeld(t *testing.T) {
 	s := newTestWorker(t, 1, Options{FillRange: mib})
 	data := randomBytes(9 * mib)
 	block := s.put(1, "f", data)

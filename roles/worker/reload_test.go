@@ -3,12 +3,15 @@ package worker
 import (
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/conf"
 )
 
 // A reload changes quotas. A directory that is out of service keeps the others from nothing.
-func TestReload(t *testing.T) {
+func TestReload(t *testing.T) { synctest.Test(t, testReload) }
+
+func testReload(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	dir := filepath.Join(s.dir, "tier")
 	c, _, err := conf.Load(conf.Input{EtcDir: s.dir, Env: func(string) string { return "" }, Args: []string{

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/blockcache"
 	"goosefs/test/wait"
@@ -16,7 +17,9 @@ import (
 
 // All masters hear all that the worker holds, then what changes, and everything again when they or the worker begin
 // anew or when they ask.
-func TestReport(t *testing.T) {
+func TestReport(t *testing.T) { synctest.Test(t, testReport) }
+
+func testReport(t *testing.T) {
 	s := newTestWorker(t, 3, Options{})
 	block := s.put(1, "f", randomBytes(5*mib))
 	other := s.put(2, "g", randomBytes(mib))
@@ -62,7 +65,9 @@ func TestReport(t *testing.T) {
 }
 
 // Before the answer to a load is given, the masters have been told. They need not be asked twice.
-func TestLoadIsReported(t *testing.T) {
+func TestLoadIsReported(t *testing.T) { synctest.Test(t, testLoadIsReported) }
+
+func testLoadIsReported(t *testing.T) {
 	s := newTestWorker(t, 2, Options{})
 	c := s.client()
 	for _, l := range s.worker.reports.masters() {
@@ -92,7 +97,9 @@ func TestLoadIsReported(t *testing.T) {
 }
 
 // When more changed than can be remembered, everything is sent.
-func TestReportOverflow(t *testing.T) {
+func TestReportOverflow(t *testing.T) { synctest.Test(t, testReportOverflow) }
+
+func testReportOverflow(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	m := s.masters[0]
 	m.until("the worker is there", func() bool { return m.mu.resets == 1 })
@@ -121,7 +128,9 @@ func TestReportOverflow(t *testing.T) {
 }
 
 // The calls about blocks that are cached.
-func TestBlocks(t *testing.T) {
+func TestBlocks(t *testing.T) { synctest.Test(t, testBlocks) }
+
+func testBlocks(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	block := s.put(1, "f", randomBytes(5*mib))
 	c, m := s.client(), s.masters[0]

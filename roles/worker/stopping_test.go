@@ -2,6 +2,7 @@ package worker
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/wire"
@@ -12,7 +13,9 @@ import (
 
 // What a worker cannot do because it stops is for its clients as if nobody were there: they ask another, or it again when it is
 // back, and are told neither that the file is at fault nor that the masters are.
-func TestStoppingIsNoAnswer(t *testing.T) {
+func TestStoppingIsNoAnswer(t *testing.T) { synctest.Test(t, testStoppingIsNoAnswer) }
+
+func testStoppingIsNoAnswer(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	c := s.client()
 	answers := make(chan error, 2)

@@ -3,6 +3,7 @@ package worker
 import (
 	"bytes"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/test/wait"
 	"goosefs/wire"
@@ -22,7 +23,9 @@ func (s *testWorker) belong(cluster, leader string) {
 
 // In another cluster, or after the masters were formatted, the same ids are of other files. Nothing of the old ones is
 // told to the new masters, or served under their ids: not what is cached, nor what is under way, nor what lingers.
-func TestSwitchCluster(t *testing.T) {
+func TestSwitchCluster(t *testing.T) { synctest.Test(t, testSwitchCluster) }
+
+func testSwitchCluster(t *testing.T) {
 	s := newTestWorker(t, 2, Options{FillRange: mib})
 	old := randomBytes(4 * mib)
 	block := s.put(1, "f", old)

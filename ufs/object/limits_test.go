@@ -2,6 +2,7 @@ package object
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/ufs"
@@ -67,29 +69,49 @@ func TestBusyStore(t *testing.T) {
 }
 
 // TestStuckStore: an answer that brings a byte now and then is given up for another one, which goes on where it stood.
-func TestStuckStore(t *testing.T) {
-	var asked atomic.Int32
-	data := ufstest.Bytes(3000)
-	u := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("ETag", `"e"`)
-		w.Header().Set("Last-Modified", "Sat, 03 Feb 2024 04:05:16 GMT")
-		if asked.Add(1) > 1 {
-			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(data))
-			return
-		}
-		w.Header().Set("Content-Length", "3000")
-		for _, b := range data {
-			if _, err := w.Write([]byte{b}); err != nil || r.Context().Err() != nil {
-				return
-			}
-			w.(http.Flusher).Flush()
-			time.Sleep(20 * time.Millisecond)
-		}
-	}, Options{IdleTimeout: 400 * time.Millisecond, Retry: ufs.Retry{Base: time.Millisecond}})
+func TestStuckStore(t *testing.T) { synctest.Test(t, testStuckStore) }
+
+func testStuckStore(t *testing.T) {
+	store := &stuckStore{data: ufstest.Bytes(3000)}
+	u := mountStandIn(t, store, "", func(o *Options) {
+		o.IdleTimeout, o.Retry = 400*time.Millisecond, ufs.Retry{Base: time.Millisecond}
+	})
+	defer u.Close()
 	got, err := ufstest.Read(t.Context(), u, "f", pin{size: 3000, etag: "e"}.version(), 0, 3000)
-	if err != nil || !bytes.Equal(got, data) || asked.Load() != 2 {
-		t.Errorf("%d bytes, %v, after %d requests", len(got), err, asked.Load())
+	if err != nil || !bytes.Equal(got, store.data) || store.asked.Load() != 2 {
+		t.Errorf("%d bytes, %v, after %d requests", len(got), err, store.asked.Load())
 	}
+}
+
+// stuckStore has one object. Its first answer brings a byte every 20 ms.
+type stuckStore struct {
+	data  []byte
+	asked atomic.Int32
+}
+
+func (s *stuckStore) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.Header().Set("ETag", `"e"`)
+	http.ServeContent(w, r, "", time.Date(2024, 2, 3, 4, 5, 16, 0, time.UTC), bytes.NewReader(s.data))
+	answer := w.Result()
+	answer.Request = r
+	if s.asked.Add(1) == 1 {
+		answer.Body = trickle{answer.Body, r.Context()}
+	}
+	return answer, nil
+}
+
+// trickle is the body of that answer. It ends with its request.
+type trickle struct {
+	io.ReadCloser
+	request context.Context
+}
+
+func (b trickle) Read(p []byte) (int, error) {
+	if !ufs.Sleep(b.request, 20*time.Millisecond) {
+		return 0, context.Cause(b.request)
+	}
+	return b.ReadCloser.Read(p[:min(len(p), 1)])
 }
 
 // TestRefusedCredentials: the store says of all objects what it says of one.

@@ -28,7 +28,7 @@ func serviceManager(t *testing.T) (told func() string) {
 		t.Helper()
 		buf := make([]byte, 4096)
 		for {
-			conn.SetReadDeadline(time.Now().Add(10 * time.Second))
+			conn.SetReadDeadline(time.Now().Add(wait.Limit))
 			n, err := conn.Read(buf)
 			if err != nil {
 				t.Error(err)

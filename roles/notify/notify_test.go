@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"testing"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 // manager listens as systemd does.
@@ -20,7 +22,7 @@ func manager(t *testing.T) (path string, next func() string) {
 	t.Cleanup(func() { conn.Close() })
 	return path, func() string {
 		t.Helper()
-		conn.SetReadDeadline(time.Now().Add(10 * time.Second))
+		conn.SetReadDeadline(time.Now().Add(wait.Limit))
 		buf := make([]byte, 4096)
 		n, err := conn.Read(buf)
 		if err != nil {

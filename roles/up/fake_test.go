@@ -197,7 +197,7 @@ func fakeProbe(ctx context.Context, p Pod) error {
 // quick makes everything faster that is slow on purpose.
 func quick(o supervisorOptions) supervisorOptions {
 	o.backoff = backoff{first: 10 * time.Millisecond, max: 40 * time.Millisecond, healthy: time.Minute}
-	o.grace = 10 * time.Second
+	o.grace = wait.Limit
 	o.poll = 5 * time.Millisecond
 	return o
 }

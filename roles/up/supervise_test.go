@@ -111,7 +111,7 @@ func (s *scene) story() string {
 
 func (s *scene) mustAwait() {
 	s.t.Helper()
-	if err := s.await(context.Background(), 20*time.Second); err != nil {
+	if err := s.await(context.Background(), wait.Limit); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -158,7 +158,7 @@ func TestPodThatIsKilledComesBackAndIsCounted(t *testing.T) {
 func TestCrashLoopEndsTheStart(t *testing.T) {
 	s := newScene(t, nil)
 	s.start([]Pod{s.pod(RoleMaster, map[string]string{"test.crash": "yes"})})
-	err := s.await(context.Background(), 20*time.Second)
+	err := s.await(context.Background(), wait.Limit)
 	s.stop()
 	want := "hbase-master-0 ended 5 times before it answered, the last time with exit status 3:\n    master starts\n    cannot find the journal\n    I give up\n"
 	if err == nil || err.Error() != want {
@@ -187,7 +187,7 @@ func TestPodThatNeverAnswersIsNamed(t *testing.T) {
 func TestBinaryThatCannotBeStarted(t *testing.T) {
 	s := newScene(t, func(o *supervisorOptions) { o.binary = "/nonexistent/goosefs" })
 	s.start([]Pod{s.pod(RoleWorker, nil)})
-	err := s.await(context.Background(), 20*time.Second)
+	err := s.await(context.Background(), wait.Limit)
 	s.stop()
 	if err == nil || !strings.Contains(err.Error(), "/nonexistent/goosefs: no such file or directory") {
 		t.Errorf("got %v", err)

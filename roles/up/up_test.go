@@ -208,7 +208,7 @@ func TestKillingUpKillsThePods(t *testing.T) {
 	p.cmd.Process.Kill()
 	p.wait()
 	for _, pod := range r.Pods {
-		if !pod.Process.awaitEnd(10 * time.Second) {
+		if !pod.Process.awaitEnd(wait.Limit) {
 			t.Errorf("%s outlives its `up`", pod.Name)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/test/need"
 	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // serviceManager listens to what a process tells systemd.
@@ -38,7 +39,7 @@ func (m serviceManager) variables() []string {
 // await reads what was told up to the message that begins with last, and returns all of it.
 func (m serviceManager) await(last string) (told string) {
 	m.t.Helper()
-	m.conn.SetReadDeadline(time.Now().Add(30 * time.Second))
+	m.conn.SetReadDeadline(time.Now().Add(wait.Limit))
 	for buf := make([]byte, 4096); ; {
 		n, err := m.conn.Read(buf)
 		if err != nil {

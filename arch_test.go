@@ -264,7 +264,7 @@ const embedMaster = `adminService clusterService metricsService workersService`
 const maxMasterMethods = 60
 
 // What changes an under file system. In the master only the write-back log may call these.
-const changeStores = `ChangerOf MkdirAll EnsureDir Stage Publish Discard Changer Attributer Linker Mover Replacer Putter Trees Sweeper`
+const changeStores = `ChangerOf MkdirAll EnsureDir Changer Attributer Linker Trees Sweeper`
 
 func TestMasterStructure(t *testing.T) {
 	embedding, methods := strings.Fields(embedMaster), 0

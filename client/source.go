@@ -18,7 +18,7 @@ func (f *FS) Destination(ctx context.Context, mount int64, place string) (*clust
 	return clusterpb.NewWorkersClient(f.toLeader("write", place)).Destination(ctx, &clusterpb.DestinationRequest{MountId: mount, UfsPath: place})
 }
 
-// BeginUpload is Destination that has the masters begin an upload for the worker to fill. Older ones answer with a staged name.
+// BeginUpload is Destination that has the masters begin an upload for the worker to fill.
 func (f *FS) BeginUpload(ctx context.Context, mount int64, place string) (*clusterpb.FileSource, error) {
 	return clusterpb.NewWorkersClient(f.toLeader("write", place)).Destination(ctx, &clusterpb.DestinationRequest{MountId: mount, UfsPath: place, Upload: true})
 }

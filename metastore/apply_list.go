@@ -11,9 +11,6 @@ import (
 	"goosefs/metastore/metapb"
 )
 
-// QueuesFormat is the first format with [ApplyList] and [Grant].
-const QueuesFormat = 16
-
 // ApplyList applies changes of the queue [Header.Queue] in order, up to the first that fails. Its Result names that one. If none fails,
 // the queue holds those of Trees afterwards that it can have, and no others.
 //
@@ -111,16 +108,6 @@ func listable(c command) bool {
 		return !c.Recursive
 	case PublishFile, SetWithholding, SetAttribute, Rename, Delete:
 		return !c.head().Wait
-	}
-	return false
-}
-
-func needsQueues(c any) bool {
-	switch c := c.(type) {
-	case ApplyList, RevokeGrants:
-		return true
-	case command:
-		return c.head().Queue != 0
 	}
 	return false
 }

@@ -9,9 +9,6 @@ import (
 	"goosefs/metastore/metapb"
 )
 
-// MetadataFormat is the first format in which a bucket keeps links and attributes: see [KeepsMetadata].
-const MetadataFormat = 12
-
 // NamespaceOnly is the [Inode.Described] of a link, or of attributes, that the UFS has not taken. They are not read from it again.
 const NamespaceOnly = -1
 

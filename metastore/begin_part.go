@@ -7,9 +7,6 @@ import (
 	"goosefs/metastore/metapb"
 )
 
-// PartsFormat is the first format that has [BeginPart].
-const PartsFormat = 12
-
 // BeginPart notes where the UFS takes a part of a [Multipart] upload, which then needs no room in the cache. It makes an [Upload] record,
 // to which a [BeginUpload] adds the receipt. The record ends with the part or the upload, and the leader then cancels what it names.
 //

@@ -67,7 +67,7 @@ type Result struct {
 	Held uint64
 	// Touched are the paths that have changed in the namespace, besides those that the command names.
 	Touched []string
-	// Files are the numbers of the files and directories whose bytes, attributes or names have changed, from [FilesFormat] on.
+	// Files are the numbers of the files and directories whose bytes, attributes or names have changed.
 	Files []int64
 	// Refusal is why an [ApplyList] has stopped at the change with the sequence Refused.
 	Refusal error

@@ -8,9 +8,6 @@ import (
 	"goosefs/metastore/metapb"
 )
 
-// copyFormat is the first format with [CopyStored].
-const copyFormat = 14
-
 // CopyStored has a UFS copy one of its files: into another file, or to a new name of the same file, as [Link] makes one. Its Result has
 // the Inode of the copy.
 //

@@ -60,3 +60,10 @@ func (c CreateSymlink) apply(t *tree) (*Result, error) {
 	t.logLink(v.path, n)
 	return &Result{Inode: *n, Path: v.path}, nil
 }
+
+// logLink has the UFS get a new link, if it is to.
+func (t *tree) logLink(p string, n *Inode) {
+	if t.logging() && t.header.Store&KeepsLinks != 0 {
+		t.logFile(t.putRecord(p, n, Stored{}))
+	}
+}

@@ -3,12 +3,8 @@ package metastore
 import (
 	"cmp"
 	"path"
-	"slices"
 	"syscall"
 )
-
-// EarlyFormat is the first format with [EarlyParts] and the step [Abandon].
-const EarlyFormat = 14
 
 // EarlyParts says that a bucket has got parts of a patch while they were written.
 //
@@ -25,18 +21,6 @@ type EarlyParts struct {
 	// Receipt is that of the whole file, if the cache has none of it. Nobody could read such a version before the bucket has it, so the
 	// patch is held.
 	Receipt string
-}
-
-func needsEarly(c any) bool {
-	switch c := c.(type) {
-	case BeginUpload:
-		return c.Early != 0
-	case PatchFile:
-		return c.Early.Seq != 0
-	case Advance:
-		return slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Kind == Abandon })
-	}
-	return false
 }
 
 // beginEarly returns the number of the record as Reserved.

@@ -5,9 +5,6 @@ import "syscall"
 // A folder shows a symbolic link as the file or directory that it leads to, so that every client can read through it. The inode of such
 // a followed link, and all below it, are second names of what lies elsewhere. No recursive change may reach them.
 
-// FollowedLinkFormat is the first format with [Inode.FollowedLink].
-const FollowedLinkFormat = 14
-
 // FollowedLinkAt returns the path of the deepest followed link at or above a path, and its target. Both are empty if there is none.
 // Links above the path's mount do not count.
 func (s *Store) FollowedLinkAt(p string) (link, target string) {
@@ -32,7 +29,7 @@ func (t *tree) followedLinkAt(n *Inode) (link, target string) {
 
 // checkPassedLink refuses a change at or below an inode if a followed link has become known since the leader has allowed it.
 func (h Header) checkPassedLink(t *tree, op string, id int64) error {
-	if t.s.mu.state.format < FollowedLinkFormat || t.settling || nameless(id) {
+	if t.s.mu.state.format < followedLinkFormat || t.settling || nameless(id) {
 		return nil
 	}
 	if link, _ := t.followedLinkAt(t.inode(id)); link != "" && link != h.PassedLink {

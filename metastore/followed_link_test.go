@@ -8,7 +8,7 @@ import (
 
 func TestChangesPassOnlyTheLinkThatTheyName(t *testing.T) {
 	s := newLogScene(t)
-	s.must(RaiseFormat{Format: FollowedLinkFormat})
+	s.must(RaiseFormat{Format: followedLinkFormat})
 	load := func(target string) {
 		s.must(LoadEntries{Dir: "/", DirID: RootID, Entries: []Entry{{Name: "d", Dir: true, FollowedLink: target}}})
 	}

@@ -8,17 +8,7 @@ import (
 	"goosefs/metastore/metapb"
 )
 
-// MirrorFormat is the format from which on inodes have an [Origin], and vanished names keep their rights. Like [ChangeTimeFormat] that
-// depends on [RaiseFormat].
-const MirrorFormat = 13
-
-func (t *tree) mirroring() bool { return t.s.mu.state.format >= MirrorFormat }
-
-func needsMirror(c any) bool {
-	load, _ := c.(LoadEntries)
-	_, forgets := c.(Forget)
-	return forgets || len(load.Retain) > 0 || load.SourceRights
-}
+func (t *tree) mirroring() bool { return t.s.mu.state.format >= mirrorFormat }
 
 // Origin says how an inode related to its UFS when it was last loaded. Zero: it had something of its own, or that is not known.
 type Origin uint8

@@ -140,9 +140,6 @@ const (
 	stateKey   = "state"
 )
 
-// firstFormat is what databases and images say of themselves until [RaiseFormat]: programs of format 1 read nothing else.
-const firstFormat = 2
-
 func numberKey(s space, n uint64, rest string) string {
 	b := make([]byte, 9, 9+len(rest))
 	b[0] = byte(s)

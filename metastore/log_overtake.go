@@ -10,9 +10,6 @@ import (
 	"unicode"
 )
 
-// OvertakeFormat is the first format with the step [Overtake].
-const OvertakeFormat = 12
-
 // overtaking relaxes the second rule of the log's order (see log_order.go) while conflicts are parked. A record is stuck if it is parked as
 // a conflict, or waits for a stuck one. Beyond its names, a stuck record holds back only what may depend on it:
 //
@@ -35,7 +32,7 @@ const (
 // blockerLocked is the latest record that r has to wait for; 0: none.
 func (s *Store) blockerLocked(r *Record) uint64 {
 	m := s.mu.log.of(r.Mount)
-	if m.parked[Conflict] == 0 || s.mu.state.format < OvertakeFormat {
+	if m.parked[Conflict] == 0 || s.mu.state.format < overtakeFormat {
 		return m.blocker(r)
 	}
 	return (&overtaking{log: m, stuck: map[uint64]bool{}, budget: mostExamined}).blocker(r)

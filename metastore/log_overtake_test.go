@@ -70,7 +70,7 @@ func TestConflictHoldsBackOnlyWhatDependsOnIt(t *testing.T) {
 		t.Run(script, func(t *testing.T) {
 			t.Parallel()
 			s := newLogScene(t)
-			s.must(RaiseFormat{Format: OvertakeFormat})
+			s.must(RaiseFormat{Format: overtakeFormat})
 			s.play(script)
 			if got := s.String(); got != want {
 				t.Errorf("the log is %q, want %q", got, want)
@@ -82,7 +82,7 @@ func TestConflictHoldsBackOnlyWhatDependsOnIt(t *testing.T) {
 // A file that is found late in the store is not new.
 func TestFoundFileOutlivesItsSuccessor(t *testing.T) {
 	s := newLogScene(t)
-	s.must(RaiseFormat{Format: OvertakeFormat})
+	s.must(RaiseFormat{Format: overtakeFormat})
 	s.play("put ck-2; park ck-2")
 	s.h.Time += 10
 	s.must(LoadEntries{Header: s.h, Dir: "/", DirID: RootID, Entries: []Entry{{Name: "ck-1", Length: 1, ModTime: 1, Version: "v"}}})
@@ -105,7 +105,7 @@ func TestOnlyAFittingOvertakeStartsARecord(t *testing.T) {
 	if step := s.ClaimStep(done.Seq, "t"); step.Kind != Claim || starts(step) {
 		t.Errorf("before the format is raised: %+v", step)
 	}
-	s.must(RaiseFormat{Format: OvertakeFormat})
+	s.must(RaiseFormat{Format: overtakeFormat})
 	if starts(Step{Seq: done.Seq, Kind: Claim, Token: "t"}) {
 		t.Error("a Claim has passed a conflict")
 	}
@@ -119,7 +119,7 @@ func TestOnlyAFittingOvertakeStartsARecord(t *testing.T) {
 	step := s.ClaimStep(done.Seq, "t")
 	stale := step
 	stale.Source = s.first("c").identity()
-	if FormatOf(Advance{Steps: []Step{step}}) != OvertakeFormat || starts(stale) || !starts(step) {
+	if starts(stale) || !starts(step) {
 		t.Errorf("%+v: %s", step, s)
 	}
 }

@@ -6,9 +6,6 @@ import (
 	"goosefs/metastore/metapb"
 )
 
-// LogFormat is the first format that has the write-back log.
-const LogFormat = 8
-
 // RecordKind says what a [Record] asks of a UFS.
 type RecordKind uint8
 

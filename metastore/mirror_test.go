@@ -17,7 +17,7 @@ type mirrored struct {
 
 func newMirrored(t *testing.T) mirrored {
 	m := mirrored{open(t, t.TempDir()), t}
-	m.must(RaiseFormat{Format: MirrorFormat})
+	m.must(RaiseFormat{Format: mirrorFormat})
 	m.must(AddMount{Header: Header{User: "root", Group: "root"}, Path: "/", UFS: "s3://b"})
 	t.Cleanup(func() {
 		if err := m.Check(); err != nil {

@@ -25,9 +25,6 @@ type Mount struct {
 	Followed bool     // it has a sync interval by default
 }
 
-// FollowedFormat is the first format with [Mount.Followed].
-const FollowedFormat = 12
-
 // ufsPath is the URI of rel, a path within the mount without leading slash.
 func (m Mount) ufsPath(rel string) string {
 	switch {

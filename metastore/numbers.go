@@ -2,11 +2,7 @@ package metastore
 
 import "slices"
 
-// FilesFormat is the format from which on a file keeps its number through its versions. Like [ChangeTimeFormat] it depends on
-// [RaiseFormat].
-const FilesFormat = 9
-
-func (t *tree) numbering() bool { return t.s.mu.state.format >= FilesFormat }
+func (t *tree) numbering() bool { return t.s.mu.state.format >= filesFormat }
 
 // FileNumber is what the file is known by, whatever its name and version are. A change in the UFS makes another file of it.
 func (n *Inode) FileNumber() int64 {

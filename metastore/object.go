@@ -6,12 +6,6 @@ import (
 	"slices"
 )
 
-// ObjectsFormat is the first format with [PutObject], multipart uploads and access keys.
-const ObjectsFormat = 11
-
-// ImpliedFormat is the first format with [PutObject.Implies] and [PutObject.Dir].
-const ImpliedFormat = 12
-
 // ImpliedXattr marks a directory that only exists for the keys below it. A bucket gets no marker for it.
 const (
 	ImpliedXattr = "goosefs.implied"

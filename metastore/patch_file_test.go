@@ -18,7 +18,7 @@ type patchScene struct {
 
 func newPatchScene(t *testing.T) patchScene {
 	s := newLogScene(t)
-	s.must(RaiseFormat{Format: FilesFormat})
+	s.must(RaiseFormat{Format: filesFormat})
 	s.must(LoadEntries{Dir: "/", DirID: RootID, Entries: []Entry{{Name: "large", Length: large, Version: "l0"}}})
 	return patchScene{s, s.at("/large").Inode.ID}
 }

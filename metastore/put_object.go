@@ -30,7 +30,6 @@ type PutObject struct {
 	IfID        int64  // if not 0: ESTALE unless the path has this id
 	Retention          // of what is replaced
 
-	// These need [ImpliedFormat].
 	Implies bool // the parents that it makes get [ImpliedXattr]
 	Dir     bool // it makes a directory in the place of a file, and replaces nothing
 }

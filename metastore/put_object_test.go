@@ -11,7 +11,7 @@ import (
 
 func newObjectScene(t *testing.T) patchScene {
 	s := newPatchScene(t)
-	s.must(RaiseFormat{Format: ObjectsFormat})
+	s.must(RaiseFormat{Format: Format})
 	return s
 }
 

@@ -7,6 +7,9 @@ import (
 	"goosefs/metastore/metapb"
 )
 
+// Format is the newest format of commands and records that this program reads and writes. old_formats.go lists them all.
+const Format = 16
+
 // RaiseFormat says that all members know a format, and that commands of it may follow. From then on a program that does
 // not know the format refuses the log, the database, and its images.
 type RaiseFormat struct {
@@ -29,8 +32,7 @@ func (c RaiseFormat) apply(t *tree) (*Result, error) {
 	return &Result{}, nil
 }
 
-// Format is what a program must know to read the state: 3 or more once [RaiseFormat] has said so. Before that it is 2, which
-// programs of format 1 can read, too.
+// Format is the format that a program must know to read the state.
 func (s *Store) Format() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

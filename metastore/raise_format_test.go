@@ -5,48 +5,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"syscall"
 	"testing"
-
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
-	"google.golang.org/protobuf/types/descriptorpb"
-	"google.golang.org/protobuf/types/dynamicpb"
 )
-
-// TestFormatOf decodes each field of each command by the protos of the first release. What it does not know must not have its
-// format.
-func TestFormatOf(t *testing.T) {
-	var file descriptorpb.FileDescriptorProto
-	if err := proto.Unmarshal(readFile(t, filepath.Join("testdata", "before", "fa75545.pb")), &file); err != nil {
-		t.Fatal(err)
-	}
-	protos, err := protodesc.NewFile(&file, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := protos.Messages().ByName("Command")
-	known := func(b []byte) bool {
-		m := dynamicpb.NewMessage(first)
-		if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(b, m); err != nil {
-			t.Fatal(err)
-		}
-		return proto.Size(m) == len(b)
-	}
-	for _, full := range everyCommand() {
-		whole := reflect.ValueOf(full)
-		for i := range whole.NumField() {
-			one := reflect.New(whole.Type()).Elem()
-			one.Field(i).Set(whole.Field(i))
-			c := one.Interface().(command)
-			if format := FormatOf(c); known(encode(c)) != (format == 1) {
-				t.Errorf("%T with %s has format %d; known to the first release: %v", c, whole.Type().Field(i).Name, format, known(encode(c)))
-			}
-		}
-	}
-}
 
 // TestRaiseFormat: the database and its images say what a reader must know, from the command on.
 func TestRaiseFormat(t *testing.T) {

@@ -296,7 +296,7 @@ func TestRandomWriteBack(t *testing.T) {
 		}
 		apply(AddMount{Header: c.header(), Path: "/", UFS: "mem://root"})
 		if c.withholding {
-			apply(RaiseFormat{Format: WithholdingFormat})
+			apply(RaiseFormat{Format: withholdingFormat})
 		}
 		for i := range 400 {
 			c.logged = i > 30

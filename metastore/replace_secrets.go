@@ -9,9 +9,8 @@ import (
 	"goosefs/secrets"
 )
 
-// SealedFormat is the first format in which the secrets of mounts may be sealed. The leader seals them before a command enters the
-// log. To the store they are texts like others, so members need no key to apply the log.
-const SealedFormat = 10
+// The leader seals the secrets of mounts before a command enters the log. To the store they are texts like others, so members need no
+// key to apply the log.
 
 // ReplaceSecrets gives mounts and access keys their secrets in another form: sealed, sealed with another key, or given again. It is refused with ESTALE
 // if any of them has changed since [Store.SecretsState] returned Seen.
@@ -96,7 +95,7 @@ func (t *tree) forgetSecretsOfOps() {
 
 // SecretsState says how far the secrets of a namespace are sealed.
 type SecretsState struct {
-	MountChanges uint64 // counts them, and those of access keys, from [SealedFormat] on
+	MountChanges uint64 // counts them, and those of access keys
 	Sealed       bool   // a ReplaceSecrets with Purge was applied
 	// Purges counts the commands after which each member has to rewrite its log and its database, see [Store.Rewrite].
 	Purges uint64
@@ -114,24 +113,7 @@ func (s *Store) SecretsState() (SecretsState, []Mount) {
 }
 
 func (t *tree) countMountChange() {
-	if st := &t.s.mu.state; st.format >= SealedFormat {
+	if st := &t.s.mu.state; st.format >= sealedFormat {
 		st.secrets.MountChanges++
 	}
-}
-
-func needsSealed(c any) bool {
-	holds := func(options map[string]string) bool {
-		return slices.ContainsFunc(slices.Collect(maps.Values(options)), secrets.HoldsSealed)
-	}
-	switch c := c.(type) {
-	case ReplaceSecrets:
-		return true
-	case AddMount:
-		return secrets.HoldsSealed(c.UFS) || holds(c.Options)
-	case UpdateMount:
-		return holds(c.Options)
-	case SetNamespace:
-		return holds(c.SetOptions)
-	}
-	return false
 }

@@ -27,7 +27,7 @@ func withClearSecrets() (log []command) {
 		AddMount{Header: Header{OpID: OpID{1}}, Path: "/m", UFS: "http://u:" + clearSecret + "@h/m", Options: map[string]string{"k": clearSecret}, Secrets: []string{"k"}},
 		AddMount{Header: Header{OpID: OpID{2}}, Path: "/gone", UFS: "s3://b", Options: map[string]string{"k": clearSecret}},
 		RemoveMount{Header: Header{OpID: OpID{3}}, Path: "/gone"},
-		RaiseFormat{Format: SealedFormat},
+		RaiseFormat{Format: sealedFormat},
 	}
 	for i := range 60 {
 		log = append(log, CreateFile{Path: fmt.Sprint("/f", i)})
@@ -81,14 +81,8 @@ func TestReplaceSecrets(t *testing.T) {
 			t.Errorf("%+v: %v, want %v", c.command, err, c.want)
 		}
 	}
-	if state, _ := storeWith(t, RaiseFormat{Format: SealedFormat}, ReplaceSecrets{Purge: true}).SecretsState(); state != (SecretsState{Sealed: true}) {
+	if state, _ := storeWith(t, RaiseFormat{Format: sealedFormat}, ReplaceSecrets{Purge: true}).SecretsState(); state != (SecretsState{Sealed: true}) {
 		t.Errorf("a namespace that never had a mount: %+v", state)
-	}
-	for _, c := range []command{AddMount{UFS: "s://u:" + sealedSecret + "@h"}, AddMount{Options: sealAll().Mounts[0].Options},
-		UpdateMount{Options: sealAll().Mounts[0].Options}, SetNamespace{SetOptions: sealAll().Mounts[0].Options}} {
-		if FormatOf(c) != SealedFormat {
-			t.Errorf("%+v has format %d", c, FormatOf(c))
-		}
 	}
 }
 

@@ -31,7 +31,7 @@ type SetAttribute struct {
 	RemoveXattr []string // names that are not there are no error
 
 	// FromSource marks what was learned from the under file system: it is allowed under
-	// read-only mounts. See [FormatOf].
+	// read-only mounts.
 	FromSource bool
 }
 

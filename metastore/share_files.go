@@ -11,9 +11,6 @@ import (
 	"goosefs/metastore/metapb"
 )
 
-// SharedFormat is the first format with [ShareFiles].
-const SharedFormat = 13
-
 // pageFiles is how many files a [sharedPage] has at most.
 const pageFiles = 250
 

@@ -6,9 +6,6 @@ import (
 	"goosefs/metastore/metapb"
 )
 
-// SelectionFormat is the first format that has [JobOptions].List and Hosts.
-const SelectionFormat = 13
-
 // StartJob starts a job on what is at and below a path. Its Result has the Job.
 type StartJob struct {
 	Header

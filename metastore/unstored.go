@@ -36,10 +36,10 @@ func (s *Store) Unstored(ctx context.Context, visit func(n *Inode, path string) 
 	return s.eachUnstored(ctx, func(st *state) bool { return st.unpersisted == 0 && st.log.last == 0 }, visit)
 }
 
-// OlderLinks is [Store.Unstored] for the links that [PersistLinks] takes. It costs nothing if all of the namespace is persisted.
-func (s *Store) OlderLinks(ctx context.Context, visit func(n *Inode, path string) bool) error {
+// OldLinks is [Store.Unstored] for the links that [PersistLinks] takes. It costs nothing if all of the namespace is persisted.
+func (s *Store) OldLinks(ctx context.Context, visit func(n *Inode, path string) bool) error {
 	return s.eachUnstored(ctx, func(st *state) bool { return st.unpersisted == 0 }, func(n *Inode, path string) bool {
-		return !n.IsOlderLink() || visit(n, path)
+		return !n.IsOldLink() || visit(n, path)
 	})
 }
 

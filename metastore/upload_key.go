@@ -5,9 +5,6 @@ import (
 	"slices"
 )
 
-// FollowsFormat is the first format with [Binding], the step [Pin] and [RetireID].
-const FollowsFormat = 15
-
 // Binding says how an early upload is tied to its file.
 //
 // A bucket completes an upload only under the key with which it was begun. If the file has another name by then, the log treats it as
@@ -24,18 +21,6 @@ const (
 	Pinned                   // and stays so
 	Displaced                // it cannot
 )
-
-func needsFollows(c any) bool {
-	switch c := c.(type) {
-	case RetireID:
-		return true
-	case BeginUpload:
-		return c.Follows || c.Mount != 0
-	case Advance:
-		return slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Kind == Pin })
-	}
-	return false
-}
 
 // follows reports whether a record is an upload that can become its file under any name.
 func (r *Record) follows() bool {

@@ -17,7 +17,7 @@ type uploadScene struct {
 
 func newUploadScene(t *testing.T, name string) *uploadScene {
 	s := &uploadScene{logScene: newLogScene(t)}
-	s.must(RaiseFormat{Format: FollowsFormat})
+	s.must(RaiseFormat{Format: Format})
 	s.run("write " + name)
 	s.number = s.at("/" + name).Inode.FileNumber()
 	s.seq = uint64(s.must(BeginUpload{Early: s.number, Name: name, Token: "early", Upload: "u", Follows: true}).Reserved)

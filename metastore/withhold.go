@@ -8,9 +8,6 @@ import (
 	"goosefs/metastore/metapb"
 )
 
-// WithholdingFormat is the first format with [Withholding].
-const WithholdingFormat = 14
-
 // Withholding keeps a file that is being written from its UFS, where readers would take it for complete. Clients of the cluster see it.
 //
 // A withheld file is ToBePersisted, and as durable as any pending one. It has no put, so no other change waits for it, and
@@ -56,20 +53,6 @@ func (c SetWithholding) apply(t *tree) (*Result, error) {
 		t.logPut(p, n, t.stored(n))
 	}
 	return &Result{}, nil
-}
-
-func withholds(c any) bool {
-	switch c := c.(type) {
-	case SetWithholding:
-		return true
-	case CreateFile:
-		return c.Withheld
-	case PublishFile:
-		return c.Withholding != NotWithheld
-	case PatchFile:
-		return c.Withholding != NotWithheld
-	}
-	return false
 }
 
 // withheld returns a version and its path if it is withheld, and otherwise nil. One that has lost its name is not.
@@ -169,7 +152,7 @@ func (s *Store) AwaitsClose(r *Record) (awaits bool) {
 
 // Withheld lists the withheld files, by rising id.
 func (s *Store) Withheld(ctx context.Context) (files []File, err error) {
-	if err := s.findUnfinished(ctx, func(st *state) bool { return st.unpersisted == 0 || st.format < WithholdingFormat }); err != nil {
+	if err := s.findUnfinished(ctx, func(st *state) bool { return st.unpersisted == 0 || st.format < withholdingFormat }); err != nil {
 		return nil, err
 	}
 	err = s.read(func(t *tree) error {

@@ -23,7 +23,7 @@ func TestWithheldFilesInTheLog(t *testing.T) {
 	} {
 		t.Run(script, func(t *testing.T) {
 			s := newLogScene(t)
-			s.must(RaiseFormat{Format: WithholdingFormat})
+			s.must(RaiseFormat{Format: withholdingFormat})
 			if s.run(script); s.String() != want {
 				t.Errorf("the log has %q, want %q", s, want)
 			}
@@ -34,7 +34,7 @@ func TestWithheldFilesInTheLog(t *testing.T) {
 // The put of a withheld file that has replaced an open one waits for that to be cached, as a rename does.
 func TestWithheldFileKeepsAnOpenOne(t *testing.T) {
 	s := newLogScene(t)
-	s.must(RaiseFormat{Format: WithholdingFormat})
+	s.must(RaiseFormat{Format: withholdingFormat})
 	s.run("write a")
 	s.must(Rename{Header: s.h, Src: "/a", Dst: "/old", Replace: true, Retention: Retention{Retain: true}})
 	if s.run("extend old; release old"); len(s.Endangered(s.first("old"))) != 1 {

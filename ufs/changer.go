@@ -67,9 +67,6 @@ type Changer interface {
 	// Cancel forgets an upload. That it is gone or complete is fine. Without a handle it forgets what the token leads to, if anything.
 	Cancel(ctx context.Context, d Draft, upload string) error
 
-	// Adopt makes a filled upload of what a worker of journal format 7 has left under a name of [Staged]. ENOENT if nothing is there.
-	Adopt(ctx context.Context, staged string) (upload, receipt string, size int64, err error)
-
 	// PutDir makes a directory. That it is there is fine.
 	PutDir(ctx context.Context, name string, mode fs.FileMode) error
 

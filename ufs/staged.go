@@ -12,8 +12,7 @@ const (
 	stagedSuffix = ".staged"
 )
 
-// Staged is the name beside name under which a file that is written through a cluster waits, whole, until the masters have
-// its length and give it its own name. id is the cluster's id of the file.
+// Staged returns a hidden name beside name, made of an id.
 func Staged(name string, id int64) string {
 	staged := fmt.Sprintf("%s%x%s", stagedPrefix, id, stagedSuffix)
 	if parent := Parent(name); parent != "" {

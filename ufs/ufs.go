@@ -130,32 +130,6 @@ type Capacity interface {
 	Capacity(ctx context.Context) (total, used int64, err error)
 }
 
-// Mover is an ability of a UFS in which an object that is renamed has another version
-// afterwards, with the same bytes.
-type Mover interface {
-	// Move renames an object of version v, as Rename does, and says what it has become.
-	// ESTALE says that it is another version: nothing has been moved. If it is gone, and
-	// what it has become is at to, then an earlier Move got this far, which is fine.
-	Move(ctx context.Context, from, to string, v Version) (Info, error)
-
-	// Moved describes what an object of version v has become that a Move gave the name
-	// to. ESTALE says that something else is there.
-	Moved(ctx context.Context, to string, v Version) (Info, error)
-}
-
-// Replacer is an ability of a UFS in which a file can take the place of another one in one step.
-type Replacer interface {
-	// Replace renames a file over another one, of version old, or of any if that is empty. ESTALE
-	// says that something else is there: nothing has been moved.
-	Replace(ctx context.Context, from, to string, old Version) error
-}
-
-// Putter is an ability of a UFS that makes a small object with few requests.
-type Putter interface {
-	// PutNew makes an object, whole, and the directories above it. It never replaces: EEXIST.
-	PutNew(ctx context.Context, name string, content []byte) (Info, error)
-}
-
 // Comparer is an ability of a UFS in which an object can get another version without
 // another byte: its mode changes, or another server of a group answers.
 type Comparer interface {

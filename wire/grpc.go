@@ -17,6 +17,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+// Protocol numbers the calls between goosefs processes. It rises with each release, so a master can tell which workers are too old.
+const Protocol = 8
+
 // Limits of a message. Official clients read at most 4 MiB and send chunks up to a block.
 const (
 	MaxRecv  = 80 << 20 // bytes that either side takes

@@ -18,10 +18,7 @@ func (m *Master) newQuorum() *membership.Quorum {
 	o := m.options
 	cfg := membership.Config{
 		Self: membership.Member(m.self), Release: o.Release, Election: o.Election, Heartbeat: o.Heartbeat, Network: o.Network, Log: o.Log,
-		Describe: m.describe, Fence: m.fence,
-		Admit: func(p *clusterpb.Peer) error {
-			return wantReader(m.core, p.GetJournalAddress(), p.GetFormat(), p.GetRelease())
-		},
+		Describe: m.describe, Fence: m.fence, Admit: m.releases.checkMaster,
 		Diverged: func(how string) { m.fail(m.takeOutOfService(how)) },
 		Unused:   func() bool { return aside.Unused(m.core.Store, o.User, o.RootUFS) },
 		Leave: func() {
@@ -43,7 +40,7 @@ func (m *Master) newQuorum() *membership.Quorum {
 
 // describe adds what this master knows of its program, its keys and its namespace to what other masters are told.
 func (m *Master) describe(p *clusterpb.Peer, open bool) {
-	p.Format = uint32(m.options.Format)
+	p.Format = metastore.Format
 	m.tellKeys(p)
 	m.tellAudit(p)
 	if !open {

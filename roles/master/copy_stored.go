@@ -88,8 +88,7 @@ func (s *filesService) checkCopy(ctx context.Context, original int64, to string,
 	if s.core.Rights.AllowRead(ctx, original) != nil {
 		return fserr.New("copy", to, syscall.EACCES, "The original may not be read")
 	}
-	if !core.Persists(s.core.WriteType(ctx, path.Dir(to), pb.WritePType_MUST_CACHE)) || !t.Writeback.CanCopy(s.core.Store.MountAt(to)) ||
-		!s.core.AwaitFormat(ctx, metastore.FormatOf(metastore.CopyStored{})) {
+	if !core.Persists(s.core.WriteType(ctx, path.Dir(to), pb.WritePType_MUST_CACHE)) || !t.Writeback.CanCopy(s.core.Store.MountAt(to)) {
 		return fserr.New("copy", to, syscall.ENOTSUP, "No bucket takes %s now", to)
 	}
 	if _, err := s.core.Metadata.Stat(ctx, to, s.core.MaxAgeFor(to, nil)); err != nil { // a directory of the bucket is in the way, too

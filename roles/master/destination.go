@@ -11,12 +11,11 @@ import (
 	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
-	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
 
-// Destination tells a worker where a file that a client writes through goes: its upload, or for older workers and masters its staged
-// name. A client names the place itself, so it must be that of an incomplete file whose write type stores it in the source.
+// Destination tells a worker where a file that a client writes through goes, and begins its upload on request.
+// A client names the place itself, so it must be that of an incomplete file whose write type stores it in the source.
 func (s *workersService) Destination(ctx context.Context, req *clusterpb.DestinationRequest) (*clusterpb.FileSource, error) {
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
@@ -44,20 +43,17 @@ func (s *workersService) Destination(ctx context.Context, req *clusterpb.Destina
 	if r.Mount.ID != mount.ID || !core.IsWriteThrough(r) && !fallsBack || r.Mount.ReadOnly {
 		return nil, notWritten(place)
 	}
-	source := s.core.SourceOf(r.Inode, r.Path, r.Mount, ufs.Staged(r.Rel, r.Inode.ID))
-	err = s.core.WithLog(func(l *writeback.Log) error {
-		if !req.GetUpload() {
-			return l.AwaitName(ctx, r.Mount, r.Path)
-		}
+	source := s.core.SourceOf(r.Inode, r.Path, r.Mount, r.Rel)
+	if !req.GetUpload() { // the worker checks the writer's permissions first
+		return source, nil
+	}
+	err = s.core.WithLog(func(l *writeback.Log) (err error) {
 		if fallsBack { // only now has the worker checked the writer's permissions
 			if err := s.core.FallBackToSource(ctx, r); err != nil {
 				return err
 			}
 		}
-		name, upload, err := l.BeginUpload(ctx, r)
-		if upload != "" {
-			source.Name, source.Upload = name, upload
-		}
+		source.Name, source.Upload, err = l.BeginUpload(ctx, r)
 		return err
 	})
 	if fserr.Errno(err) == syscall.ESTALE {

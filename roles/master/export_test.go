@@ -42,3 +42,9 @@ func newCore(t *testing.T, o Options) *core.Core {
 
 // Stats are those of the namespace.
 func (m *Master) Stats() metastore.Stats { return m.core.Store.Stats() }
+
+// JournalState returns the format of the journal, and whether its write-back log is open.
+func (m *Master) JournalState() (format int, open bool) {
+	open, _ = m.core.Store.LogState()
+	return m.core.Store.Format(), open
+}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"goosefs/filelock"
-	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/locks"
 	"goosefs/wire"
@@ -38,13 +37,13 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 		if err := s.core.Confirm(ctx); err != nil { // another master may lead by now
 			return nil, err
 		}
-		names, err := lockedFile(s.core, req.GetPath(), req.GetNumber())
+		name, err := lockedFile(s.core, req.GetPath(), req.GetNumber())
 		if err != nil {
 			return nil, err
 		}
-		file = cmp.Or(file, names[0])
+		file = cmp.Or(file, name)
 		now := time.Now()
-		answer := t.Locks.Take(file, want, req.GetAction() == clusterpb.SetLockRequest_TEST, now, names...)
+		answer := t.Locks.Take(file, want, req.GetAction() == clusterpb.SetLockRequest_TEST, now)
 		if (answer.Conflict != nil || answer.Starting) && now.Before(until) {
 			wait, stop := context.WithDeadline(ctx, until)
 			select {
@@ -66,34 +65,22 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 	}
 }
 
-// lockedFile is what a file is called here, best name first: by its number, or by path and time of creation while a new version gets
-// another number. Locks that were taken before an upgrade have the second name.
-func lockedFile(co *core.Core, path string, number int64) (names []string, err error) {
-	f, err := co.Store.File(number)
-	if err != nil && (number == 0 || co.Store.Format() < metastore.FilesFormat) {
+// lockedFile returns the key of a file's locks: its number, or a hash of the path if the caller names no number and no file is there.
+func lockedFile(co *core.Core, path string, number int64) (string, error) {
+	if number == 0 {
 		r, err := co.Store.Resolve(path)
 		if err != nil {
-			return nil, err
+			return "", err
 		}
-		if f.Path = r.Path; r.Inode != nil {
-			f.Inode = *r.Inode
+		if r.Inode == nil {
+			sum := sha256.Sum256([]byte(r.Path))
+			return string(sum[:16]), nil
 		}
+		number = r.Inode.FileNumber()
+	} else if f, err := co.Store.File(number); err == nil {
+		number = f.FileNumber()
 	}
-	h := sha256.New()
-	h.Write([]byte(f.Path))
-	if f.ID != 0 {
-		binary.Write(h, binary.BigEndian, f.CreateTime)
-	}
-	byPath, byNumber := string(h.Sum(nil)[:16]), string(binary.BigEndian.AppendUint64([]byte("number: "), uint64(cmp.Or(f.FileNumber(), number))))
-	switch {
-	case f.ID == 0 && number == 0:
-		return []string{byPath}, nil
-	case co.Store.Format() < metastore.FilesFormat && !co.KnowsFormat(metastore.FilesFormat): // otherwise the first write raises it
-		return []string{byPath, byNumber}, nil
-	case f.ID == 0:
-		return []string{byNumber}, nil
-	}
-	return []string{byNumber, byPath}, nil
+	return string(binary.BigEndian.AppendUint64([]byte("number: "), uint64(number))), nil
 }
 
 // KeepLocks hears which locks the programs of a mount have.

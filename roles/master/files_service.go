@@ -6,6 +6,8 @@ import (
 	"syscall"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
@@ -18,7 +20,8 @@ import (
 // filesService is for mounts, which know files by their numbers. Its calls check permissions themselves: only they know the paths.
 type filesService struct {
 	clusterpb.UnimplementedFilesServer
-	core *core.Core
+	core     *core.Core
+	releases *releaseGate
 }
 
 // Session serves a mount while this master leads.
@@ -31,8 +34,11 @@ func (s *filesService) Session(stream grpc.BidiStreamingServer[clusterpb.Session
 	defer end()
 	defer context.AfterFunc(t.Ctx, end)()
 	conn := filteredConn{stream, visibleChanges{ctx, s.core.Rights, s.core.Store}}
-	_ = t.Keeper.Table.Serve(ctx, wire.ClientOf(ctx), conn) // whatever has ended it, the mount looks for the leader again
-	return s.core.NotLeader()
+	client := wire.ClientOf(ctx)
+	if err := t.Keeper.Table.Serve(ctx, client, gatedSession{conn, s.releases, client}); status.Code(err) == codes.PermissionDenied {
+		return err
+	}
+	return s.core.NotLeader() // whatever else has ended it, the mount looks for the leader again
 }
 
 // Find describes a file by its number.
@@ -61,9 +67,6 @@ func (s *filesService) allowWrite(ctx context.Context, p string) error {
 func (s *filesService) named(ctx context.Context, op string, number int64) (metastore.File, error) {
 	if _, err := s.core.Leads(); err != nil {
 		return metastore.File{}, err
-	}
-	if !s.core.KnowsFiles() {
-		return metastore.File{}, &metastore.Error{Text: "Not possible yet: a master or worker runs an older version", Err: fserr.Path(op, "", syscall.ENOTSUP)}
 	}
 	f, err := s.core.Store.File(number)
 	if err != nil {

@@ -27,7 +27,6 @@ func TestNewSourcesAreFollowed(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		properties []string
-		format     int
 		onPath     string
 		asks       client.StatOptions
 		shows      bool
@@ -37,7 +36,6 @@ func TestNewSourcesAreFollowed(t *testing.T) {
 		"an hour, on the masters": {properties: []string{syncInterval + "=1h"}},
 		"never, on the path":      {onPath: "-1"},
 		"never, in the call":      {asks: client.StatOptions{MaxAge: -1}},
-		"during an upgrade":       {format: 11},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -46,7 +44,6 @@ func TestNewSourcesAreFollowed(t *testing.T) {
 				source.Put("a", nil)
 				m := alone(t, func(o *master.Options) {
 					configured(t, o, c.properties...)
-					o.Format = c.format
 				}, map[string]ufs.UFS{"mem://s": source})
 				must(t, m.Mount(t.Context(), "/s", "mem://s", client.MountOptions{}))
 				must(t, m.UpdateMount(t.Context(), "/s", client.MountOptions{ReadOnly: true}))

@@ -62,7 +62,7 @@ func (s *fileService) prepareRead(ctx context.Context, paths []string, listing b
 	return f, s.catchUp(ctx)
 }
 
-// askToVouch returns the lookups that the leader finds fresh. One that is out of reach, or of an earlier version, vouches for none.
+// askToVouch returns the lookups that the leader finds fresh. One that is out of reach vouches for none.
 func askToVouch(ctx context.Context, co *core.Core, req *clusterpb.VouchRequest) map[string]metasync.MaxAge {
 	if len(req.Lookups) == 0 {
 		return nil

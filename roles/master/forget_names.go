@@ -22,12 +22,7 @@ func forgetNames(co *core.Core, t *core.Term) {
 	}
 	sweeper := forget.Sweeper{
 		Store: co.Store, Uses: &co.Metadata.Uses, Log: co.Log, Max: o.NamesMax, Unused: o.NamesUnused, Every: o.TTLEvery,
-		Ready: func() bool {
-			stats := co.Store.Stats()
-			needed := o.NamesMax > 0 && stats.Files+stats.Dirs > o.NamesMax/2
-			return (co.Store.Format() >= metastore.MirrorFormat || needed && co.TryFormat(t.Ctx, metastore.MirrorFormat)) &&
-				co.Workers.AllReported()
-		},
+		Ready: co.Workers.AllReported,
 		Dispensable: func(ctx context.Context, dir metastore.File, entries []metastore.Inode) []metastore.Inode {
 			return dispensable(ctx, co, t.Keeper.Table, dir, entries)
 		},

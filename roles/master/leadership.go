@@ -37,7 +37,7 @@ func (m *Master) watchLeadership() {
 	}
 }
 
-// runLeader does what falls to a leader: the root mount of a new cluster, then what the leader before left undone, then
+// runLeader does what falls to a leader: the conversion of the journal, the root mount of a new cluster, then what the leader before left undone, then
 // the removal of large trees, piece by piece.
 func (m *Master) runLeader(t *core.Term) {
 	if !m.unfenced(t.Ctx) {
@@ -47,7 +47,7 @@ func (m *Master) runLeader(t *core.Term) {
 	if m.options.BackUpDaily {
 		m.wg.Go(func() { m.backUpDaily(t) })
 	}
-	if !m.waitForVoters(t.Ctx) || !prepareSecrets(t.Ctx, m.core) {
+	if !m.waitForVoters(t.Ctx) || !m.convertJournal(t) || !prepareSecrets(t.Ctx, m.core) {
 		return
 	}
 	for {

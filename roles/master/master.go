@@ -52,6 +52,7 @@ type Master struct {
 	fenced     atomic.Bool   // see fence.go
 	recovering sync.Mutex    // held while a recovery is decided
 
+	releases      releaseGate
 	purges        purgeState
 	orphans       orphans
 	expected      expectedMounts
@@ -100,6 +101,7 @@ func Start(o Options) (*Master, error) {
 	m.core.Permissions.Update(permissionFacts{configured: o.configuredPermissions(), tls: o.hasTLS(), fresh: true}.enforced)
 	m.visitors = visitors.NewDesk(m.gateOptions(), visitors.Rules{Permissions: m.core.Permissions.On, Login: o.ConsoleLogin}, o.Network)
 	m.health, m.readThrough = m.newHealth(), m.newReadThrough()
+	m.releases.network, m.releases.log = m.options.Network, m.log
 	m.core.Quorum, m.issuing = m.newQuorum(), newIssuing(m)
 	if err := m.start(); err != nil {
 		m.Close()
@@ -165,7 +167,7 @@ func (m *Master) serveClients() error {
 	}}
 	server := wire.NewServer(m.log, slices.Concat(
 		m.calls.ServerOptions(), m.audited(gate.ServerOptions()), guard.ServerOptions(), m.limiter.ServerOptions(),
-		m.expected.serverOptions(m.core.Store), recalling(m.core), m.core.Rights.ServerOptions(), explainingMoves(m.core),
+		[]grpc.ServerOption{m.releases.serverOption()}, m.expected.serverOptions(m.core.Store), recalling(m.core), m.core.Rights.ServerOptions(), explainingMoves(m.core),
 	)...)
 	gate.Register(server)
 	services := m.limiter.Registrar(server, gate)
@@ -186,7 +188,7 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterWritesServer(services, &writesService{fileService: &fileService{core: m.core, unfenced: m.unfenced}})
 	clusterpb.RegisterQueuesServer(services, queues.New(m.core))
 	clusterpb.RegisterWritebackServer(services, &writebackService{core: m.core})
-	clusterpb.RegisterFilesServer(services, &filesService{core: m.core})
+	clusterpb.RegisterFilesServer(services, &filesService{core: m.core, releases: &m.releases})
 	objects := objects.New(m.core, m.options.MultipartAfter)
 	clusterpb.RegisterObjectsServer(services, objects)
 	clusterpb.RegisterDescriptionsServer(services, objects)

@@ -62,7 +62,7 @@ func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error
 			return err
 		}
 		mount.ReadOnly, mount.Options = mount.ReadOnly || readOnlyKind(kind), options
-		mount.Followed = followsNew(ctx, s.core, mount.Path, kind)
+		mount.Followed = followsNew(s.core, kind)
 		// A mount may hide a directory, if that is empty.
 		r, err := s.core.Metadata.Stat(ctx, mount.Path, s.core.MaxAgeFor(mount.Path, nil))
 		if err == nil {

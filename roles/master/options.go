@@ -128,7 +128,6 @@ type Options struct {
 	WebPort int
 	Version string // of GooseFS, as clients see it
 	Release string // of this program, and its commit: of two equal ones the states are the same to the last byte
-	Format  int    // of journal and namespace, the newest that this program knows; tests have older ones
 	Network wire.Network
 	Log     *slog.Logger
 	Conf    *conf.Conf // what administrators are shown; nil in tests
@@ -171,7 +170,6 @@ func (o Options) WithDefaults() Options {
 	o.AuditBytes = cmp.Or(o.AuditBytes, d.AuditBytes)
 	o.SecretsEvery = cmp.Or(o.SecretsEvery, time.Second)
 	o.PersistTries = cmp.Or(o.PersistTries, time.Second)
-	o.Format = cmp.Or(o.Format, Format)
 	o.User = cmp.Or(o.User, auth.ProcessUser())
 	o.Auth.Open = append(slices.Clone(o.Auth.Open), access.WithoutSession()...)
 	if o.Log == nil {
@@ -390,6 +388,6 @@ func (o Options) coreOptions(self Member) core.Options {
 		TTLEvery: o.TTLEvery, CopiesEvery: o.CopiesEvery, BacklogChanges: o.BacklogChanges, BacklogBytes: o.BacklogBytes,
 		PersistEvery: o.PersistEvery, PersistTries: o.PersistTries, Election: o.Election,
 		Heartbeat: o.Heartbeat, CacheShares: o.CacheShares, Auth: o.Auth,
-		Supergroup: o.Supergroup, User: o.User, Release: o.Release, Format: o.Format,
+		Supergroup: o.Supergroup, User: o.User,
 	}
 }

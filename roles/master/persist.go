@@ -11,7 +11,6 @@ import (
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
-	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -35,9 +34,8 @@ func (s *fileService) ScheduleAsyncPersistence(ctx context.Context, req *pb.Sche
 
 // Persisted hears what a worker has sent of a file.
 func (s *workersService) Persisted(ctx context.Context, req *clusterpb.PersistedRequest) (*clusterpb.PersistedReply, error) {
-	if staged := req.GetStaged(); staged != "" && ufs.Base(staged) != ufs.Staged("", req.GetFileId()) ||
-		staged+req.GetFailure()+req.GetReceipt() == "" && req.GetTicket() == 0 {
-		return nil, fserr.Path("persist", staged, syscall.EINVAL)
+	if req.GetTicket() == 0 && req.GetReceipt() == "" {
+		return nil, fserr.New("persist", "", syscall.EINVAL, "The report names neither an order nor an upload")
 	}
 	return &clusterpb.PersistedReply{}, s.core.WithLog(func(l *writeback.Log) error { return l.Sent(ctx, req) })
 }
@@ -56,11 +54,11 @@ func (s *fileService) CheckPersistenceDone(ctx context.Context, _ *pb.CheckPersi
 }
 
 // failedPaths are the paths of files that could not be persisted at the last try, from behind a marker on.
-func (s *fileService) failedPaths(ctx context.Context, after int64) (paths []string, ids []int64, err error) {
+func (s *fileService) failedPaths(after int64) (paths []string, ids []int64, err error) {
 	var failed []int64
-	err = s.core.WithLog(func(l *writeback.Log) (err error) {
-		failed, err = l.FailedFiles(ctx)
-		return err
+	err = s.core.WithLog(func(l *writeback.Log) error {
+		failed = l.FailedFiles()
+		return nil
 	})
 	for _, id := range failed {
 		if _, p, err := s.core.Store.Get(id); err == nil && id > after {
@@ -81,7 +79,7 @@ func (s *fileService) RetryFailedPersistence(context.Context, *pb.RetryFailedPer
 
 // CountFailedPersistence counts the files that could not be persisted at the last try, up to a number.
 func (s *fileService) CountFailedPersistence(ctx context.Context, req *pb.CountFailedPersistencePRequest) (*pb.CountFailedPersistencePResponse, error) {
-	paths, _, err := s.failedPaths(ctx, 0)
+	paths, _, err := s.failedPaths(0)
 	if err != nil {
 		return nil, err
 	}

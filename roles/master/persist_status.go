@@ -45,7 +45,7 @@ func (s *fileService) ListFailedPersistence(ctx context.Context, req *pb.ListFai
 			return nil, &metastore.Error{Text: "Invalid marker " + strconv.Quote(m) + ": want one that an answer had", Err: fserr.Path("list", m, syscall.EINVAL)}
 		}
 	}
-	paths, ids, err := s.failedPaths(ctx, after)
+	paths, ids, err := s.failedPaths(after)
 	if err != nil {
 		return nil, err
 	}

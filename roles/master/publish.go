@@ -85,7 +85,7 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 			if !req.GetUnfinished() {
 				log.Closed(n.ID)
 			}
-			return &n, log.SetWithholding(ctx, &n, s.core.Withholding(ctx, req.GetWithholding(), kind), wire.ClientOf(ctx))
+			return &n, log.SetWithholding(ctx, &n, core.Withholding(req.GetWithholding(), kind), wire.ClientOf(ctx))
 		}
 		if req.GetId() != 0 {
 			return nil, &metastore.Error{Text: p + " has another version by now", Err: fserr.Path("publish", p, syscall.EAGAIN)}
@@ -129,8 +129,8 @@ func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishReq
 		Persist: core.Persists(kind) && s.core.Store.MountAt(p).ID != 0, Content: req.GetContent(),
 	}
 	copy(c.OpID[:], req.GetOperation())
-	c.Withholding = s.core.Withholding(ctx, req.GetWithholding(), kind)
-	c.ModNanos = journalNanos(s.core, req.GetModifiedNanos())
+	c.Withholding = core.Withholding(req.GetWithholding(), kind)
+	c.ModNanos = nanosOf(req.GetModifiedNanos())
 	if req.GetOwner()+req.GetGroup() != "" && s.core.Rights.IsSuperuser(ctx) {
 		c.User, c.Group = cmp.Or(req.GetOwner(), c.User), cmp.Or(req.GetGroup(), c.Group)
 	}

@@ -49,7 +49,7 @@ func (s *fileService) RemoveBlocks(ctx context.Context, req *pb.RemoveBlocksPReq
 // retire ends the reservations of the ids of some blocks. Otherwise a worker that is away would keep its share for a day.
 func (s *fileService) retire(ctx context.Context, blocks []int64) error {
 	for _, block := range blocks {
-		if id := wire.FileID(block); block > 0 && s.core.Store.Reserved(id) && s.core.TryFormat(ctx, metastore.FollowsFormat) {
+		if id := wire.FileID(block); block > 0 && s.core.Store.Reserved(id) {
 			if _, err := s.core.ProposeReserved(ctx, metastore.RetireID{Header: s.core.Header(), ID: id}); err != nil {
 				return err
 			}

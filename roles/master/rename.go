@@ -65,11 +65,7 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 		if err != nil {
 			return err
 		}
-		look := c.Dst
-		if src.Inode != nil && !src.Inode.Dir && !c.Replace && s.storeGoesFirst(ctx) {
-			look = path.Dir(path.Clean(c.Dst)) // the target may be the work of this call's first try, which the store recognizes
-		}
-		dst, err := s.core.Metadata.Stat(ctx, look, metasync.AnyAge)
+		dst, err := s.core.Metadata.Stat(ctx, c.Dst, metasync.AnyAge)
 		if err == nil && c.Replace {
 			dst, err = s.core.Metadata.Unfollow(ctx, dst)
 		}
@@ -107,13 +103,6 @@ func (s *fileService) followAgain(ctx context.Context, paths ...string) {
 	for _, p := range paths {
 		_, _ = s.core.Metadata.Stat(ctx, p, 0) // or the next refresh does
 	}
-}
-
-// storeGoesFirst says whether a master is too old for the write-back log. Then the under file system is changed before the journal,
-// and a leader may have failed between the two.
-func (s *fileService) storeGoesFirst(ctx context.Context) bool {
-	open, _ := s.core.Store.LogState()
-	return !open && s.core.MeetFormat(ctx, metastore.LogFormat).Refusal != ""
 }
 
 // idAt is the id of what the namespace has at a path; 0: nothing.

@@ -68,7 +68,7 @@ func (m *Master) mountRoot(ctx context.Context) error {
 		return err
 	}
 	mount.ReadOnly = mount.ReadOnly || readOnlyKind(src.Kind)
-	mount.Followed = followsNew(ctx, m.core, "/", src.Kind)
+	mount.Followed = followsNew(m.core, src.Kind)
 	if _, err = m.core.Propose(ctx, mount); err == nil {
 		logUnused(m.core, "/", unused)
 	}

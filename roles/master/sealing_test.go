@@ -17,7 +17,6 @@ import (
 	"goosefs/blockcache"
 	"goosefs/client"
 	"goosefs/manifest"
-	"goosefs/metastore"
 	"goosefs/roles/apply"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
@@ -200,32 +199,27 @@ func TestSecretsAreSealed(t *testing.T) {
 	}
 }
 
-// Secrets that an earlier version stored are sealed when the last master knows how, and leave all disks. A master without the key
+// Secrets that were stored in clear are sealed when the last master has the key, and leave all disks. A master without the key
 // lets another lead.
-func TestUpgradeSealsSecrets(t *testing.T) {
+func TestStoredSecretsAreSealed(t *testing.T) {
 	t.Parallel()
 	v, ctx := newVault(t), t.Context()
 	for i := range 3 {
-		v.start(i, v.options(i, withoutKey, func(o *master.Options) { o.Format = metastore.FilesFormat }), 0, 1, 2)
+		v.start(i, v.options(i, withoutKey), 0, 1, 2)
 	}
 	f := v.client(0, 1, 2)
 	v.awaitVoters(f, 0, 1, 2)
 	must(t, f.Mount(ctx, "/gone", "mem://gone", bucketOptions()))
 	must(t, f.Unmount(ctx, "/gone"))
+	v.mountAll(f)
 	key := secrets.NewKey()
 	v.setKeys(key, 0, 1, 2)
 	for i := range 3 {
 		v.stop(i)
 		v.start(i, v.options(i), 0, 1, 2)
 		v.awaitAvailable(f, i)
-		if i == 0 {
-			v.elect(f, i)
-			v.mountAll(f)
-			_, err := f.IssueAccessKey(ctx, "ann")
-			want(t, err, syscall.ENOTSUP, "")
-		}
 		if v.usable(f); i == 1 && (len(marker.Find(t, secret, v.backup(f))) == 0 || len(marker.Find(t, "goosefs-sealed", v.dir)) > 0) {
-			t.Fatal("secrets are sealed while a master cannot read that")
+			t.Fatal("secrets are sealed while a master lacks the key")
 		}
 	}
 	v.awaitAbsent(secret)

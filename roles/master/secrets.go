@@ -60,7 +60,6 @@ func prepareSecrets(ctx context.Context, co *core.Core) bool {
 		return false
 	}
 	if co.Keys.Configured() && !rootReady(co) {
-		co.MeetFormat(ctx, metastore.SealedFormat)
 		_ = sealStored(ctx, co) // keepSecrets tries again
 	}
 	for _, locked := range lockedMounts(co) {
@@ -103,7 +102,7 @@ func (m *Master) keepSecrets() {
 	}
 }
 
-// sealStored seals what is stored in clear or with another key, once all masters know the format and have the key. The first time it
+// sealStored seals what is stored in clear or with another key, once all masters have the key. The first time it
 // asks for a purge in any case: a mount that is gone may have left its secrets.
 func sealStored(ctx context.Context, co *core.Core) error {
 	own, _ := co.Keys.Held()
@@ -111,11 +110,8 @@ func sealStored(ctx context.Context, co *core.Core) error {
 		return nil
 	}
 	id, everywhere := sealing.ChooseKey(own, co.KeyHolders())
-	if !everywhere || !co.KnowsFormat(metastore.SealedFormat) {
+	if !everywhere {
 		return nil
-	}
-	if err := co.WantFormat(ctx, metastore.SealedFormat); err != nil { // from here on changes of mounts are counted
-		return err
 	}
 	state, mounts := co.Store.SecretsState()
 	c := metastore.ReplaceSecrets{Header: co.Header(), Seen: state.MountChanges, Purge: true}
@@ -210,7 +206,7 @@ func (s *fileService) tryUnlock(ctx context.Context, c metastore.AddMount) (bool
 
 // replaceSecrets stores a mount with other secrets, unless any mount has changed since state.
 func replaceSecrets(ctx context.Context, co *core.Core, state metastore.SecretsState, mount, stored metastore.Mount) error {
-	sealed, err := co.SealMount(ctx, mount, stored)
+	sealed, err := co.SealMount(mount, stored)
 	if err == nil {
 		_, err = co.Propose(ctx, metastore.ReplaceSecrets{Header: co.Header(), Seen: state.MountChanges, Mounts: []metastore.Mount{sealed}}, mount.Path)
 	}

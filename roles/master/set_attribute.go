@@ -36,7 +36,7 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 	if o != nil {
 		set.Owner, set.Group = o.Owner, o.Group
 		set.ModTime, set.AccessTime = o.LastModificationTimeMs, o.LastAccessTimeMs
-		set.ModNanos, set.AccessNanos = journalNanos(s.core, o.GetModificationNanos()), journalNanos(s.core, o.GetAccessNanos())
+		set.ModNanos, set.AccessNanos = nanosOf(o.GetModificationNanos()), nanosOf(o.GetAccessNanos())
 	}
 	if o.GetMode() != nil {
 		set.Mode = proto.Uint32(core.ModeOf(o.GetMode()))
@@ -99,4 +99,12 @@ func (s *fileService) loadTreeToChange(ctx context.Context, top metastore.Resolu
 		}
 	}
 	return s.core.Rights.Allow(ctx, req)
+}
+
+// nanosOf returns the nanoseconds that a request adds to a time in milliseconds, or 0 if they are out of range.
+func nanosOf(n int32) int64 {
+	if n <= 0 || n >= 1e6 {
+		return 0
+	}
+	return int64(n)
 }

@@ -28,14 +28,6 @@ type snapshotLeader struct{ core *core.Core }
 
 func (l snapshotLeader) Confirm(ctx context.Context) error { return l.core.Confirm(ctx) }
 
-func (l snapshotLeader) Upgraded(ctx context.Context) error {
-	return l.core.WantFormat(ctx, metastore.MetadataFormat)
-}
-
-func (l snapshotLeader) Shares(ctx context.Context) bool {
-	return l.core.WantFormat(ctx, metastore.SharedFormat) == nil
-}
-
 func (l snapshotLeader) Header(ctx context.Context) metastore.Header {
 	return l.core.HeaderOf(ctx, nil)
 }

@@ -8,12 +8,11 @@ import (
 )
 
 // Sources tells how this master has used the under file systems and, if it leads, which changes they have yet to follow.
-func (s *clusterService) Sources(ctx context.Context, _ *clusterpb.SourcesRequest) (*clusterpb.SourcesReport, error) {
+func (s *clusterService) Sources(context.Context, *clusterpb.SourcesRequest) (*clusterpb.SourcesReport, error) {
 	report := &clusterpb.SourcesReport{}
 	report.Requests, report.SinceMs = usage.Report(s.core.Sources.Meters)
-	var err error
-	if t, follows := s.core.Leads(); follows == nil {
-		report.Changes, err = t.Writeback.Directories(ctx)
+	if t, err := s.core.Leads(); err == nil {
+		report.Changes = t.Writeback.Directories()
 	}
-	return report, err
+	return report, nil
 }

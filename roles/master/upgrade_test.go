@@ -1,57 +1,184 @@
 package master_test
 
 import (
+	"bytes"
+	"context"
 	"log/slog"
 	"strings"
 	"syscall"
 	"testing"
 
 	"goosefs/client"
+	"goosefs/metastore"
 	"goosefs/roles/master"
 	"goosefs/test/program"
 	"goosefs/test/wait"
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
 )
 
-// While masters are upgraded one by one, the leader does without what the old ones do not know. Afterwards no old one can come.
-func TestMastersOfTwoVersions(t *testing.T) {
-	b := newSlowBucket(allSteps)
-	put(t, b, "a/x", "x")
+const tooOld = "which is too old: only 0.7 runs beside this release. Stop all processes of the cluster, and upgrade them together"
+
+func logTo(out *program.Output) func(*master.Options) {
+	return func(o *master.Options) { o.Log = slog.New(slog.NewTextHandler(out, nil)) }
+}
+
+// serve answers at an address until stop is called or the test ends.
+func (q *quorum) serve(host, address string, register func(*grpc.Server)) (stop func()) {
+	q.t.Helper()
+	listener, err := q.net.Host(host).Listen(address)
+	must(q.t, err)
+	server := grpc.NewServer()
+	register(server)
+	go server.Serve(listener)
+	q.t.Cleanup(server.Stop)
+	return server.Stop
+}
+
+func TestNewClusterBeginsAtThePresentFormat(t *testing.T) {
+	t.Parallel()
 	q := newQuorum(t)
-	q.root = b
-	var said program.Output
-	old := func(o *master.Options) {
-		o.Format, o.Release, o.Log = 1, "0.0.1", slog.New(slog.NewTextHandler(&said, nil))
+	q.start(0, nil, 0)
+	stat(t, q.client(0), "/")
+	if format, open := q.running[0].JournalState(); format != metastore.Format || !open {
+		t.Errorf("the format is %d, and the write-back log is open: %v", format, open)
+	}
+}
+
+// oldMaster is a member that runs release 0.6.
+type oldMaster struct {
+	clusterpb.UnimplementedRaftServer
+	member uint64
+}
+
+func (m oldMaster) Meet(_ context.Context, other *clusterpb.Peer) (*clusterpb.Peer, error) {
+	return &clusterpb.Peer{ClusterId: other.GetClusterId(), MemberId: m.member, JournalAddress: journal(2), Format: 14, Release: "0.6.0-dev"}, nil
+}
+
+// The journal is not converted while a member runs that could not read it afterwards. A member that is down does not delay it.
+func TestOldMemberKeepsTheJournalUnconverted(t *testing.T) {
+	t.Parallel()
+	q := newQuorum(t)
+	var log program.Output
+	const pretendsOld = "the release that stored the journal"
+	unconverted := func(o *master.Options) {
+		o.Distort = func(command []byte) []byte {
+			if bytes.Contains(command, []byte(pretendsOld)) {
+				return metastore.RaiseFormat{Format: 14}.Encode()
+			}
+			return command
+		}
 	}
 	for i := range 3 {
-		q.start(i, old, 0, 1, 2)
+		q.start(i, func(o *master.Options) { unconverted(o); o.Release = pretendsOld }, 0, 1, 2)
 	}
 	f := q.client(0, 1, 2)
 	q.awaitVoters(f, 0, 1, 2)
+	old := oldMaster{member: q.memberID(f, 2)}
 	for i := range 3 {
 		q.stop(i)
-		q.start(i, nil, 0, 1, 2)
-		q.awaitAvailable(f, i)
-		q.elect(f, i)
-		if i == 2 {
-			break
-		}
-		wantNames(t, f, "/a", false, "x")
-		must(t, f.Rename(t.Context(), "/a", "/b"))
-		if has(t, b, "a/x") || !has(t, b, "b/x") {
-			t.Errorf("with %d new masters the bucket follows later", i+1)
-		}
-		must(t, f.Rename(t.Context(), "/b", "/a"))
-		_, err := f.StartLoad(t.Context(), "/a", client.LoadOptions{})
-		want(t, err, syscall.ENOTSUP, "runs goosefs 0.0.1, which does not know this: upgrade it first")
 	}
-	wait.Until(t, "the leader knows that all masters are new", func() bool {
-		_, err := f.StartLoad(t.Context(), "/a", client.LoadOptions{})
-		return err == nil
+
+	stopOld := q.serve(host(2), journal(2), func(s *grpc.Server) { clusterpb.RegisterRaftServer(s, old) })
+	for i := range 2 {
+		q.start(i, func(o *master.Options) { unconverted(o); logTo(&log)(o) }, 0, 1, 2)
+	}
+	wait.Until(t, "the leader refuses the old member", func() bool {
+		return strings.Contains(log.String(), `cannot convert the journal; will retry" err="master q2:9202 runs goosefs 0.6.0-dev, `+tooOld)
 	})
-	q.stop(0)
-	q.wipe(0)
-	q.start(0, old, 0, 1, 2)
-	wait.Until(t, "an old master is refused", func() bool {
-		return strings.Contains(said.String(), "runs goosefs 0.0.1, and the journal needs format 3: install the version of the other masters there")
+	for i := range 2 {
+		if format, _ := q.running[i].JournalState(); format != 14 {
+			t.Errorf("%s has format %d", host(i), format)
+		}
+	}
+	stopOld()
+	must(t, f.Mkdir(t.Context(), "/d", client.MkdirOptions{}))
+	wait.Until(t, "the journal is converted", func() bool {
+		format, _ := q.running[0].JournalState()
+		return format == metastore.Format
 	})
+}
+
+func TestOldMasterCannotJoin(t *testing.T) {
+	t.Parallel()
+	q := newQuorum(t)
+	q.start(0, nil, 0, 1, 2)
+	q.start(1, nil, 0, 1, 2)
+	f := q.client(0, 1)
+	q.awaitVoters(f, 0, 1)
+	q.elect(f, 0)
+	conn, err := wire.Dial(q.net.Host(host(2)), journal(0))
+	must(t, err)
+	defer conn.Close()
+	wait.Until(t, "the old master is refused", func() bool {
+		answer, _ := clusterpb.NewRaftClient(conn).Meet(t.Context(), &clusterpb.Peer{MemberId: 7, JournalAddress: journal(2), Format: 14, Release: "0.6.0-dev"})
+		return strings.Contains(answer.GetRefused(), "master q2:9202 runs goosefs 0.6.0-dev, "+tooOld)
+	})
+}
+
+// previousWorker has the call that release 0.7 has added.
+type previousWorker struct {
+	clusterpb.UnimplementedProcessServer
+}
+
+func (previousWorker) CheckPorts(context.Context, *clusterpb.CheckPortsRequest) (*clusterpb.CheckedPorts, error) {
+	return &clusterpb.CheckedPorts{}, nil
+}
+
+func TestOldWorkerIsRefused(t *testing.T) {
+	t.Parallel()
+	q := newQuorum(t)
+	var log program.Output
+	q.start(0, logTo(&log), 0)
+	f := q.client(0)
+	stat(t, f, "/")
+	q.serve("old", "old:9203", func(*grpc.Server) {})
+	q.serve("previous", "previous:9203", func(s *grpc.Server) { clusterpb.RegisterProcessServer(s, previousWorker{}) })
+	report := func(id int64, host string) error {
+		stream, err := clusterpb.NewWorkersClient(q.conn(0)).Report(t.Context())
+		must(t, err)
+		must(t, stream.Send(&clusterpb.WorkerReport{WorkerId: id, Host: host, RpcPort: 9203, ClusterId: leading(t, f).ID, Ticket: 1}))
+		for {
+			if orders, err := stream.Recv(); err != nil || orders.GetTold() == 1 {
+				return err
+			}
+		}
+	}
+	must(t, report(1, "previous"))
+	const refusal = "worker old:9203 runs goosefs before 0.7, " + tooOld
+	for range 2 {
+		if err := report(2, "old"); err == nil || !strings.Contains(err.Error(), refusal) {
+			t.Errorf("the old worker is told: %v", err)
+		}
+	}
+	if n := strings.Count(log.String(), refusal); n != 1 {
+		t.Errorf("the refusal is logged %d times", n)
+	}
+}
+
+func TestOldMountIsRefused(t *testing.T) {
+	t.Parallel()
+	q := newQuorum(t)
+	q.start(0, nil, 0)
+	stat(t, q.client(0), "/")
+	for i, c := range []struct {
+		release string
+		refused bool
+	}{{"0.1.0-dev+65bf4e7d", true}, {"0.6.0-dev", true}, {"0.7.0-dev+25fc2cfb", false}, {"0.10.0", false}, {"", false}} {
+		ctx, conn := wire.AsClient(t.Context(), "mount of "+c.release), q.conn(0)
+		stream, err := clusterpb.NewFilesClient(conn).Session(ctx)
+		must(t, err)
+		must(t, stream.Send(&clusterpb.SessionReport{Session: uint64(i + 1), Renewal: 1, Host: "h", Point: "/mnt", Release: c.release}))
+		_, session := stream.Recv()
+		_, change := clusterpb.NewWritesClient(conn).Reserve(ctx, &clusterpb.ReserveRequest{})
+		for _, err := range []error{session, change} {
+			if c.refused {
+				want(t, wire.FromStatus("call", "/", err), syscall.EACCES, "the mount h:/mnt runs goosefs "+c.release+", "+tooOld)
+			} else {
+				must(t, err)
+			}
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"syscall"
@@ -35,7 +36,7 @@ func (s *workersService) Report(stream grpc.BidiStreamingServer[clusterpb.Worker
 	defer s.core.Workers.CloseSession(session)
 	enforced, changed := s.core.Permissions.Watch()
 	// The worker may have missed that mounts were closed.
-	if err := stream.Send(&clusterpb.WorkerOrders{ForgetMounts: closedMounts(s.core), Keys: s.core.Rights.Keys(), Permissions: enforced, ReadsLists: true}); err != nil {
+	if err := stream.Send(&clusterpb.WorkerOrders{ForgetMounts: closedMounts(s.core), Keys: s.core.Rights.Keys(), Permissions: enforced}); err != nil {
 		return err
 	}
 	tellKeys := func() error {
@@ -107,8 +108,8 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 			return wire.NotLeader("")
 		}
 		if worker == 0 {
-			if err := s.core.Workers.CheckUnique(report); err != nil {
-				return status.Error(codes.AlreadyExists, err.Error())
+			if err := cmp.Or(s.releases.checkWorker(stream.Context(), report), s.core.Workers.CheckUnique(report)); err != nil {
+				return status.Error(codes.AlreadyExists, err.Error()) // which workers log as a warning
 			}
 			worker = report.GetWorkerId()
 			s.log.Info("worker connected", "worker", report.GetHost(), "id", worker)

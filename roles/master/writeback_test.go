@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"sync"
 	"syscall"
 	"testing"
@@ -15,7 +13,6 @@ import (
 	"goosefs/roles/master"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/file"
 	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
 )
@@ -222,52 +219,5 @@ func TestReadOnlyStopsRunningWork(t *testing.T) {
 	must(t, m.Flush(t.Context(), "/", nil))
 	if has(t, b, "d") {
 		t.Error("the removal has not ended")
-	}
-}
-
-// While a master does not know the log, changes reach the store before they are answered, under the same conditions.
-func TestChangesWithAClosedLog(t *testing.T) {
-	t.Parallel()
-	src := mem.Bucket{UFS: mem.New()}
-	put(t, src, "d/a", "ours")
-	put(t, src, "b", "known")
-	m := alone(t, func(o *master.Options) { quickRetries(o); o.Format = 7 }, map[string]ufs.UFS{"mem://root": src})
-	wantNames(t, m.FS, "/", false, "b", "d")
-	put(t, src, "b", "theirs")
-	ctx := later(t)
-	want(t, m.Replace(ctx, "/d/a", "/b"), syscall.EEXIST, "already exists in the under file system")
-	must(t, m.Mkdir(ctx, "/n/e/w", client.MkdirOptions{Recursive: true}))
-	must(t, m.Rename(ctx, "/d", "/n/d"))
-	must(t, m.Rename(ctx, "/n/d/a", "/a"))
-	must(t, m.Touch(t.Context(), "/n/e/empty"))
-	if !has(t, src, "n/e/w") || !has(t, src, "n/e/empty") || has(t, src, "d") || has(t, src, "n/d/a") {
-		t.Error("the store has not followed")
-	}
-	must(t, m.Remove(ctx, "/n", client.RemoveOptions{Recursive: true}))
-	if has(t, src, "n") || content(t, src, "a") != "ours" || content(t, src, "b") != "theirs" {
-		t.Error("the store has not followed, or has lost a file")
-	}
-}
-
-// An older leader renames in the store first. If it stops there, the client's next try finishes the rename. What another program has
-// put at the target still refuses it.
-func TestRenameThatAnOlderLeaderHasBegun(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	src, err := file.New(dir, file.Options{})
-	must(t, err)
-	t.Cleanup(func() { src.Close() })
-	put(t, src, "a", "first")
-	put(t, src, "b", "second")
-	m := alone(t, func(o *master.Options) { quickRetries(o); o.Format = 7 }, map[string]ufs.UFS{"mem://root": keptOpen{src}})
-	stat(t, m.FS, "/a")
-	stat(t, m.FS, "/b")
-	must(t, os.Rename(filepath.Join(dir, "a"), filepath.Join(dir, "moved")))
-	put(t, src, "taken", "theirs")
-	must(t, m.Rename(t.Context(), "/a", "/moved"))
-	want(t, m.Rename(t.Context(), "/b", "/taken"), syscall.EEXIST, "")
-	wantNames(t, m.FS, "/", false, "b", "moved", "taken")
-	if content(t, src, "moved") != "first" || content(t, src, "b") != "second" || content(t, src, "taken") != "theirs" {
-		t.Error("the store has lost a file")
 	}
 }

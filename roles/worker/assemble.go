@@ -98,3 +98,8 @@ func copyRange(ctx context.Context, to io.Writer, from *client.File, off, n int6
 	}
 	return nil
 }
+
+// copyAll writes all of a file.
+func copyAll(ctx context.Context, to io.Writer, from *client.File) error {
+	return copyRange(ctx, to, from, 0, from.Info().Length)
+}

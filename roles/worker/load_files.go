@@ -18,7 +18,7 @@ const (
 	loadBeat   = 3 * time.Second              // how often the masters are told that an order is still obeyed
 )
 
-// load obeys an order of the masters to cache pieces of files, or to copy or persist files, and tells them what came of each.
+// load obeys an order of the masters to cache pieces of files, or to copy files, and tells them what came of each.
 func (w *Worker) load(order *clusterpb.LoadOrder) {
 	ctx, cancel := context.WithCancel(w.ctx)
 	over := make(chan *clusterpb.LoadedPiece, len(order.GetPieces()))
@@ -32,7 +32,7 @@ func (w *Worker) load(order *clusterpb.LoadOrder) {
 	cancel()
 }
 
-// loadPieces caches the pieces, or copies or persists the files, many at once.
+// loadPieces caches the pieces, or copies the files, many at once.
 func (w *Worker) loadPieces(ctx context.Context, order *clusterpb.LoadOrder, over chan<- *clusterpb.LoadedPiece) {
 	mounts := make(map[int64]*clusterpb.FileSource)
 	for _, m := range order.GetMounts() {
@@ -56,12 +56,9 @@ func (w *Worker) loadPieces(ctx context.Context, order *clusterpb.LoadOrder, ove
 			defer w.loading.Release(weight)
 			result := &clusterpb.LoadedPiece{Index: int32(i)}
 			var err error
-			switch {
-			case p.GetCopy() != nil:
+			if p.GetCopy() != nil {
 				err = w.copyFile(ctx, p.GetSource(), p.GetCopy())
-			case p.GetPersist():
-				err = w.persistPiece(ctx, p.GetSource().GetFileId(), result)
-			default:
+			} else {
 				err = w.loadPiece(ctx, mounts[p.GetSource().GetMountId()], p, epoch)
 				result.SourceFailure = wire.IsSourceFailure(err)
 			}

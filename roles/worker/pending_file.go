@@ -9,6 +9,9 @@ import (
 	"goosefs/wire"
 )
 
+// persistStep is how many bytes of a file are read at once to be persisted.
+const persistStep = 4 << 20
+
 // pendingFile reads the verified bytes of a file that is to be stored: from this worker's cache as far as they were written to it, and
 // otherwise as a client does. It is for any number of goroutines.
 type pendingFile struct {

@@ -148,7 +148,6 @@ type reportStream struct {
 	ids     int    // see [sources.epoch]
 	epochs  *epochs
 	all     chan struct{} // a token: send everything
-	lists   atomic.Bool   // the master reads the short form of changes
 	acked   atomic.Uint64 // number of the last order that was carried out
 }
 
@@ -194,7 +193,7 @@ func (r *reporter) sendAll(stream *reportStream, ticket uint64) (since uint64, e
 	var blocks int
 	var last int64 // in the page's last list
 	for b := range r.worker.cache.BlockDetails() {
-		if stream.lists.Load() && !b.Near && !b.Kept && !isBlock(b.FileID) && len(r.worker.writtenBlocks.of(b.FileID)) == 0 {
+		if !b.Near && !b.Kept && !isBlock(b.FileID) && len(r.worker.writtenBlocks.of(b.FileID)) == 0 {
 			last = appendToList(page, last, b)
 		} else {
 			page.Changes = append(page.Changes, r.worker.change(b.FileID, b.Index, b.Bytes))
@@ -262,8 +261,10 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 	w := r.worker
 	report := &clusterpb.WorkerReport{
 		WorkerId: w.ID(), Host: w.options.Host, RpcPort: int32(w.options.Port), StartTimeMs: w.started.UnixMilli(), Socket: w.socket(),
-		Counters: w.counts.report(), Writing: w.openWrites.files(), Loads: true, Copies: true, ReadsContent: true, Node: w.options.Node,
-		Departure: w.leaving.departure(), Takes: true, Uploads: true, Assembles: true, FillsParts: true, SendsRanges: true, Retained: w.retained.report(), Health: w.health(),
+		Counters: w.counts.report(), Writing: w.openWrites.files(), Node: w.options.Node,
+		Departure: w.leaving.departure(), Retained: w.retained.report(), Health: w.health(), Protocol: wire.Protocol,
+		// Masters of release 0.7 give no orders to a worker without these.
+		Loads: true, Copies: true, ReadsContent: true, Takes: true, Uploads: true, Assembles: true, FillsParts: true, SendsRanges: true,
 	}
 	report.Counters.Shares = w.shares.report()
 	for _, t := range w.cache.Usage() {
@@ -292,9 +293,6 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 		r.worker.grants.learn(orders.GetKeys(), stream.ids)
 		if len(orders.GetKeys()) > 0 {
 			r.worker.permissions.learn(m.master, orders.GetPermissions())
-		}
-		if orders.GetReadsLists() {
-			stream.lists.Store(true)
 		}
 		if orders.GetSendAll() {
 			select {
@@ -328,9 +326,6 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 		}
 		r.worker.pin(orders.GetPin(), true)
 		r.worker.pin(orders.GetUnpin(), false)
-		for _, id := range orders.GetPersist() {
-			r.worker.wg.Go(func() { r.worker.persist(id) })
-		}
 		for _, order := range orders.GetUploads() {
 			r.worker.startUpload(order)
 		}

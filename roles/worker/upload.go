@@ -115,7 +115,7 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 }
 
 // fill sends all bytes of an upload as one stream: those of a file, or of parts that wait in hidden files. It is for stores that take no
-// numbered parts, and for leaders of release 0.6 and before.
+// numbered parts.
 func (w *Worker) fill(ctx context.Context, src *source, from *pendingFile, parts []string, told *clusterpb.PersistedRequest) error {
 	release, err := w.uploads.memory.Acquire(ctx, uploadMemory(from.info.Length))
 	if err != nil {
@@ -226,5 +226,13 @@ func (f *uploadSink) abort() {
 	if !f.ended {
 		f.ended = true
 		f.to.Abort()
+	}
+}
+
+// cacheContent caches the bytes of a small file that the masters have sent.
+func (w *Worker) cacheContent(src *source) {
+	if cached, err := w.cache.Acquire(src.info()); err == nil {
+		_, _ = cached.Put(0, src.GetContent()) // or they are fetched when they are read
+		cached.Release()
 	}
 }

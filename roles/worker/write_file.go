@@ -28,22 +28,10 @@ func (s *blockService) receiveFile(ctx context.Context, stream writeStream, o *p
 	defer src.Release()
 	defer s.openWrites.add(src.GetFileId())()
 	ctx = link.WithPatience(ctx, s.sources.patience)
-	if src.GetUpload() != "" {
-		return s.receiveUpload(ctx, stream, src)
+	if src.GetUpload() == "" { // a leader of release 0.7 opens its write-back log only when it has heard of all masters
+		return writeErrorf(src.GetPath(), syscall.EIO, "cannot write %s through to the under file system yet: start all masters, or upgrade the leader", src.GetPath())
 	}
-	mode := fs.FileMode(src.GetMode()).Perm() // as the masters say: a client was told the mask of an access control list for it
-	if mode == 0 {
-		mode = fs.FileMode(o.GetMode()).Perm()
-	}
-	f, err := stage(ctx, src, mode)
-	if err != nil {
-		return err
-	}
-	defer f.abort()
-	if err := s.copyStream(ctx, stream, f); err != nil {
-		return err
-	}
-	return s.checkNotReplaced(ctx, src, o)
+	return s.receiveUpload(ctx, stream, src)
 }
 
 // receiveUpload fills the upload that the masters have begun, and tells them of it. They refuse if the file is gone by now.
@@ -72,69 +60,6 @@ func (s *blockService) receiveUpload(ctx context.Context, stream writeStream, sr
 
 func errReplaced(src *source) error {
 	return writeErrorf(src.GetPath(), syscall.ESTALE, "%s was removed, or replaced, while it was written", src.GetPath())
-}
-
-// checkNotReplaced deletes the data of a file whose path was removed or replaced while it was written: no master would ever
-// rename it, and the client must not mistake the new file for its own. If the masters cannot be asked, they decide when the
-// client completes the file.
-func (s *blockService) checkNotReplaced(ctx context.Context, src *source, o *pb.CreateUfsFileOptions) error {
-	now, err := s.masters.Destination(ctx, o.GetMountId(), o.GetUfsPath())
-	if err == nil && now.GetFileId() == src.GetFileId() || err != nil && errnoOf(err) != syscall.EPERM {
-		return nil
-	}
-	if err := src.UFS().Remove(ctx, src.GetName()); err != nil && errnoOf(err) != syscall.ENOENT {
-		s.log.Warn("cannot delete the data of a file that was removed while it was written; it stays in the under file system", "path", src.GetPath(), "name", src.GetName(), "err", err)
-	}
-	return errReplaced(src)
-}
-
-// stage creates a file in its under file system, for masters whose write-back log is not open. It waits there under the name in src, which [ufs.Staged] made.
-func stage(ctx context.Context, src *source, mode fs.FileMode) (*fileSink, error) {
-	if mode == 0 {
-		mode = 0o644
-	}
-	if err := ufs.MkdirAll(ctx, src.UFS(), ufs.Parent(src.GetName())); err != nil {
-		return nil, fileFailed(src, err)
-	}
-	w, err := ufs.Stage(ctx, src.UFS(), src.GetName(), sibling(src.GetName(), ufs.Base(src.GetPath())), mode)
-	if err != nil {
-		return nil, fileFailed(src, err)
-	}
-	return &fileSink{Writer: w, src: src}, nil
-}
-
-// sibling is the name of another entry of the directory that name is in.
-func sibling(name, element string) string { return name[:len(name)-len(ufs.Base(name))] + element }
-
-// fileSink writes a file to its under file system.
-type fileSink struct {
-	ufs.Writer
-	src   *source
-	ended bool
-}
-
-func (f *fileSink) Write(p []byte) (int, error) {
-	n, err := f.Writer.Write(p)
-	if err != nil {
-		err = fileFailed(f.src, err)
-	}
-	return n, err
-}
-
-func (f *fileSink) commit(ctx context.Context) error {
-	f.ended = true
-	_, err := f.Commit(ctx)
-	if err != nil {
-		err = fileFailed(f.src, err)
-	}
-	return err
-}
-
-func (f *fileSink) abort() {
-	if !f.ended {
-		f.ended = true
-		_ = f.Abort() // what is left has a name that nobody sees
-	}
 }
 
 // fileFailed turns an error of an under file system into a message for the client that writes. If the under file system

@@ -70,14 +70,6 @@ func (s store) Cancel(ctx context.Context, d ufs.Draft, upload string) error {
 	})
 }
 
-func (s store) Adopt(ctx context.Context, staged string) (upload, receipt string, size int64, err error) {
-	err = s.serve(ctx, asks(toRead, staged, "adopt %s", staged), func(ctx context.Context) (err error) {
-		upload, receipt, size, err = s.changer().Adopt(ctx, staged)
-		return err
-	})
-	return upload, receipt, size, err
-}
-
 func (s store) PutDir(ctx context.Context, name string, mode fs.FileMode) error {
 	return s.serve(ctx, asks(toWrite, name, "mkdir %s", name), func(ctx context.Context) error { return s.changer().PutDir(ctx, name, mode) })
 }

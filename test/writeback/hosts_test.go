@@ -128,7 +128,7 @@ func TestDirectoriesKeepTheOrderOfTheirTimes(t *testing.T) {
 }
 
 // A mount without attributes leaves links as the versions before format 12 did.
-func TestOlderLinksAreStored(t *testing.T) {
+func TestOldLinksAreStored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		bucket := standin.New(standin.Store("amazon"))

@@ -232,13 +232,6 @@ func (b bucket) ListAll(ctx context.Context, name string) iter.Seq2[ufs.Info, er
 	return b.list(ctx, name, b.inner.(ufs.Flat).ListAll)
 }
 
-func (b bucket) CopyTree(ctx context.Context, from, to string, next func(int) error) (time.Time, error) {
-	r := asks(toWrite, to, "CopyTree %s to %s", from, to)
-	return answer(ctx, b.store, r, func(free context.Context) (time.Time, error) {
-		return b.inner.(ufs.Trees).CopyTree(free, from, to, b.stepwise(ctx, r, next))
-	})
-}
-
 func (b bucket) RemoveTree(ctx context.Context, name string, newest time.Time, hidden bool, next func(int) error) error {
 	r := asks(toDelete, name, "RemoveTree %s", name)
 	return b.serve(ctx, r, func(free context.Context) error {

@@ -123,14 +123,14 @@ func TestRenameLarge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	after, err := u.Move(t.Context(), "large", "moved", before.Version)
+	after, err := u.MoveFile(t.Context(), ufs.Object{Name: "large", Version: before.Version}, ufs.Object{Name: "moved"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got, err := ufstest.Read(t.Context(), u, "moved", after.Version, 0, after.Size); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
-	if again, err := u.Move(t.Context(), "large", "moved", before.Version); err != nil || again != after {
+	if again, err := u.MoveFile(t.Context(), ufs.Object{Name: "large", Version: before.Version}, ufs.Object{Name: "moved"}); err != nil || again != after {
 		t.Errorf("%+v, %v", again, err)
 	}
 	for i := range 1500 {

@@ -60,8 +60,6 @@ var (
 	_ ufs.UFS      = (*UFS)(nil)
 	_ ufs.Capacity = (*UFS)(nil)
 	_ ufs.Comparer = (*UFS)(nil)
-	_ ufs.Mover    = (*UFS)(nil)
-	_ ufs.Replacer = (*UFS)(nil)
 	_ ufs.Sweeper  = (*UFS)(nil)
 )
 

@@ -297,19 +297,3 @@ func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, handle string) error {
 		return err
 	})
 }
-
-// Adopt implements [ufs.Changer].
-func (u *UFS) Adopt(ctx context.Context, staged string) (handle, receipt string, size int64, err error) {
-	err = u.change(ctx, "adopt", staged, func(root *tree, name string) error {
-		found, err := look(root, name)
-		if err != nil {
-			return err
-		}
-		if found == nil || !found.Mode().IsRegular() || !ufs.IsStaged(ufs.Base(name)) {
-			return syscall.ENOENT
-		}
-		handle, receipt, size = upload{inode: inode(found), hidden: name}.handle(), string(versionOf(found)), found.Size()
-		return nil
-	})
-	return handle, receipt, size, err
-}

@@ -83,18 +83,6 @@ func (u *UFS) Rename(ctx context.Context, from, to string) error {
 	return u.rename(ctx, from, to, unix.RENAME_NOREPLACE)
 }
 
-// Replace moves a file over another one. Who changes that one between the look at it and the step is replaced, too.
-func (u *UFS) Replace(ctx context.Context, from, to string, old ufs.Version) error {
-	there, err := u.Stat(ctx, to)
-	switch {
-	case err != nil:
-		return err
-	case there.Dir || old != "" && there.Version != old:
-		return &fs.PathError{Op: "rename", Path: u.path(to), Err: &ufs.Reason{Errno: syscall.ESTALE, Text: "the file changed"}}
-	}
-	return u.rename(ctx, from, to, 0)
-}
-
 func (u *UFS) rename(ctx context.Context, from, to string, flags uint) error {
 	const op = "rename"
 	from, err := u.cleanTarget(op, from)
@@ -129,26 +117,6 @@ func renameUnsynced(root *tree, from, to string, flags uint) error {
 		err = renameSlowly(root, from, to, err)
 	}
 	return err
-}
-
-// Move is Rename for a file, whose version has the time of the last change of its attributes in it: a rename is one.
-func (u *UFS) Move(ctx context.Context, from, to string, v ufs.Version) (ufs.Info, error) {
-	const op = "rename"
-	before, err := u.Stat(ctx, from)
-	switch {
-	case err == nil && before.Version != v:
-		return ufs.Info{}, &fs.PathError{Op: op, Path: u.path(from), Err: &ufs.Reason{Errno: syscall.ESTALE, Text: "the file changed"}}
-	case err == nil:
-		err = u.Rename(ctx, from, to)
-	}
-	if err != nil && ufs.Errno(err) != syscall.ENOENT {
-		return ufs.Info{}, err
-	}
-	after, otherwise := u.Moved(ctx, to, v)
-	if otherwise == nil || err == nil {
-		return after, otherwise
-	}
-	return ufs.Info{}, err
 }
 
 // renameSlowly is for file systems without RENAME_NOREPLACE, which say EINVAL to it

@@ -78,30 +78,6 @@ func (u *UFS) Rename(ctx context.Context, from, to string) error {
 	return u.move(ctx, op, from, to, info.Version, false)
 }
 
-// Replace moves a file over another one. Who changes that one between the look at it and the step is replaced, too.
-func (u *UFS) Replace(ctx context.Context, from, to string, old ufs.Version) error {
-	const op = "rename"
-	from, err := u.cleanTarget(op, from)
-	if err != nil {
-		return err
-	}
-	if to, err = u.cleanTarget(op, to); err != nil {
-		return err
-	}
-	info, err := u.Stat(ctx, from)
-	if err != nil {
-		return err
-	}
-	there, err := u.Stat(ctx, to)
-	switch {
-	case err != nil:
-		return err
-	case there.Dir || old != "" && there.Version != old:
-		return &fs.PathError{Op: op, Path: u.uri(to), Err: &ufs.Reason{Errno: syscall.ESTALE, Text: "the file changed"}}
-	}
-	return u.move(ctx, op, from, to, info.Version, true)
-}
-
 // move renames. If the answer got lost, a file of version v under its new name is the answer.
 func (u *UFS) move(ctx context.Context, op, from, to string, v ufs.Version, replace bool) error {
 	err := u.change(ctx, op, to, func(c *hdfs.Client) error { return store{u, c}.rename(from, to, replace) })

@@ -68,39 +68,6 @@ func (w *lossy) pass(to, from net.Conn, look func([]byte) bool) {
 	}
 }
 
-// The name node does what it is asked, and the answer never comes: the file is there once, whole, however often it is published.
-func TestLostAnswers(t *testing.T) {
-	c := start(t)
-	path, given := c.folder(t)
-	w := startLossy(t, "127.0.0.1:"+c.do(t, "port", "0"))
-	u := mount(t, "hdfs://"+w.address+path, given)
-	ctx, data := t.Context(), ufstest.Bytes(100_000)
-	must(t, u.Mkdir(ctx, "d", 0o755))
-	staged := ufs.Staged("d/f", 5)
-	waiting := write(t, u, staged, data)
-	w.lose.Store("rename2")
-	info, err := ufs.Publish(ctx, u, staged, "d/f", waiting.Version)
-	for range 3 { // as a new leader does, which does not know how far the last one came
-		if err == nil {
-			break
-		}
-		if !ufs.Retryable(err) {
-			t.Fatalf("not to be tried again: %v", err)
-		}
-		info, err = ufs.Publish(ctx, u, staged, "d/f", waiting.Version)
-	}
-	must(t, err)
-	if w.lost.Load() != 1 {
-		t.Errorf("%d answers were lost", w.lost.Load())
-	}
-	if got, err := ufstest.Read(ctx, u, "d/f", info.Version, 0, info.Size); err != nil || !bytes.Equal(got, data) {
-		t.Errorf("%d bytes, %v", len(got), err)
-	}
-	if all, err := ufstest.Collect(ctx, u, "d"); err != nil || len(all) != 1 {
-		t.Errorf("%v, %v", all, err)
-	}
-}
-
 // A Changer finds its own work when it tries again.
 func TestLostAnswersOfChanges(t *testing.T) {
 	c := start(t)

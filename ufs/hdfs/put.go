@@ -338,19 +338,3 @@ func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, handle string) error {
 		return s.remove(up.hidden)
 	})
 }
-
-// Adopt implements [ufs.Changer].
-func (u *UFS) Adopt(ctx context.Context, staged string) (handle, receipt string, size int64, err error) {
-	err = u.repeat(ctx, "adopt", staged, func(s store, name string) error {
-		found, err := s.find(name)
-		if err != nil {
-			return err
-		}
-		if found == nil || found.Dir || !ufs.IsStaged(ufs.Base(name)) {
-			return refusal(syscall.ENOENT)
-		}
-		handle, receipt, size = uploadOf(name, *found).handle(), string(found.Version), found.Size
-		return nil
-	})
-	return handle, receipt, size, err
-}

@@ -59,31 +59,6 @@ func (b Bucket) ListAll(ctx context.Context, name string) iter.Seq2[ufs.Info, er
 	}
 }
 
-// CopyTree implements [ufs.Trees]. next is called for each object.
-func (b Bucket) CopyTree(ctx context.Context, from, to string, next func(int) error) (newest time.Time, err error) {
-	names, err := b.below(ctx, "rename", from)
-	if err != nil {
-		return newest, err
-	}
-	for i, key := range names {
-		if err := next(i); err != nil {
-			return newest, err
-		}
-		if ufs.IsStaged(ufs.Base(key)) {
-			continue
-		}
-		b.mu.Lock()
-		if n, there := b.mu.nodes[key]; there {
-			b.mu.nodes[to+strings.TrimPrefix(key, from)] = n
-			if at := describe(key, n).ModTime; at.After(newest) {
-				newest = at
-			}
-		}
-		b.mu.Unlock()
-	}
-	return newest, next(len(names))
-}
-
 // RemoveTree implements [ufs.Trees]. next is called for each object.
 func (b Bucket) RemoveTree(ctx context.Context, name string, newest time.Time, _ bool, next func(int) error) error {
 	names, err := b.below(ctx, "remove", name)

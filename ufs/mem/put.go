@@ -177,17 +177,3 @@ func (u *UFS) cancelLocked(token, handle string) {
 		}
 	}
 }
-
-// Adopt implements [ufs.Changer].
-func (u *UFS) Adopt(ctx context.Context, staged string) (handle, receipt string, size int64, err error) {
-	if staged, err = u.enter(ctx, "adopt", staged); err != nil {
-		return "", "", 0, err
-	}
-	defer u.mu.Unlock()
-	n, there := u.mu.nodes[staged]
-	if !there || n.dir || !ufs.IsStaged(ufs.Base(staged)) {
-		return "", "", 0, failed("adopt", staged, syscall.ENOENT)
-	}
-	u.mu.uploads[staged] = &upload{staged: staged, data: n.data, filled: true}
-	return staged, staged, int64(len(n.data)), nil
-}

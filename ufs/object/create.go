@@ -2,7 +2,6 @@ package object
 
 import (
 	"context"
-	"crypto/rand"
 	"io/fs"
 	"syscall"
 
@@ -35,19 +34,6 @@ func (u *UFS) replaced(ctx context.Context, op, name string, v ufs.Version) (*st
 		err = nil
 	}
 	return nil, err
-}
-
-// PutNew makes a small object. See [ufs.Putter].
-func (u *UFS) PutNew(ctx context.Context, name string, content []byte) (ufs.Info, error) {
-	const op = "create"
-	name, err := u.enterNew(ctx, op, name)
-	if err == nil {
-		err = u.wantFree(ctx, op, name) // a condition knows nothing of directories, and some stores ignore it
-	}
-	if err != nil {
-		return ufs.Info{}, err
-	}
-	return u.PutFile(ctx, ufs.Draft{Name: name, Token: rand.Text()}, content)
 }
 
 // wantParent is nil if the directory that name is in exists.

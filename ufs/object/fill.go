@@ -20,10 +20,6 @@ type handle struct {
 	// Begun is the store's time at the start, if the object has attributes. Some stores make that the object's time.
 	Begun int64 `json:"begun,omitempty"`
 	partPlan
-
-	// Of what a worker of journal format 7 has left:
-	Staged  string      `json:"staged,omitempty"`  // the name of its note or, without Upload, of the object itself
-	Version ufs.Version `json:"version,omitempty"` // of that object
 }
 
 func encode(v any) string {
@@ -150,10 +146,6 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 	}
 	var info ufs.Info
 	switch {
-	case h.Upload == "":
-		if info, err = u.MoveFile(ctx, ufs.Object{Name: h.Staged, Version: h.Version}, ufs.Object{Name: name, Version: d.Over}); ufs.Errno(err) == syscall.ESTALE {
-			err = u.failed(op, h.Staged, syscall.ENOENT, "something else waits there")
-		}
 	case h.Name != name || h.Upload != n.Upload:
 		info, err = u.Landed(ctx, d, receipt)
 	default:
@@ -169,9 +161,6 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 	}
 	if err != nil {
 		return ufs.Info{}, err
-	}
-	if h.Staged != "" {
-		_ = u.remove(ctx, op, h.Staged) // writing needs no right to delete
 	}
 	return info, nil
 }
@@ -281,40 +270,49 @@ func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, upload string) error {
 	const op = "cancel"
 	name, err := u.enterTarget(ctx, op, d.Name)
 	var h handle
-	if err != nil || upload == "" || u.decode(op, name, upload, &h) != nil {
+	if err != nil || upload == "" || u.decode(op, name, upload, &h) != nil || h.Upload == "" {
 		return err
 	}
-	if h.Upload != "" {
-		err = u.forget(ctx, h.Name, h.Upload)
-	}
-	if err == nil && h.Staged != "" {
-		err = u.remove(ctx, op, h.Staged)
-	}
-	return err
+	return u.forget(ctx, h.Name, h.Upload)
 }
 
-// Adopt implements [ufs.Changer].
-func (u *UFS) Adopt(ctx context.Context, staged string) (upload, receipt string, size int64, err error) {
-	const op = "adopt"
-	if staged, err = u.enterTarget(ctx, op, staged); err != nil {
-		return "", "", 0, err
+// note is the receipt of a filled upload: what its completion needs.
+type note struct {
+	Name   string   `json:"name"` // that the upload will get
+	Upload string   `json:"upload"`
+	Token  string   `json:"token"`
+	Length int64    `json:"length"`
+	Parts  []string `json:"parts"`          // ETags
+	Sums   []string `json:"sums,omitempty"` // CRC32C of the parts, if the store checked them by that
+	// Numbers are those of the parts, if the writer has chosen them.
+	Numbers []int `json:"numbers,omitempty"`
+
+	Uneven bool `json:"uneven,omitempty"` // the parts would not do for a store that wants equal ones
+}
+
+// note describes an upload whose parts are all up.
+func (w *upload) note() note {
+	n := note{Name: w.name, Upload: w.id, Token: w.token, Length: w.size, Uneven: w.sizes.uneven}
+	for _, part := range w.mu.parts {
+		n.Parts = append(n.Parts, part.ETag)
+		if w.crc {
+			n.Sums = append(n.Sums, part.CRC32C)
+		}
 	}
-	if !ufs.IsStaged(ufs.Base(staged)) {
-		return "", "", 0, u.failed(op, staged, syscall.ENOENT, "")
+	return n
+}
+
+// parts are the parts as the request that completes the upload names them.
+func (n note) parts() []store.Part {
+	parts := make([]store.Part, len(n.Parts))
+	for i, etag := range n.Parts {
+		parts[i] = store.Part{Number: i + 1, ETag: etag}
+		if i < len(n.Numbers) {
+			parts[i].Number = n.Numbers[i]
+		}
+		if i < len(n.Sums) {
+			parts[i].CRC32C = n.Sums[i]
+		}
 	}
-	o, err := u.head(ctx, op, staged)
-	if err != nil {
-		return "", "", 0, err
-	}
-	if o.Metadata[lengthKey] == "" {
-		return encode(handle{Staged: staged, Version: u.pinOf(o).version()}), encode(note{Token: o.Metadata[tokenKey], Length: o.Size}), o.Size, nil
-	}
-	n, err := u.readNote(ctx, op, staged)
-	if err == nil && n == nil {
-		err = u.failed(op, staged, syscall.ENOENT, "something else waits there")
-	}
-	if err != nil {
-		return "", "", 0, err
-	}
-	return encode(handle{Name: n.Name, Upload: n.Upload, Staged: staged}), encode(n), n.Length, nil
+	return parts
 }

@@ -17,7 +17,7 @@ func (u *UFS) Remove(ctx context.Context, name string) error {
 		return err
 	}
 	if ufs.IsStaged(ufs.Base(name)) {
-		return u.Discard(ctx, name)
+		return u.discard(ctx, op, name)
 	}
 	info, ok, err := u.find(ctx, op, name)
 	switch {
@@ -81,4 +81,77 @@ func (u *UFS) remove(ctx context.Context, op, name string) error {
 	})
 	u.noteRemoval(u.key(name), err)
 	return err
+}
+
+// removeMarkers removes the markers in a directory below which nothing else is left and, if staged, what waits for a name. It
+// says how many objects stay.
+func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals, staged bool) (kept int, err error) {
+	type marker struct{ key, folder string } // a mark stays and goes with the directory that it is in
+	var open []marker                        // each within the one before
+	stays := ""                              // the last key that does
+	leave := func(key string) (err error) {
+		for last := len(open) - 1; err == nil && last >= 0 && !strings.HasPrefix(key, open[last].folder); last-- {
+			err = r.add(open[last].key)
+			open = open[:last]
+		}
+		return err
+	}
+	for o, err := range u.confirmedKeys(ctx, op, name, u.folder(name), true) {
+		if err == nil {
+			err = leave(o.Key)
+		}
+		switch _, marks := folderOf(o); {
+		case err != nil:
+			return kept, err
+		case marks: // what stays in its directory keeps that
+			err = r.add(o.Key)
+		case isMark(o.Key):
+			if folder, _, _ := markOf(o.Key); !strings.HasPrefix(stays, folder) {
+				open = append(open, marker{o.Key, folder})
+			}
+		case strings.HasSuffix(o.Key, "/") && (staged || o.Size == 0):
+			open = append(open, marker{o.Key, o.Key})
+		case staged && ufs.IsStaged(ufs.Base(o.Key)):
+			err = r.add(o.Key)
+		default:
+			open, kept, stays = open[:0], kept+1, o.Key
+		}
+		if err != nil {
+			return kept, err
+		}
+	}
+	if err := leave("\x00"); err != nil {
+		return kept, err
+	}
+	return kept, r.flush()
+}
+
+// removals removes keys by the thousand.
+type removals struct {
+	u    *UFS
+	ctx  context.Context
+	op   string
+	dir  string // that the keys are in
+	next func(done int) error
+
+	gone []store.Object
+	done int
+}
+
+func (r *removals) add(key string) error {
+	r.gone = append(r.gone, store.Object{Key: key})
+	if len(r.gone) < mostKeys {
+		return nil
+	}
+	return r.flush()
+}
+
+func (r *removals) flush() error {
+	r.u.noteVacated(r.dir, r.gone...)
+	if err := r.u.removeKeys(r.ctx, r.op, r.gone); err != nil {
+		return err
+	}
+	r.done += len(r.gone)
+	r.gone = r.gone[:0]
+	return r.next(r.done)
 }

@@ -21,10 +21,6 @@ func (u *UFS) Rename(ctx context.Context, from, to string) error {
 	if to, err = u.enterTarget(ctx, op, to); err != nil {
 		return err
 	}
-	if ufs.IsStaged(ufs.Base(from)) {
-		_, err := u.Publish(ctx, from, to, "")
-		return err
-	}
 	info, ok, err := u.find(ctx, op, from)
 	switch {
 	case err != nil:
@@ -69,41 +65,6 @@ func (u *UFS) renameObject(ctx context.Context, from, to string, v ufs.Version) 
 // removeKeys removes up to mostKeys keys in one request.
 func (u *UFS) removeKeys(ctx context.Context, op string, keys []store.Object) error {
 	return cmp.Or(u.removeBatch(ctx, op, keys)...)
-}
-
-// Move is Rename for an object, which may have another ETag afterwards.
-func (u *UFS) Move(ctx context.Context, from, to string, v ufs.Version) (ufs.Info, error) {
-	const op = "rename"
-	from, err := u.enterTarget(ctx, op, from)
-	if err != nil {
-		return ufs.Info{}, err
-	}
-	if to, err = u.enterTarget(ctx, op, to); err != nil {
-		return ufs.Info{}, err
-	}
-	if ufs.IsStaged(ufs.Base(from)) {
-		return u.Publish(ctx, from, to, v)
-	}
-	info, ok, err := u.find(ctx, op, from)
-	if err == nil && !ok {
-		if done, err := u.Moved(ctx, to, v); err == nil {
-			return done, nil
-		}
-		err = u.failed(op, from, syscall.ENOENT, "")
-	}
-	if err == nil && info.Version != v {
-		err = u.failed(op, from, syscall.ESTALE, "the object changed")
-	}
-	if err == nil {
-		err = u.wantPlace(ctx, op, to)
-	}
-	if err == nil {
-		err = u.renameObject(ctx, from, to, v)
-	}
-	if err != nil {
-		return ufs.Info{}, err
-	}
-	return u.Moved(ctx, to, v)
 }
 
 // Moved describes what an object of version v is at its new name.

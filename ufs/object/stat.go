@@ -23,7 +23,8 @@ func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 		return ufs.Info{Dir: err == nil}, err
 	}
 	if ufs.IsStaged(ufs.Base(name)) {
-		return u.statStaged(ctx, op, name)
+		o, err := u.head(ctx, op, name) // no listing shows it
+		return u.info(name, o), err
 	}
 	found, ok, err := u.findWithMarks(ctx, op, name)
 	if err == nil && !ok {

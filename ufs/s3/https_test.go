@@ -145,7 +145,7 @@ func useAll(t *testing.T, u *object.UFS) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if info, err = u.Move(ctx, name, name+" moved", info.Version); err != nil {
+		if info, err = u.MoveFile(ctx, ufs.Object{Name: name, Version: info.Version}, ufs.Object{Name: name + " moved"}); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := ufstest.Read(ctx, u, name+" moved", info.Version, 10, info.Size-10); err != nil || !bytes.Equal(got, data[10:]) {

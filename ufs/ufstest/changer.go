@@ -37,7 +37,7 @@ type changerTest struct {
 func changerTests() []changerTest {
 	return []changerTest{
 		{"PutFile", scene.putFile}, {"PutConflict", scene.putConflict}, {"Upload", scene.upload}, {"UploadConflict", scene.uploadConflict},
-		{"CancelUpload", scene.cancelUpload}, {"UploadFollows", scene.uploadFollows}, {"Adopt", scene.adopt}, {"PutDir", scene.putDir},
+		{"CancelUpload", scene.cancelUpload}, {"UploadFollows", scene.uploadFollows}, {"PutDir", scene.putDir},
 		{"MoveFile", scene.moveFile}, {"MoveConflict", scene.moveConflict}, {"MoveDir", scene.moveDir}, {"MoveDirConflict", scene.moveDirConflict},
 		{"RemoveMoved", scene.removeMoved}, {"RemoveFiles", scene.removeFiles}, {"RemoveDirs", scene.removeDirs},
 		{"Splice", scene.splice}, {"SpliceMoved", scene.spliceMoved}, {"SpliceStale", scene.spliceStale}, {"SpliceWhileChanged", scene.spliceWhileChanged},
@@ -319,33 +319,6 @@ func (s scene) uploadFollows() {
 	WantErrno(s.t, err, syscall.ENOENT)
 	must(s.t, s.c.Cancel(s.ctx, d, upload))
 	s.wantGone("d/f", "e/f")
-}
-
-func (s scene) adopt() {
-	over := s.put("d/f", "", "old").Version
-	staged := ufs.Staged("d/f", 7)
-	for i, text := range []string{"short", string(Bytes(5<<20 + 3)), "canceled"} {
-		w, err := ufs.Stage(s.ctx, s.f.UFS, staged, "d/f", 0o644)
-		must(s.t, err)
-		_, err = w.Write([]byte(text))
-		must(s.t, err)
-		_, err = w.Commit(s.ctx)
-		must(s.t, err)
-		upload, receipt, size, err := s.c.Adopt(s.ctx, staged)
-		if err != nil || size != int64(len(text)) {
-			s.t.Fatalf("%d bytes, %v", size, err)
-		}
-		if d := Draft("d/f", over); i == 2 {
-			must(s.t, s.c.Cancel(s.ctx, d, upload))
-		} else {
-			over = s.complete(d, upload, receipt).Version
-			s.twice(d.Name, func() (ufs.Info, error) { return s.c.Landed(s.ctx, d, receipt) })
-			s.want("d/f", text)
-		}
-		_, _, _, err = s.c.Adopt(s.ctx, staged)
-		WantErrno(s.t, err, syscall.ENOENT)
-	}
-	s.wantClean("d", "d/f")
 }
 
 func (s scene) putDir() {

@@ -19,7 +19,7 @@ import (
 //	MoveFile, MoveDir           rename, by the old name
 //	RemoveFiles, RemoveDirs     remove, for each name
 //	RemoveMoved                 remove, by the old name
-//	Landed, Moved, Adopt        stat
+//	Landed, Moved               stat
 //	Fill, Cancel, SetAttributes fill, cancel, setattr
 //
 // They answer EROFS if the inner UFS is no Changer. A FaultyUFS has no links.
@@ -157,15 +157,6 @@ func (f *FaultyUFS) Cancel(ctx context.Context, d ufs.Draft, upload string) erro
 		return err
 	}
 	return c.Cancel(ctx, d, upload)
-}
-
-// Adopt implements [ufs.Changer].
-func (f *FaultyUFS) Adopt(ctx context.Context, staged string) (upload, receipt string, size int64, err error) {
-	c, err := f.changer(staged, "stat")
-	if err != nil {
-		return "", "", 0, err
-	}
-	return c.Adopt(ctx, staged)
 }
 
 // PutDir implements [ufs.Changer].

@@ -961,34 +961,36 @@ func (x *SnapshotChunk) GetLast() bool {
 }
 
 type WorkerReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	WorkerId      int64                  `protobuf:"varint,1,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
-	Host          string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
-	RpcPort       int32                  `protobuf:"varint,3,opt,name=rpc_port,json=rpcPort,proto3" json:"rpc_port,omitempty"`
-	StartTimeMs   int64                  `protobuf:"varint,4,opt,name=start_time_ms,json=startTimeMs,proto3" json:"start_time_ms,omitempty"`
-	Tiers         []*TierUsage           `protobuf:"bytes,5,rep,name=tiers,proto3" json:"tiers,omitempty"`
-	Reset_        bool                   `protobuf:"varint,6,opt,name=reset,proto3" json:"reset,omitempty"` // the master forgets what it knew of this worker before it reads changes
-	Changes       []*BlockChange         `protobuf:"bytes,7,rep,name=changes,proto3" json:"changes,omitempty"`
-	Counters      *Counters              `protobuf:"bytes,8,opt,name=counters,proto3" json:"counters,omitempty"`                               // since the worker started
-	Obeyed        uint64                 `protobuf:"varint,9,opt,name=obeyed,proto3" json:"obeyed,omitempty"`                                  // the last order of this stream that was carried out; changes tell what came of it
-	Ticket        uint64                 `protobuf:"varint,10,opt,name=ticket,proto3" json:"ticket,omitempty"`                                 // of the last message of a report: the master says when it has taken it in
-	ClusterId     string                 `protobuf:"bytes,11,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`           // that the file ids are of; a master of another one takes nothing in
-	Socket        string                 `protobuf:"bytes,12,opt,name=socket,proto3" json:"socket,omitempty"`                                  // path on the worker's host where it hands descriptors out; empty: it does not
-	Writing       []int64                `protobuf:"varint,13,rep,packed,name=writing,proto3" json:"writing,omitempty"`                        // file ids that clients write on this worker just now
-	Loads         bool                   `protobuf:"varint,14,opt,name=loads,proto3" json:"loads,omitempty"`                                   // it obeys orders to load
-	Copies        bool                   `protobuf:"varint,15,opt,name=copies,proto3" json:"copies,omitempty"`                                 // and to copy
-	Node          string                 `protobuf:"bytes,16,opt,name=node,proto3" json:"node,omitempty"`                                      // the host that it is on: the same for all processes there; empty: not known
-	Departure     *Departure             `protobuf:"bytes,17,opt,name=departure,proto3" json:"departure,omitempty"`                            // it leaves the cluster; unset: it stays
-	ReadsContent  bool                   `protobuf:"varint,18,opt,name=reads_content,json=readsContent,proto3" json:"reads_content,omitempty"` // it knows FileSource.content
-	Uploads       bool                   `protobuf:"varint,19,opt,name=uploads,proto3" json:"uploads,omitempty"`                               // it obeys WorkerOrders.uploads
-	Epoch         uint64                 `protobuf:"varint,20,opt,name=epoch,proto3" json:"epoch,omitempty"`                                   // the highest Recovery.epoch that it knows of the cluster; a master of a lower one is fenced
-	Takes         bool                   `protobuf:"varint,30,opt,name=takes,proto3" json:"takes,omitempty"`                                   // it obeys WorkerOrders.take
-	Assembles     bool                   `protobuf:"varint,31,opt,name=assembles,proto3" json:"assembles,omitempty"`                           // it knows FileSource.patched, and obeys WorkerOrders.retain
-	Retained      []*RetainedBlocks      `protobuf:"bytes,32,rep,name=retained,proto3" json:"retained,omitempty"`
-	FillsParts    bool                   `protobuf:"varint,90,opt,name=fills_parts,json=fillsParts,proto3" json:"fills_parts,omitempty"`     // it knows the handles of parts, and UploadOrder.parts
-	Health        *WorkerHealth          `protobuf:"bytes,91,opt,name=health,proto3" json:"health,omitempty"`                                // unset: the worker is too old to tell
-	Lists         []*BlockList           `protobuf:"bytes,100,rep,name=lists,proto3" json:"lists,omitempty"`                                 // more changes, before the others; only to a master that has said reads_lists
-	SendsRanges   bool                   `protobuf:"varint,110,opt,name=sends_ranges,json=sendsRanges,proto3" json:"sends_ranges,omitempty"` // it knows UploadOrder.put and UploadOrder.ranges
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	WorkerId    int64                  `protobuf:"varint,1,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
+	Host        string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	RpcPort     int32                  `protobuf:"varint,3,opt,name=rpc_port,json=rpcPort,proto3" json:"rpc_port,omitempty"`
+	StartTimeMs int64                  `protobuf:"varint,4,opt,name=start_time_ms,json=startTimeMs,proto3" json:"start_time_ms,omitempty"`
+	Tiers       []*TierUsage           `protobuf:"bytes,5,rep,name=tiers,proto3" json:"tiers,omitempty"`
+	Reset_      bool                   `protobuf:"varint,6,opt,name=reset,proto3" json:"reset,omitempty"` // the master forgets what it knew of this worker before it reads changes
+	Changes     []*BlockChange         `protobuf:"bytes,7,rep,name=changes,proto3" json:"changes,omitempty"`
+	Counters    *Counters              `protobuf:"bytes,8,opt,name=counters,proto3" json:"counters,omitempty"`                     // since the worker started
+	Obeyed      uint64                 `protobuf:"varint,9,opt,name=obeyed,proto3" json:"obeyed,omitempty"`                        // the last order of this stream that was carried out; changes tell what came of it
+	Ticket      uint64                 `protobuf:"varint,10,opt,name=ticket,proto3" json:"ticket,omitempty"`                       // of the last message of a report: the master says when it has taken it in
+	ClusterId   string                 `protobuf:"bytes,11,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // that the file ids are of; a master of another one takes nothing in
+	Socket      string                 `protobuf:"bytes,12,opt,name=socket,proto3" json:"socket,omitempty"`                        // path on the worker's host where it hands descriptors out; empty: it does not
+	Writing     []int64                `protobuf:"varint,13,rep,packed,name=writing,proto3" json:"writing,omitempty"`              // file ids that clients write on this worker just now
+	Node        string                 `protobuf:"bytes,16,opt,name=node,proto3" json:"node,omitempty"`                            // the host that it is on: the same for all processes there; empty: not known
+	Departure   *Departure             `protobuf:"bytes,17,opt,name=departure,proto3" json:"departure,omitempty"`                  // it leaves the cluster; unset: it stays
+	Epoch       uint64                 `protobuf:"varint,20,opt,name=epoch,proto3" json:"epoch,omitempty"`                         // the highest Recovery.epoch that it knows of the cluster; a master of a lower one is fenced
+	Retained    []*RetainedBlocks      `protobuf:"bytes,32,rep,name=retained,proto3" json:"retained,omitempty"`
+	Health      *WorkerHealth          `protobuf:"bytes,91,opt,name=health,proto3" json:"health,omitempty"`
+	Lists       []*BlockList           `protobuf:"bytes,100,rep,name=lists,proto3" json:"lists,omitempty"`        // more changes, before the others
+	Protocol    uint32                 `protobuf:"varint,111,opt,name=protocol,proto3" json:"protocol,omitempty"` // wire.Protocol; 0: release 0.7 or before
+	// Always true, for masters of release 0.7.
+	Loads         bool `protobuf:"varint,14,opt,name=loads,proto3" json:"loads,omitempty"`
+	Copies        bool `protobuf:"varint,15,opt,name=copies,proto3" json:"copies,omitempty"`
+	ReadsContent  bool `protobuf:"varint,18,opt,name=reads_content,json=readsContent,proto3" json:"reads_content,omitempty"`
+	Uploads       bool `protobuf:"varint,19,opt,name=uploads,proto3" json:"uploads,omitempty"`
+	Takes         bool `protobuf:"varint,30,opt,name=takes,proto3" json:"takes,omitempty"`
+	Assembles     bool `protobuf:"varint,31,opt,name=assembles,proto3" json:"assembles,omitempty"`
+	FillsParts    bool `protobuf:"varint,90,opt,name=fills_parts,json=fillsParts,proto3" json:"fills_parts,omitempty"`
+	SendsRanges   bool `protobuf:"varint,110,opt,name=sends_ranges,json=sendsRanges,proto3" json:"sends_ranges,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1114,20 +1116,6 @@ func (x *WorkerReport) GetWriting() []int64 {
 	return nil
 }
 
-func (x *WorkerReport) GetLoads() bool {
-	if x != nil {
-		return x.Loads
-	}
-	return false
-}
-
-func (x *WorkerReport) GetCopies() bool {
-	if x != nil {
-		return x.Copies
-	}
-	return false
-}
-
 func (x *WorkerReport) GetNode() string {
 	if x != nil {
 		return x.Node
@@ -1140,6 +1128,55 @@ func (x *WorkerReport) GetDeparture() *Departure {
 		return x.Departure
 	}
 	return nil
+}
+
+func (x *WorkerReport) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *WorkerReport) GetRetained() []*RetainedBlocks {
+	if x != nil {
+		return x.Retained
+	}
+	return nil
+}
+
+func (x *WorkerReport) GetHealth() *WorkerHealth {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
+func (x *WorkerReport) GetLists() []*BlockList {
+	if x != nil {
+		return x.Lists
+	}
+	return nil
+}
+
+func (x *WorkerReport) GetProtocol() uint32 {
+	if x != nil {
+		return x.Protocol
+	}
+	return 0
+}
+
+func (x *WorkerReport) GetLoads() bool {
+	if x != nil {
+		return x.Loads
+	}
+	return false
+}
+
+func (x *WorkerReport) GetCopies() bool {
+	if x != nil {
+		return x.Copies
+	}
+	return false
 }
 
 func (x *WorkerReport) GetReadsContent() bool {
@@ -1156,13 +1193,6 @@ func (x *WorkerReport) GetUploads() bool {
 	return false
 }
 
-func (x *WorkerReport) GetEpoch() uint64 {
-	if x != nil {
-		return x.Epoch
-	}
-	return 0
-}
-
 func (x *WorkerReport) GetTakes() bool {
 	if x != nil {
 		return x.Takes
@@ -1177,32 +1207,11 @@ func (x *WorkerReport) GetAssembles() bool {
 	return false
 }
 
-func (x *WorkerReport) GetRetained() []*RetainedBlocks {
-	if x != nil {
-		return x.Retained
-	}
-	return nil
-}
-
 func (x *WorkerReport) GetFillsParts() bool {
 	if x != nil {
 		return x.FillsParts
 	}
 	return false
-}
-
-func (x *WorkerReport) GetHealth() *WorkerHealth {
-	if x != nil {
-		return x.Health
-	}
-	return nil
-}
-
-func (x *WorkerReport) GetLists() []*BlockList {
-	if x != nil {
-		return x.Lists
-	}
-	return nil
 }
 
 func (x *WorkerReport) GetSendsRanges() bool {
@@ -1280,7 +1289,7 @@ type WorkerHealth struct {
 	Sources          []*WorkerHealth_Source `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"` // that it cannot read
 	Unfit            bool                   `protobuf:"varint,3,opt,name=unfit,proto3" json:"unfit,omitempty"`    // no folder of its tiers is in service: other workers are to be preferred
 	ReportIntervalMs int64                  `protobuf:"varint,4,opt,name=report_interval_ms,json=reportIntervalMs,proto3" json:"report_interval_ms,omitempty"`
-	ProbeRound       *int64                 `protobuf:"varint,5,opt,name=probe_round,json=probeRound,proto3,oneof" json:"probe_round,omitempty"` // of the last ProbeOrder that has ended; not set: the worker is too old for them
+	ProbeRound       *int64                 `protobuf:"varint,5,opt,name=probe_round,json=probeRound,proto3,oneof" json:"probe_round,omitempty"` // of the last ProbeOrder that has ended
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1426,9 +1435,9 @@ type TierUsage struct {
 	Used          int64                  `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`           // bytes
 	Failed        []string               `protobuf:"bytes,4,rep,name=failed,proto3" json:"failed,omitempty"`        // directories out of service
 	Evictable     int64                  `protobuf:"varint,5,opt,name=evictable,proto3" json:"evictable,omitempty"` // bytes of used that give way to new data
-	High          float64                `protobuf:"fixed64,6,opt,name=high,proto3" json:"high,omitempty"`          // watermarks, as shares of the quota; 0: the worker is too old to tell
+	High          float64                `protobuf:"fixed64,6,opt,name=high,proto3" json:"high,omitempty"`          // watermarks, as shares of the quota
 	Low           float64                `protobuf:"fixed64,7,opt,name=low,proto3" json:"low,omitempty"`
-	Room          *int64                 `protobuf:"varint,80,opt,name=room,proto3,oneof" json:"room,omitempty"` // bytes that new data can take, by evicting if need be; not set: the worker is too old to tell
+	Room          *int64                 `protobuf:"varint,80,opt,name=room,proto3,oneof" json:"room,omitempty"` // bytes that new data can take, by evicting if need be
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2142,7 +2151,6 @@ type WorkerOrders struct {
 	Told          uint64                 `protobuf:"varint,4,opt,name=told,proto3" json:"told,omitempty"`                                             // the highest ticket whose report was taken in
 	FreeBlocks    []int64                `protobuf:"varint,5,rep,packed,name=free_blocks,json=freeBlocks,proto3" json:"free_blocks,omitempty"`        // drop these blocks
 	LetGo         []int64                `protobuf:"varint,6,rep,packed,name=let_go,json=letGo,proto3" json:"let_go,omitempty"`                       // blocks of these file ids may be evicted: they are in the under file system
-	Persist       []int64                `protobuf:"varint,7,rep,packed,name=persist,proto3" json:"persist,omitempty"`                                // bring these files into the under file system, and tell what came of it
 	Load          *LoadOrder             `protobuf:"bytes,8,opt,name=load,proto3" json:"load,omitempty"`                                              // cache these pieces of files, and tell what came of it
 	Pin           []int64                `protobuf:"varint,20,rep,packed,name=pin,proto3" json:"pin,omitempty"`                                       // do not evict blocks of these file ids that are cached now
 	Unpin         []int64                `protobuf:"varint,21,rep,packed,name=unpin,proto3" json:"unpin,omitempty"`                                   // they may be evicted again
@@ -2157,7 +2165,6 @@ type WorkerOrders struct {
 	Keys          []*CapabilityKey       `protobuf:"bytes,33,rep,name=keys,proto3" json:"keys,omitempty"`                                           // with which this master signs capabilities, now and next
 	Permissions   bool                   `protobuf:"varint,34,opt,name=permissions,proto3" json:"permissions,omitempty"`                            // this master enforces permissions; only with keys
 	Shares        *CacheShares           `protobuf:"bytes,80,opt,name=shares,proto3" json:"shares,omitempty"`                                       // replace those that the worker knows; not set: they stay
-	ReadsLists    bool                   `protobuf:"varint,100,opt,name=reads_lists,json=readsLists,proto3" json:"reads_lists,omitempty"`           // this master knows WorkerReport.lists
 	EvictBlocks   []int64                `protobuf:"varint,101,rep,packed,name=evict_blocks,json=evictBlocks,proto3" json:"evict_blocks,omitempty"` // drop the fetched bytes of these blocks, unless they are pinned or in use
 	Probe         *ProbeOrder            `protobuf:"bytes,102,opt,name=probe,proto3" json:"probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2232,13 +2239,6 @@ func (x *WorkerOrders) GetFreeBlocks() []int64 {
 func (x *WorkerOrders) GetLetGo() []int64 {
 	if x != nil {
 		return x.LetGo
-	}
-	return nil
-}
-
-func (x *WorkerOrders) GetPersist() []int64 {
-	if x != nil {
-		return x.Persist
 	}
 	return nil
 }
@@ -2339,13 +2339,6 @@ func (x *WorkerOrders) GetShares() *CacheShares {
 		return x.Shares
 	}
 	return nil
-}
-
-func (x *WorkerOrders) GetReadsLists() bool {
-	if x != nil {
-		return x.ReadsLists
-	}
-	return false
 }
 
 func (x *WorkerOrders) GetEvictBlocks() []int64 {
@@ -2840,8 +2833,7 @@ type LoadPiece struct {
 	Source        *FileSource            `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"` // of the file, without what is in mounts
 	Offset        int64                  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	Length        int64                  `protobuf:"varint,3,opt,name=length,proto3" json:"length,omitempty"`
-	Copy          *CopyTarget            `protobuf:"bytes,4,opt,name=copy,proto3" json:"copy,omitempty"`        // the file's bytes are to be written there; nothing: they are to be cached
-	Persist       bool                   `protobuf:"varint,5,opt,name=persist,proto3" json:"persist,omitempty"` // they are to be written to the file's own under file system
+	Copy          *CopyTarget            `protobuf:"bytes,4,opt,name=copy,proto3" json:"copy,omitempty"` // the file's bytes are to be written there; nothing: they are to be cached
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2902,13 +2894,6 @@ func (x *LoadPiece) GetCopy() *CopyTarget {
 		return x.Copy
 	}
 	return nil
-}
-
-func (x *LoadPiece) GetPersist() bool {
-	if x != nil {
-		return x.Persist
-	}
-	return false
 }
 
 // CopyTarget is a file that was created for a copy. The master completes it when the worker has told that it is written.
@@ -3085,8 +3070,6 @@ type LoadedPiece struct {
 	Index         int32                  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`                                      // in the order
 	Failure       string                 `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`                                   // empty: the piece is cached, or written
 	Errno         int32                  `protobuf:"varint,3,opt,name=errno,proto3" json:"errno,omitempty"`                                      // of the failure
-	Staged        string                 `protobuf:"bytes,4,opt,name=staged,proto3" json:"staged,omitempty"`                                     // what waits for its name in the under file system, if it was to be persisted
-	MountId       int64                  `protobuf:"varint,5,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"`                   // of that under file system
 	SourceFailure bool                   `protobuf:"varint,6,opt,name=source_failure,json=sourceFailure,proto3" json:"source_failure,omitempty"` // another worker may be able to read the source
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3139,20 +3122,6 @@ func (x *LoadedPiece) GetFailure() string {
 func (x *LoadedPiece) GetErrno() int32 {
 	if x != nil {
 		return x.Errno
-	}
-	return 0
-}
-
-func (x *LoadedPiece) GetStaged() string {
-	if x != nil {
-		return x.Staged
-	}
-	return ""
-}
-
-func (x *LoadedPiece) GetMountId() int64 {
-	if x != nil {
-		return x.MountId
 	}
 	return 0
 }
@@ -3506,7 +3475,7 @@ type DestinationRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	MountId       int64                  `protobuf:"varint,1,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"`
 	UfsPath       string                 `protobuf:"bytes,2,opt,name=ufs_path,json=ufsPath,proto3" json:"ufs_path,omitempty"` // of the file, as clients are told it
-	Upload        bool                   `protobuf:"varint,3,opt,name=upload,proto3" json:"upload,omitempty"`                 // begin an upload; without it the answer has a staged name, and changes nothing
+	Upload        bool                   `protobuf:"varint,3,opt,name=upload,proto3" json:"upload,omitempty"`                 // begin an upload; without it the call changes nothing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3563,20 +3532,16 @@ func (x *DestinationRequest) GetUpload() bool {
 }
 
 type PersistedRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	FileId int64                  `protobuf:"varint,1,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
-	Length int64                  `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"` // of what was written
-	// Its name below the mount's under file system, until the master gives it its own. Empty: the master is to write the content that it
-	// has; it answers EINVAL if it will not.
-	Staged        string   `protobuf:"bytes,3,opt,name=staged,proto3" json:"staged,omitempty"`
-	MountId       int64    `protobuf:"varint,4,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"`
-	Failure       string   `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`    // why it was not written; empty: it was
-	Errno         int32    `protobuf:"varint,6,opt,name=errno,proto3" json:"errno,omitempty"`       // of the failure
-	Ticket        uint64   `protobuf:"varint,7,opt,name=ticket,proto3" json:"ticket,omitempty"`     // of the UploadOrder; 0: there was none
-	Upload        string   `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`      // that was filled
-	Receipt       string   `protobuf:"bytes,9,opt,name=receipt,proto3" json:"receipt,omitempty"`    // for it
-	Content       []byte   `protobuf:"bytes,10,opt,name=content,proto3" json:"content,omitempty"`   // of a file that was ordered without an upload
-	Receipts      []string `protobuf:"bytes,11,rep,name=receipts,proto3" json:"receipts,omitempty"` // of UploadOrder.ranges; empty for one that was not sent
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FileId        int64                  `protobuf:"varint,1,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
+	Length        int64                  `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"`     // of what was written
+	Failure       string                 `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`    // why it was not written; empty: it was
+	Errno         int32                  `protobuf:"varint,6,opt,name=errno,proto3" json:"errno,omitempty"`       // of the failure
+	Ticket        uint64                 `protobuf:"varint,7,opt,name=ticket,proto3" json:"ticket,omitempty"`     // of the UploadOrder; 0: there was none
+	Upload        string                 `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`      // that was filled
+	Receipt       string                 `protobuf:"bytes,9,opt,name=receipt,proto3" json:"receipt,omitempty"`    // for it
+	Content       []byte                 `protobuf:"bytes,10,opt,name=content,proto3" json:"content,omitempty"`   // of a file that was ordered without an upload
+	Receipts      []string               `protobuf:"bytes,11,rep,name=receipts,proto3" json:"receipts,omitempty"` // of UploadOrder.ranges; empty for one that was not sent
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3621,20 +3586,6 @@ func (x *PersistedRequest) GetFileId() int64 {
 func (x *PersistedRequest) GetLength() int64 {
 	if x != nil {
 		return x.Length
-	}
-	return 0
-}
-
-func (x *PersistedRequest) GetStaged() string {
-	if x != nil {
-		return x.Staged
-	}
-	return ""
-}
-
-func (x *PersistedRequest) GetMountId() int64 {
-	if x != nil {
-		return x.MountId
 	}
 	return 0
 }
@@ -5467,7 +5418,7 @@ type StartLoadRequest struct {
 	OverCapacity   bool                   `protobuf:"varint,8,opt,name=over_capacity,json=overCapacity,proto3" json:"over_capacity,omitempty"`               // go on if there is more than the workers can hold
 	Atomic         bool                   `protobuf:"varint,9,opt,name=atomic,proto3" json:"atomic,omitempty"`                                               // the first failure ends the job
 	ExpiresMs      int64                  `protobuf:"varint,10,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`                       // the longest time that the job may take; 0: no limit
-	Selection      *LoadSelection         `protobuf:"bytes,11,opt,name=selection,proto3" json:"selection,omitempty"`                                         // then path is empty, which older masters refuse
+	Selection      *LoadSelection         `protobuf:"bytes,11,opt,name=selection,proto3" json:"selection,omitempty"`                                         // then path is empty
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -7283,7 +7234,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\fR\amessage\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x16\n" +
 	"\x06crc32c\x18\x04 \x01(\aR\x06crc32c\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\bR\x04last\"\xba\a\n" +
+	"\x04last\x18\x05 \x01(\bR\x04last\"\xd6\a\n" +
 	"\fWorkerReport\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\x03R\bworkerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x19\n" +
@@ -7299,21 +7250,22 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\v \x01(\tR\tclusterId\x12\x16\n" +
 	"\x06socket\x18\f \x01(\tR\x06socket\x12\x18\n" +
-	"\awriting\x18\r \x03(\x03R\awriting\x12\x14\n" +
-	"\x05loads\x18\x0e \x01(\bR\x05loads\x12\x16\n" +
-	"\x06copies\x18\x0f \x01(\bR\x06copies\x12\x12\n" +
+	"\awriting\x18\r \x03(\x03R\awriting\x12\x12\n" +
 	"\x04node\x18\x10 \x01(\tR\x04node\x12;\n" +
-	"\tdeparture\x18\x11 \x01(\v2\x1d.goosefs.cluster.v1.DepartureR\tdeparture\x12#\n" +
+	"\tdeparture\x18\x11 \x01(\v2\x1d.goosefs.cluster.v1.DepartureR\tdeparture\x12\x14\n" +
+	"\x05epoch\x18\x14 \x01(\x04R\x05epoch\x12>\n" +
+	"\bretained\x18  \x03(\v2\".goosefs.cluster.v1.RetainedBlocksR\bretained\x128\n" +
+	"\x06health\x18[ \x01(\v2 .goosefs.cluster.v1.WorkerHealthR\x06health\x123\n" +
+	"\x05lists\x18d \x03(\v2\x1d.goosefs.cluster.v1.BlockListR\x05lists\x12\x1a\n" +
+	"\bprotocol\x18o \x01(\rR\bprotocol\x12\x14\n" +
+	"\x05loads\x18\x0e \x01(\bR\x05loads\x12\x16\n" +
+	"\x06copies\x18\x0f \x01(\bR\x06copies\x12#\n" +
 	"\rreads_content\x18\x12 \x01(\bR\freadsContent\x12\x18\n" +
 	"\auploads\x18\x13 \x01(\bR\auploads\x12\x14\n" +
-	"\x05epoch\x18\x14 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05takes\x18\x1e \x01(\bR\x05takes\x12\x1c\n" +
-	"\tassembles\x18\x1f \x01(\bR\tassembles\x12>\n" +
-	"\bretained\x18  \x03(\v2\".goosefs.cluster.v1.RetainedBlocksR\bretained\x12\x1f\n" +
+	"\tassembles\x18\x1f \x01(\bR\tassembles\x12\x1f\n" +
 	"\vfills_parts\x18Z \x01(\bR\n" +
-	"fillsParts\x128\n" +
-	"\x06health\x18[ \x01(\v2 .goosefs.cluster.v1.WorkerHealthR\x06health\x123\n" +
-	"\x05lists\x18d \x03(\v2\x1d.goosefs.cluster.v1.BlockListR\x05lists\x12!\n" +
+	"fillsParts\x12!\n" +
 	"\fsends_ranges\x18n \x01(\bR\vsendsRanges\"K\n" +
 	"\tBlockList\x12\x12\n" +
 	"\x04tier\x18\x01 \x01(\x05R\x04tier\x12\x14\n" +
@@ -7406,7 +7358,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x11DirectoryRequests\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x1a\n" +
 	"\brequests\x18\x02 \x01(\x03R\brequests\x12\x1a\n" +
-	"\blistings\x18\x03 \x01(\x03R\blistings\"\xed\x06\n" +
+	"\blistings\x18\x03 \x01(\x03R\blistings\"\xbe\x06\n" +
 	"\fWorkerOrders\x12\x19\n" +
 	"\bsend_all\x18\x01 \x01(\bR\asendAll\x12\x1d\n" +
 	"\n" +
@@ -7415,8 +7367,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04told\x18\x04 \x01(\x04R\x04told\x12\x1f\n" +
 	"\vfree_blocks\x18\x05 \x03(\x03R\n" +
 	"freeBlocks\x12\x15\n" +
-	"\x06let_go\x18\x06 \x03(\x03R\x05letGo\x12\x18\n" +
-	"\apersist\x18\a \x03(\x03R\apersist\x121\n" +
+	"\x06let_go\x18\x06 \x03(\x03R\x05letGo\x121\n" +
 	"\x04load\x18\b \x01(\v2\x1d.goosefs.cluster.v1.LoadOrderR\x04load\x12\x10\n" +
 	"\x03pin\x18\x14 \x03(\x03R\x03pin\x12\x14\n" +
 	"\x05unpin\x18\x15 \x03(\x03R\x05unpin\x12#\n" +
@@ -7430,11 +7381,9 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x0espare_retained\x18  \x01(\bR\rspareRetained\x125\n" +
 	"\x04keys\x18! \x03(\v2!.goosefs.cluster.v1.CapabilityKeyR\x04keys\x12 \n" +
 	"\vpermissions\x18\" \x01(\bR\vpermissions\x127\n" +
-	"\x06shares\x18P \x01(\v2\x1f.goosefs.cluster.v1.CacheSharesR\x06shares\x12\x1f\n" +
-	"\vreads_lists\x18d \x01(\bR\n" +
-	"readsLists\x12!\n" +
+	"\x06shares\x18P \x01(\v2\x1f.goosefs.cluster.v1.CacheSharesR\x06shares\x12!\n" +
 	"\fevict_blocks\x18e \x03(\x03R\vevictBlocks\x124\n" +
-	"\x05probe\x18f \x01(\v2\x1e.goosefs.cluster.v1.ProbeOrderR\x05probe\"Z\n" +
+	"\x05probe\x18f \x01(\v2\x1e.goosefs.cluster.v1.ProbeOrderR\x05probeJ\x04\b\a\x10\bJ\x04\bd\x10e\"Z\n" +
 	"\n" +
 	"ProbeOrder\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x03R\x05round\x126\n" +
@@ -7470,13 +7419,12 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05batch\x18\x02 \x01(\x03R\x05batch\x126\n" +
 	"\x06mounts\x18\x03 \x03(\v2\x1e.goosefs.cluster.v1.FileSourceR\x06mounts\x125\n" +
 	"\x06pieces\x18\x04 \x03(\v2\x1d.goosefs.cluster.v1.LoadPieceR\x06pieces\x12\x12\n" +
-	"\x04held\x18P \x03(\x03R\x04held\"\xc1\x01\n" +
+	"\x04held\x18P \x03(\x03R\x04held\"\xad\x01\n" +
 	"\tLoadPiece\x126\n" +
 	"\x06source\x18\x01 \x01(\v2\x1e.goosefs.cluster.v1.FileSourceR\x06source\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
 	"\x06length\x18\x03 \x01(\x03R\x06length\x122\n" +
-	"\x04copy\x18\x04 \x01(\v2\x1e.goosefs.cluster.v1.CopyTargetR\x04copy\x12\x18\n" +
-	"\apersist\x18\x05 \x01(\bR\apersist\"\xed\x01\n" +
+	"\x04copy\x18\x04 \x01(\v2\x1e.goosefs.cluster.v1.CopyTargetR\x04copyJ\x04\b\x05\x10\x06\"\xed\x01\n" +
 	"\n" +
 	"CopyTarget\x12\x17\n" +
 	"\afile_id\x18\x01 \x01(\x03R\x06fileId\x12\x12\n" +
@@ -7493,14 +7441,12 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\rLoadedRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x03R\x03job\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x03R\x05batch\x127\n" +
-	"\x06pieces\x18\x03 \x03(\v2\x1f.goosefs.cluster.v1.LoadedPieceR\x06pieces\"\xad\x01\n" +
+	"\x06pieces\x18\x03 \x03(\v2\x1f.goosefs.cluster.v1.LoadedPieceR\x06pieces\"\x86\x01\n" +
 	"\vLoadedPiece\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x18\n" +
 	"\afailure\x18\x02 \x01(\tR\afailure\x12\x14\n" +
-	"\x05errno\x18\x03 \x01(\x05R\x05errno\x12\x16\n" +
-	"\x06staged\x18\x04 \x01(\tR\x06staged\x12\x19\n" +
-	"\bmount_id\x18\x05 \x01(\x03R\amountId\x12%\n" +
-	"\x0esource_failure\x18\x06 \x01(\bR\rsourceFailure\"!\n" +
+	"\x05errno\x18\x03 \x01(\x05R\x05errno\x12%\n" +
+	"\x0esource_failure\x18\x06 \x01(\bR\rsourceFailureJ\x04\b\x04\x10\x05J\x04\b\x05\x10\x06\"!\n" +
 	"\vLoadedReply\x12\x12\n" +
 	"\x04stop\x18\x01 \x01(\bR\x04stop\"(\n" +
 	"\rSourceRequest\x12\x17\n" +
@@ -7539,12 +7485,10 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x12DestinationRequest\x12\x19\n" +
 	"\bmount_id\x18\x01 \x01(\x03R\amountId\x12\x19\n" +
 	"\bufs_path\x18\x02 \x01(\tR\aufsPath\x12\x16\n" +
-	"\x06upload\x18\x03 \x01(\bR\x06upload\"\xa6\x02\n" +
+	"\x06upload\x18\x03 \x01(\bR\x06upload\"\xff\x01\n" +
 	"\x10PersistedRequest\x12\x17\n" +
 	"\afile_id\x18\x01 \x01(\x03R\x06fileId\x12\x16\n" +
-	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x16\n" +
-	"\x06staged\x18\x03 \x01(\tR\x06staged\x12\x19\n" +
-	"\bmount_id\x18\x04 \x01(\x03R\amountId\x12\x18\n" +
+	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x18\n" +
 	"\afailure\x18\x05 \x01(\tR\afailure\x12\x14\n" +
 	"\x05errno\x18\x06 \x01(\x05R\x05errno\x12\x16\n" +
 	"\x06ticket\x18\a \x01(\x04R\x06ticket\x12\x16\n" +
@@ -7552,7 +7496,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\areceipt\x18\t \x01(\tR\areceipt\x12\x18\n" +
 	"\acontent\x18\n" +
 	" \x01(\fR\acontent\x12\x1a\n" +
-	"\breceipts\x18\v \x03(\tR\breceipts\"+\n" +
+	"\breceipts\x18\v \x03(\tR\breceiptsJ\x04\b\x03\x10\x04J\x04\b\x04\x10\x05\"+\n" +
 	"\x11ConfirmPutRequest\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\"M\n" +
 	"\tPartRange\x12\x14\n" +

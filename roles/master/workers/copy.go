@@ -2,13 +2,13 @@ package workers
 
 import "goosefs/wire"
 
-// Copiers are the live workers that obey orders to copy, by id, with their hosts.
+// Copiers are the live workers, by id, with their hosts.
 func (r *Registry) Copiers() map[int64]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	hosts := make(map[int64]string)
 	for id, w := range r.mu.workers {
-		if w.session != nil && w.copies {
+		if w.session != nil {
 			hosts[id] = w.host
 		}
 	}
@@ -30,7 +30,7 @@ func (r *Registry) Copier(file, gone int64) (chosen int64) {
 		}
 	}
 	for _, n := range r.ringLocked().Pick(first, len(r.mu.workers)) {
-		if w := r.mu.workers[n.ID]; w.copies && (chosen == 0 || chosen == gone || n.ID != gone && held[n.ID] > held[chosen]) {
+		if chosen == 0 || chosen == gone || n.ID != gone && held[n.ID] > held[chosen] {
 			chosen = n.ID
 		}
 	}

@@ -99,7 +99,7 @@ func stayingHosts(workers []*worker) map[string]bool {
 // chooseTakers chooses among live workers those that are to copy a block, so that want hosts hold it.
 func chooseTakers(block int64, have, live []*worker, want, round int) (takers []*worker) {
 	hosts := stayingHosts(have)
-	able := slices.DeleteFunc(slices.Clone(live), func(w *worker) bool { return !w.takes || !w.serves() || w.departure != nil || hosts[w.host] })
+	able := slices.DeleteFunc(slices.Clone(live), func(w *worker) bool { return !w.serves() || w.departure != nil || hosts[w.host] })
 	slices.SortFunc(able, func(a, b *worker) int { return cmp.Compare(ring.Rank(a.id, block), ring.Rank(b.id, block)) })
 	for i := range able {
 		if w := able[(i+round)%len(able)]; len(hosts) < want && !hosts[w.host] {

@@ -10,9 +10,9 @@ import (
 )
 
 func TestChooseTakers(t *testing.T) {
-	a, a2, b := &worker{id: 1, host: "a", takes: true}, &worker{id: 2, host: "a", takes: true}, &worker{id: 3, host: "b", takes: true}
-	old, leaves := &worker{id: 4, host: "c"}, &worker{id: 5, host: "d", takes: true, departure: &clusterpb.Departure{}}
-	all := []*worker{a, a2, b, old, leaves, {id: 6, host: "e", takes: true, silent: true}}
+	a, a2, b := &worker{id: 1, host: "a"}, &worker{id: 2, host: "a"}, &worker{id: 3, host: "b"}
+	leaves := &worker{id: 5, host: "d", departure: &clusterpb.Departure{}}
+	all := []*worker{a, a2, b, leaves, {id: 6, host: "e", silent: true}}
 	for _, w := range all {
 		w.session = NewSession()
 	}
@@ -32,7 +32,6 @@ func TestRestoreCopies(t *testing.T) {
 	c := newCrew(t)
 	c.says(1, true, block(0), 10, block(1), 10, block(2), 4)
 	c.says(2, true, block(0), 10, block(1), 9)
-	c.mu.workers[1].takes, c.mu.workers[2].takes = true, true
 	files := []Unpersisted{{ID: testFile, Length: 25, BlockSize: 10}}
 	if n := c.RestoreCopies(files, 1, 0); n != 0 {
 		t.Errorf("%d orders for one copy", n)
@@ -49,7 +48,7 @@ func TestRestoreCopies(t *testing.T) {
 func TestCopiesOfAReplacedWorker(t *testing.T) {
 	r, files := New(time.Hour, 8, time.Now()), []Unpersisted{{ID: wire.FileID(1 << 30), Length: 5, BlockSize: 8}}
 	report := func(id int64, host string, changes ...*clusterpb.BlockChange) {
-		r.Report(NewSession(), &clusterpb.WorkerReport{WorkerId: id, Host: host, Takes: true, Changes: changes}, time.Now())
+		r.Report(NewSession(), &clusterpb.WorkerReport{WorkerId: id, Host: host, Changes: changes}, time.Now())
 	}
 	held := &clusterpb.BlockChange{BlockId: wire.BlockID(files[0].ID, 0), Bytes: 5, Kept: true}
 	report(1, "a", held)

@@ -14,7 +14,7 @@ const (
 	silentAfter   = 10 * time.Second
 )
 
-// overdue reports whether a connected worker should have reported by now. Older workers do not tell how often they report.
+// overdue reports whether a connected worker should have reported by now.
 func (w *worker) overdue(now time.Time) bool {
 	every := time.Duration(w.health.GetReportIntervalMs()) * time.Millisecond
 	return w.session != nil && every > 0 && now.Sub(w.lastSeen) > max(silentAfter, silentReports*every)

@@ -58,11 +58,11 @@ func (r *Registry) PlanLoadWithin(tally *Tally, file, length, blockSize, stripe,
 	return planLoad(blocks, most, replicas)
 }
 
-// loadersLocked are the live workers that obey orders to load, in the order in which they are to hold a block of a file of
+// loadersLocked are the live workers, in the order in which they are to hold a block of a file of
 // that length.
 func (r *Registry) loadersLocked(on Hosts, block, length int64) (ids []int64) {
 	for _, w := range r.ownersLocked(block, length, len(r.mu.workers)) {
-		if w.loads && on.has(w) {
+		if on.has(w) {
 			ids = append(ids, w.id)
 		}
 	}
@@ -134,7 +134,7 @@ func (r *Registry) OrderLoad(worker int64, order *clusterpb.LoadOrder) *Session 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	w := r.mu.workers[worker]
-	if w == nil || w.session == nil || !w.loads || !w.session.sendLocked(&clusterpb.WorkerOrders{Load: order}) {
+	if w == nil || w.session == nil || !w.session.sendLocked(&clusterpb.WorkerOrders{Load: order}) {
 		return nil
 	}
 	return w.session
@@ -157,7 +157,7 @@ func (r *Registry) LoadersOn(on Hosts) (hosts map[int64]string, capacity int64) 
 	defer r.mu.Unlock()
 	hosts = make(map[int64]string)
 	for id, w := range r.mu.workers {
-		if !on.has(w) || !w.loads {
+		if !on.has(w) {
 			continue
 		}
 		hosts[id] = w.host
@@ -173,7 +173,7 @@ func (r *Registry) LoadCapacityOn(on Hosts) (bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, w := range r.mu.workers {
-		if on.has(w) && w.loads {
+		if on.has(w) {
 			bytes += w.holdable()
 		}
 	}

@@ -13,7 +13,7 @@ func (c *crew) on(node string, ids ...int64) {
 	for _, id := range ids {
 		c.says(id, false)
 		c.Report(c.sessions[id], &clusterpb.WorkerReport{
-			WorkerId: id, Host: fmt.Sprintf("w%d", id), RpcPort: 9203, Node: node, Loads: true, Tiers: []*clusterpb.TierUsage{{Alias: "SSD", Quota: 100}},
+			WorkerId: id, Host: fmt.Sprintf("w%d", id), RpcPort: 9203, Node: node, Tiers: []*clusterpb.TierUsage{{Alias: "SSD", Quota: 100}},
 		}, c.now)
 	}
 }
@@ -71,7 +71,7 @@ func TestNearCopiesAreNoReplicas(t *testing.T) {
 	c.on("b", 2)
 	near := func(id int64, block, bytes int64) {
 		c.Report(c.sessions[id], &clusterpb.WorkerReport{
-			WorkerId: id, Host: fmt.Sprintf("w%d", id), RpcPort: 9203, Loads: true, Changes: []*clusterpb.BlockChange{{BlockId: block, Bytes: bytes, Near: true}},
+			WorkerId: id, Host: fmt.Sprintf("w%d", id), RpcPort: 9203, Changes: []*clusterpb.BlockChange{{BlockId: block, Bytes: bytes, Near: true}},
 		}, c.now)
 	}
 	for _, holder := range []int64{1, 2} {

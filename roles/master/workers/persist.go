@@ -18,6 +18,30 @@ func (r *Registry) Live() map[int64]bool {
 	return live
 }
 
+// AnyLive reports whether any worker is live.
+func (r *Registry) AnyLive() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, w := range r.mu.workers {
+		if w.session != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// HolderOf returns a live worker that has a block.
+func (r *Registry) HolderOf(block int64) (worker int64, found bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, h := range r.mu.locations.ofBlock(block) {
+		if !h.near && r.mu.workers[h.worker].session != nil {
+			return h.worker, true
+		}
+	}
+	return 0, false
+}
+
 // CachedBytes is how many bytes of a file each worker holds.
 func (r *Registry) CachedBytes(file int64) map[int64]int64 {
 	r.mu.Lock()
@@ -33,19 +57,6 @@ func (r *Registry) CachedBytes(file int64) map[int64]int64 {
 	return held
 }
 
-// Uploaders are the workers that live, and whether each obeys an UploadOrder.
-func (r *Registry) Uploaders() map[int64]bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	live := make(map[int64]bool)
-	for id, w := range r.mu.workers {
-		if w.session != nil {
-			live[id] = w.uploads
-		}
-	}
-	return live
-}
-
 // OrderOn gives a worker an order, and says whether it could.
 func (r *Registry) OrderOn(worker int64, o *clusterpb.WorkerOrders) bool {
 	r.mu.Lock()
@@ -59,21 +70,8 @@ func (r *Registry) CacheOn(file *clusterpb.FileSource) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, w := range r.ownersLocked(wire.BlockID(file.GetFileId(), 0), file.GetLength(), 1) {
-		if w.uploads && w.session != nil && len(w.session.Commands) < cap(w.session.Commands)/2 {
+		if w.session != nil && len(w.session.Commands) < cap(w.session.Commands)/2 {
 			w.session.sendLocked(&clusterpb.WorkerOrders{Uploads: []*clusterpb.UploadOrder{{Source: file}}})
 		}
 	}
-}
-
-// ReadContent says whether there are workers, and all that live take the bytes of small files from the masters.
-func (r *Registry) ReadContent() (all bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, w := range r.mu.workers {
-		if w.session != nil && !w.readsContent {
-			return false
-		}
-		all = all || w.session != nil
-	}
-	return all
 }

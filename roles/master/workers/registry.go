@@ -36,35 +36,27 @@ type Registry struct {
 
 // worker is one worker. The registry's lock guards it.
 type worker struct {
-	id           int64
-	host         string
-	port         int
-	node         string // the host that it is on, by a name that need be no address; empty: not known
-	socket       string // where it hands descriptors out, on its host
-	started      int64  // ms
-	tiers        []*clusterpb.TierUsage
-	counters     *clusterpb.Counters
-	lastSeen     time.Time
-	session      *Session     // nil: lost
-	reportedAll  bool         // it has told all that it holds since it last began anew
-	slot         int          // in the locations
-	blocks       int64        // that it holds
-	substitutes  []substitute // copies that others have fetched of its blocks while it was away
-	writing      []int64      // files that are being written on it
-	uploads      bool         // it obeys an UploadOrder
-	readsContent bool         // it takes the bytes of small files from the masters
-	loads        bool         // it obeys orders to load
-	copies       bool         // and to copy
-	takes        bool         // and to take blocks from other workers
-	sendsRanges  bool         // it makes single requests and parts for the leader
-	fillsParts   bool         // it sends the parts of an upload to an under file system
-	assembles    bool         // it puts patched versions together, and obeys a RetainOrder
-	retained     []*clusterpb.RetainedBlocks
-	departure    *clusterpb.Departure // it leaves; nil: it stays
-	health       *clusterpb.WorkerHealth
-	silent       bool           // it has a session, and its reports are overdue
-	dismissed    bool           // it is lost, and an administrator has said that it is gone
-	kept         map[int64]bool // blocks that it has reported as not persisted
+	id          int64
+	host        string
+	port        int
+	node        string // the host that it is on, by a name that need be no address; empty: not known
+	socket      string // where it hands descriptors out, on its host
+	started     int64  // ms
+	tiers       []*clusterpb.TierUsage
+	counters    *clusterpb.Counters
+	lastSeen    time.Time
+	session     *Session     // nil: lost
+	reportedAll bool         // it has told all that it holds since it last began anew
+	slot        int          // in the locations
+	blocks      int64        // that it holds
+	substitutes []substitute // copies that others have fetched of its blocks while it was away
+	writing     []int64      // files that are being written on it
+	retained    []*clusterpb.RetainedBlocks
+	departure   *clusterpb.Departure // it leaves; nil: it stays
+	health      *clusterpb.WorkerHealth
+	silent      bool           // it has a session, and its reports are overdue
+	dismissed   bool           // it is lost, and an administrator has said that it is gone
+	kept        map[int64]bool // blocks that it has reported as not persisted
 }
 
 // Session is one report stream. Orders wait in it until the stream sends them. The registry's lock guards what is not a
@@ -131,15 +123,12 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 	w.health, w.silent, w.dismissed = in.GetHealth(), false, false
 	s.acked = max(s.acked, in.GetObeyed())
 	w.host, w.port, w.started = in.GetHost(), int(in.GetRpcPort()), in.GetStartTimeMs()
-	w.node, w.readsContent, w.uploads = in.GetNode(), in.GetReadsContent(), in.GetUploads()
+	w.node, w.departure, w.retained = in.GetNode(), in.GetDeparture(), in.GetRetained()
 	quota := w.quota()
 	w.tiers, w.counters, w.socket, w.writing = in.GetTiers(), in.GetCounters(), in.GetSocket(), in.GetWriting()
 	if w.quota() != quota {
 		r.mu.ring = nil
 	}
-	w.loads, w.copies, w.departure = in.GetLoads(), in.GetCopies(), in.GetDeparture()
-	w.fillsParts, w.sendsRanges = in.GetFillsParts(), in.GetSendsRanges()
-	w.takes, w.assembles, w.retained = in.GetTakes(), in.GetAssembles(), in.GetRetained()
 	if in.GetReset_() {
 		w.reportedAll = false
 		r.clearLocationsLocked(w)

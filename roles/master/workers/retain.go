@@ -5,18 +5,6 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// Assemble says whether all workers that live put patched versions together, and obey [Registry.Retain].
-func (r *Registry) Assemble() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, w := range r.mu.workers {
-		if w.session != nil && !w.assembles {
-			return false
-		}
-	}
-	return true
-}
-
 // Retain has each block of a version cached, and not evicted, by the worker that readers would ask first.
 func (r *Registry) Retain(p metastore.Part, stripe int64) {
 	blocks, _ := r.Locate(p.ID, p.Length, p.BlockSize, stripe)

@@ -20,11 +20,7 @@ func (w *worker) quota() (bytes int64) {
 // holdable is how many bytes a worker can hold without evicting any.
 func (w *worker) holdable() (bytes int64) {
 	for _, t := range w.tiers {
-		if high := t.GetHigh(); high > 0 {
-			bytes += int64(high * float64(t.GetQuota()))
-		} else {
-			bytes += t.GetQuota()
-		}
+		bytes += int64(t.GetHigh() * float64(t.GetQuota()))
 	}
 	return bytes
 }
@@ -34,9 +30,6 @@ func (w *worker) holdable() (bytes int64) {
 func (w *worker) full() bool {
 	var room int64
 	for _, t := range w.tiers {
-		if t.Room == nil { // it is too old to tell
-			room += t.GetQuota()
-		}
 		room += t.GetRoom()
 	}
 	return len(w.tiers) > 0 && room <= min(fullBelow, w.quota()/16)

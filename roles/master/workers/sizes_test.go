@@ -25,7 +25,7 @@ func (s sized) report(id, quota, room int64, changes ...*clusterpb.BlockChange) 
 		s.sessions[id] = NewSession()
 	}
 	s.Report(s.sessions[id], &clusterpb.WorkerReport{
-		WorkerId: id, Host: fmt.Sprint("w", id), Node: s.node, Loads: true, Changes: changes,
+		WorkerId: id, Host: fmt.Sprint("w", id), Node: s.node, Changes: changes,
 		Tiers: []*clusterpb.TierUsage{{Alias: "MEM", Room: new(int64(0))}, {Alias: "HDD", Quota: quota, Room: &room, High: 0.5}},
 	}, time.Time{})
 }

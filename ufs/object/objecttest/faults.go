@@ -135,37 +135,6 @@ func changeWhileRead(t *testing.T, f ufstest.Fixture, p *Proxy) {
 func lostAnswers(t *testing.T, f ufstest.Fixture, p *Proxy) {
 	ctx := t.Context()
 	defer p.Plan(0, nil)
-	for i, size := range []int{1000, 11 << 20} {
-		data := ufstest.Bytes(size)
-		name := fmt.Sprintf("lost%d", i)
-		staged := ufs.Staged(name, 5)
-		w, err := ufs.Stage(ctx, f.UFS, staged, name, 0o644)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := w.Write(data); err != nil {
-			t.Fatal(err)
-		}
-		waiting, err := w.Commit(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
-		p.Plan(1, func(r *http.Response) bool {
-			copies := r.Request.Method == http.MethodPut && r.Request.Header.Get("X-Amz-Copy-Source") != ""
-			if !copies && (r.Request.Method != http.MethodPost || !Completion(r.Request)) {
-				return false
-			}
-			Lose(r)
-			return true
-		})
-		info, err := ufs.Publish(ctx, f.UFS, staged, name, waiting.Version)
-		if err != nil || p.Hits() != 1 {
-			t.Fatalf("%d bytes: published %+v, %v, with %d answers lost", size, info, err, p.Hits())
-		}
-		if got, err := ufstest.Read(ctx, f.UFS, name, info.Version, 0, info.Size); err != nil || !bytes.Equal(got, data) {
-			t.Errorf("%d bytes of %d, %v", len(got), size, err)
-		}
-	}
 	w, err := f.UFS.Create(ctx, "created", 0o644)
 	if err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ func (co *Core) keepChecksum(ctx context.Context, r metastore.Resolution, o *pb.
 	value := binary.BigEndian.AppendUint32(append(checksumPrefix(r.Inode.ID), byte(o.GetCrcType())), uint32(o.GetCrcValue()))
 	_, err := co.Propose(ctx, metastore.SetAttribute{
 		Header: co.Header(), Path: r.Path, IfID: r.Inode.ID, SetXattr: map[string][]byte{checksumXattr: value},
-		FromSource: co.Store.Format() >= Raisable, // which leaves the change time alone
+		FromSource: true, // which leaves the change time alone
 	})
 	return err
 }

@@ -71,8 +71,6 @@ type Options struct {
 	Auth            auth.Options
 	Supergroup      string
 	User            string
-	Release         string
-	Format          int
 }
 
 // Core is the namespace as one master serves it. Its exported fields are set before the master serves clients, and do not change afterwards.

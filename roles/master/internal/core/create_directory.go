@@ -29,7 +29,7 @@ func (co *Core) CreateDirectory(ctx context.Context, req *pb.CreateDirectoryPReq
 		max = co.MaxAgeFor(create.Path, o.GetCommonOptions()) // one that is only in the under file system so far is in the way as well
 	}
 	kind := o.GetWriteType()
-	if Persists(kind) && wire.WriteWishOf(ctx) != (wire.WriteWish{}) { // then the request has the type for older masters only
+	if Persists(kind) && wire.WriteWishOf(ctx) != (wire.WriteWish{}) { // the request's type then only says that the directory is stored
 		kind = co.WriteType(ctx, path.Dir(path.Clean(create.Path)), kind)
 	}
 	r, err := co.StatNew(ctx, create.Path, max, kind)

@@ -27,7 +27,7 @@ func (co *Core) CreateFile(ctx context.Context, create metastore.CreateFile, o *
 		return nil, err
 	}
 	create.Withheld = o.GetWriteType() == pb.WritePType_UNSPECIFIED_WRITE_TYPE && !co.ReadOnly(r.Mount) && r.Mount.ID != 0 &&
-		Persists(co.unchosenType(r.Path)) && co.canWithhold(ctx)
+		Persists(co.unchosenType(r.Path))
 	persists := Persists(o.GetWriteType()) || create.Withheld
 	if persists {
 		if err := cmp.Or(checkPersistable("create", r), co.CheckName("create", r.Path, false)); err != nil {
@@ -39,7 +39,6 @@ func (co *Core) CreateFile(ctx context.Context, create metastore.CreateFile, o *
 			return nil, err
 		}
 	}
-	begun := IsWriteThrough(r) && co.Store.RecordOf(r.Inode.ID, metastore.Upload) != nil
 	result, err := co.Change(ctx, writeback.Change{
 		Path: create.Path, Header: create.Header, CacheOnly: !persists, Touched: r.Missing(),
 		Adds:    o.GetWriteType() == pb.WritePType_ASYNC_THROUGH || create.Withheld,
@@ -49,7 +48,7 @@ func (co *Core) CreateFile(ctx context.Context, create metastore.CreateFile, o *
 		return nil, err
 	}
 	if IsWriteThrough(r) && r.Inode.ID != result.Inode.ID {
-		co.abandon(ctx, r, begun) // the unfinished copy that it replaces
+		co.abandon(ctx, r.Inode.ID) // the unfinished copy that it replaces
 	}
 	if t := co.CurrentTerm(); t != nil && o.GetWriteType() == pb.WritePType_ASYNC_THROUGH {
 		t.async.add(result.Inode.ID)

@@ -27,18 +27,13 @@ func (co *Core) newKeeper() *sessions.Keeper {
 	}
 }
 
-// KnowsFiles reports whether all masters and workers know [metastore.FilesFormat].
-func (co *Core) KnowsFiles() bool {
-	return (co.Store.Format() >= metastore.FilesFormat || co.KnowsFormat(metastore.FilesFormat)) && co.Workers.Assemble()
-}
-
 // Protect is called before a command that takes a name away, and done after it. It decides whether the file has to be retained.
 func (co *Core) Protect(ctx context.Context, p string, tree bool) (r metastore.Retention, done func()) {
 	t, done := co.CurrentTerm(), func() {}
-	if t == nil || t.Keeper.Table.Len() == 0 || !co.KnowsFiles() {
+	if t == nil || t.Keeper.Table.Len() == 0 {
 		return r, done
 	}
-	r.Retain = co.Store.Format() >= metastore.FilesFormat // also if another file has the name by then
+	r.Retain = true // also if another file has the name by then
 	at, err := co.Store.Resolve(p)
 	if err != nil || at.Inode == nil || at.Inode.Dir && !tree {
 		return r, t.Keeper.Wake
@@ -62,7 +57,7 @@ func (co *Core) Protect(ctx context.Context, p string, tree bool) (r metastore.R
 // deleteOpenFiles removes, one by one, the open files below a directory that a command is about to remove.
 func (co *Core) deleteOpenFiles(ctx context.Context, c metastore.Delete, wait bool) error {
 	t := co.CurrentTerm()
-	if t == nil || !co.KnowsFiles() {
+	if t == nil {
 		return nil
 	}
 	if _, err := co.Store.Plan(c); err != nil {
@@ -86,11 +81,8 @@ func (co *Core) deleteOpenFiles(ctx context.Context, c metastore.Delete, wait bo
 	return nil
 }
 
-// RecordSessions logs the ids of the sessions. It does not raise the format: a mount that only reads must not prevent a downgrade.
+// RecordSessions logs the ids of the sessions.
 func (co *Core) RecordSessions(ctx context.Context, ids []uint64) bool {
-	if co.Store.Format() < metastore.FilesFormat {
-		return false
-	}
 	_, err := co.ProposeReserved(ctx, metastore.SetSessions{Header: co.Header(), IDs: ids})
 	return err == nil
 }
@@ -118,7 +110,7 @@ func (r retainedBytes) Unretain(file int64) {
 // lazily, so every cached file counts, and the keeper releases those that are not open. The writer of a file has to learn that it is gone.
 func (co *Core) MayBeRead(ctx context.Context, c metastore.LoadEntries) (ids []int64) {
 	t := co.CurrentTerm()
-	if t == nil || t.Keeper.Table.Len() == 0 || !co.KnowsFiles() {
+	if t == nil || t.Keeper.Table.Len() == 0 {
 		return nil
 	}
 	table := t.Keeper.Table

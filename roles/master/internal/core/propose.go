@@ -28,14 +28,9 @@ func (co *Core) Propose(ctx context.Context, c command, paths ...string) (*metas
 // ProposeReserved is propose for a command that tells of a change in an under file system, which has happened: a disk that is
 // full by now has space in reserve for it.
 func (co *Core) ProposeReserved(ctx context.Context, c command, paths ...string) (*metastore.Result, error) {
-	c, err := co.sealed(ctx, c)
+	c, err := co.sealed(c)
 	if err != nil {
 		return nil, err
-	}
-	if format := metastore.FormatOf(c); format > 1 {
-		if err := co.WantFormat(ctx, format); err != nil {
-			return nil, err
-		}
 	}
 	t := co.CurrentTerm()
 	settled, done := t.beginSettling(co.Store, c)

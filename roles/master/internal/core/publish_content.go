@@ -22,8 +22,8 @@ func (co *Core) CheckContent(p string, content []byte, persist bool) error {
 		why = "no under file system will take it over"
 	case co.Store.ContentBytes()+int64(len(content)) > co.Options.ContentBytes:
 		why = "too many files wait to be persisted"
-	case !co.Workers.ReadContent() || !co.KnowsFormat(metastore.FormatOf(metastore.PublishFile{Content: content})):
-		why = "there is no worker, or a master or worker runs an older version"
+	case !co.Workers.AnyLive():
+		why = "there is no worker"
 	default:
 		return nil
 	}

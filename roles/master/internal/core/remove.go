@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"context"
 	"path"
 	"syscall"
@@ -73,21 +72,20 @@ func (co *Core) Delete(ctx context.Context, c metastore.Delete, wait bool) error
 			return err
 		}
 	}
-	begun := IsWriteThrough(was) && cmp.Or(co.Store.RecordOf(was.Inode.ID, metastore.Upload), co.Store.RecordOf(was.Inode.ID, metastore.Put)) != nil
 	result, err := co.Change(ctx, writeback.Change{
 		Path: c.Path, Header: c.Header, Wait: wait, CacheOnly: c.GoosefsOnly, Touched: []string{was.Path},
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
 	if err == nil && IsWriteThrough(was) && was.Inode.ID == result.Inode.ID {
-		co.abandon(ctx, was, begun)
+		co.abandon(ctx, was.Inode.ID)
 	}
 	return err
 }
 
 // abandon is [writeback.Log.Abandon]. If this master leads no more, the next one finds the record.
-func (co *Core) abandon(ctx context.Context, was metastore.Resolution, begun bool) {
+func (co *Core) abandon(ctx context.Context, file int64) {
 	if t, err := co.Leads(); err == nil {
-		t.Writeback.Abandon(ctx, was, begun)
+		t.Writeback.Abandon(ctx, file)
 	}
 }
 
@@ -110,7 +108,7 @@ func (co *Core) RemoveUnfinished(ctx context.Context, id int64) (removed bool) {
 	if err != nil || n.Completed {
 		return false
 	}
-	err = co.Delete(ctx, metastore.Delete{Header: co.Header(), Path: p, IfID: id, IfIncomplete: co.Store.Format() >= metastore.LogFormat, GoosefsOnly: co.ReadOnly(co.Store.MountAt(p))}, false)
+	err = co.Delete(ctx, metastore.Delete{Header: co.Header(), Path: p, IfID: id, IfIncomplete: true, GoosefsOnly: co.ReadOnly(co.Store.MountAt(p))}, false)
 	if errno := fserr.Errno(err); err != nil && errno != syscall.ENOENT && errno != syscall.ESTALE && ctx.Err() == nil {
 		co.Log.Warn("cannot remove an unfinished file", "path", p, "err", err)
 	}

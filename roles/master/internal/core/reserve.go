@@ -61,15 +61,7 @@ func (co *Core) Reserve(ctx context.Context) (*clusterpb.ReservedIDs, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.left < reserveStep || time.Since(r.mu.since) > reserveKept {
-		for _, format := range []int{metastore.FilesFormat, metastore.ChangeTimeFormat} { // programs that write through mounts need these
-			if !co.KnowsFormat(format) {
-				continue
-			}
-			if err := co.WantFormat(ctx, format); err != nil {
-				return nil, err
-			}
-		}
-		t.Keeper.Table.Record(ctx) // which the format may allow only now: the next leader has to wait for these mounts
+		t.Keeper.Table.Record(ctx) // the next leader has to wait for these mounts
 		result, err := co.Propose(ctx, metastore.ReserveIDs{Header: co.Header()})
 		if err != nil {
 			return nil, err

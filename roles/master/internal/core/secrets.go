@@ -1,7 +1,6 @@
 package core
 
 import (
-	"context"
 	"fmt"
 	"path"
 	"slices"
@@ -16,33 +15,33 @@ import (
 )
 
 // sealed returns a command with the secrets in it sealed. Commands that are not about mounts stay as they are.
-func (co *Core) sealed(ctx context.Context, c command) (command, error) {
+func (co *Core) sealed(c command) (command, error) {
 	switch c := c.(type) {
 	case metastore.AddMount:
-		s, err := co.SealMount(ctx, metastore.Mount{Path: c.Path, UFS: c.UFS, Options: c.Options, Secrets: c.Secrets}, metastore.Mount{})
+		s, err := co.SealMount(metastore.Mount{Path: c.Path, UFS: c.UFS, Options: c.Options, Secrets: c.Secrets}, metastore.Mount{})
 		c.UFS, c.Options = s.UFS, s.Options
 		return c, err
 	case metastore.UpdateMount:
 		var err error
-		c.Options, err = co.sealOptions(ctx, path.Clean(c.Path), c.Options, c.Secrets)
+		c.Options, err = co.sealOptions(path.Clean(c.Path), c.Options, c.Secrets)
 		return c, err
 	case metastore.SetNamespace:
 		var err error
-		c.SetOptions, err = co.sealOptions(ctx, "/"+c.Name, c.SetOptions, c.Secrets)
+		c.SetOptions, err = co.sealOptions("/"+c.Name, c.SetOptions, c.Secrets)
 		return c, err
 	}
 	return c, nil
 }
 
 // sealOptions seals new options of the mount at a path.
-func (co *Core) sealOptions(ctx context.Context, at string, options map[string]string, secret []string) (map[string]string, error) {
+func (co *Core) sealOptions(at string, options map[string]string, secret []string) (map[string]string, error) {
 	stored := co.Store.MountAt(at)
-	s, err := co.SealMount(ctx, metastore.Mount{Path: at, UFS: secrets.MaskURI(stored.UFS), Options: options, Secrets: slices.Concat(stored.Secrets, secret)}, stored)
+	s, err := co.SealMount(metastore.Mount{Path: at, UFS: secrets.MaskURI(stored.UFS), Options: options, Secrets: slices.Concat(stored.Secrets, secret)}, stored)
 	return s.Options, err
 }
 
-// SealMount gives a mount the form in which it is stored. During an upgrade that is the clear one, until sealStored comes to it.
-func (co *Core) SealMount(ctx context.Context, mount, stored metastore.Mount) (metastore.Mount, error) {
+// SealMount gives a mount the form in which it is stored.
+func (co *Core) SealMount(mount, stored metastore.Mount) (metastore.Mount, error) {
 	mount = co.Keys.Keep(mount, stored)
 	if !co.Keys.Configured() || !co.Keys.HasClear(mount) {
 		return mount, nil
@@ -53,10 +52,6 @@ func (co *Core) SealMount(ctx context.Context, mount, stored metastore.Mount) (m
 			Text: fmt.Sprintf("cannot store the credentials of %s: master %s cannot read its key (%v); see goosefs fsadmin doctor masters", mount.Path, co.Options.Address, err),
 			Err:  fserr.Path("mount", mount.Path, syscall.EIO),
 		}
-	}
-	if step := co.MeetFormat(ctx, metastore.SealedFormat); step.Refusal != "" {
-		co.Log.Warn("storing credentials in clear until all masters can encrypt them", "mount", mount.Path, "reason", step.Refusal)
-		return mount, nil
 	}
 	id, _ := sealing.ChooseKey(own, co.KeyHolders())
 	return co.Keys.Seal(mount, id), nil

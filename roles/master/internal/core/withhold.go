@@ -13,19 +13,15 @@ import (
 	"goosefs/wire/pb"
 )
 
-// Withholding returns the state that a mount asks for, as far as the masters and the write type allow it. A close that has to wait for the
+// Withholding returns the state that a mount asks for, as far as the write type allows it. A close that has to wait for the
 // under file system cannot wait for the next one.
-func (co *Core) Withholding(ctx context.Context, asked uint32, kind pb.WritePType) metastore.Withholding {
+func Withholding(asked uint32, kind pb.WritePType) metastore.Withholding {
 	w := metastore.Withholding(asked)
 	wanted := w == metastore.WithheldOpen && Persists(kind) || w == metastore.WithheldClosing && kind == pb.WritePType_ASYNC_THROUGH
-	if !wanted || !co.canWithhold(ctx) {
+	if !wanted {
 		return metastore.NotWithheld
 	}
 	return w
-}
-
-func (co *Core) canWithhold(ctx context.Context) bool {
-	return co.Store.Format() >= metastore.WithholdingFormat || co.AwaitFormat(ctx, metastore.WithholdingFormat)
 }
 
 // checkNoneWithheld refuses to forget a tree in which a file waits for its close, as the command does for a pending one.

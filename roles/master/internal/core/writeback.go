@@ -28,7 +28,7 @@ func (co *Core) newWriteback(ctx context.Context, keeper *sessions.Keeper) *writ
 	return writeback.New(ctx, writeback.Options{
 		Store: co.Store, Leader: co, Workers: co.Workers, Logger: co.Log, Cluster: tokenPrefix(co.Identity),
 		Every: o.PersistEvery, Retry: o.PersistTries, OutageWait: co.Sources.OutageWait(), MostChanges: o.BacklogChanges, MostBytes: o.BacklogBytes, SmallBytes: o.ContentBytes / 2,
-		Secure: keeper.Secure, RaiseFormat: co.WantFormat, SyncPath: co.Metadata.SyncPath, Writers: keeper.Table,
+		Secure: keeper.Secure, SyncPath: co.Metadata.SyncPath, Writers: keeper.Table,
 	})
 }
 
@@ -62,7 +62,7 @@ func (co *Core) Change(ctx context.Context, c writeback.Change) (result *metasto
 	if err := cmp.Or(snapshots.Refuse(co.Store.MountAt(c.Path), c.Path), co.checkUnlocked(c)); err != nil {
 		return nil, err
 	}
-	if c.Header.Queue == 0 && len(co.Store.Grants()) > 0 { // so all masters know that field
+	if c.Header.Queue == 0 && len(co.Store.Grants()) > 0 {
 		c.Header.Queue = grant.HolderOf(ctx)
 	}
 	done, err := co.admitChange(c)

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
@@ -22,7 +21,7 @@ func slowMountFaults(sessions []*clusterpb.MountSession) (faults []*clusterpb.Fa
 		faults = append(faults, &clusterpb.Fault{
 			Kind: slowMount, Subject: s.GetHost(),
 			Problem: fmt.Sprintf("The FUSE mount %s on %s is slow: changes of other clients have waited %s for it within the last minute.",
-				cmp.Or(s.GetPoint(), "of an older release"), s.GetHost(), delay.Round(100*time.Millisecond)),
+				s.GetPoint(), s.GetHost(), delay.Round(100*time.Millisecond)),
 			Remedy: "Check whether its process is stopped, its host is short of processors or memory, or its network loses packets. Unmounting it ends the waits.",
 		})
 	}

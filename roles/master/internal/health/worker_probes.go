@@ -41,11 +41,11 @@ func (p *workerProbes) await(ctx context.Context, leader Leader, mounts []metast
 	p.ended, p.mounts, p.workers = time.Now(), mounts, asked
 }
 
-// pendingWorkers returns the start times, by id, of the workers that can probe and have not reported a round.
+// pendingWorkers returns the start times, by id, of the workers that have not reported a round.
 func pendingWorkers(workers []*clusterpb.WorkerStatus, round int64) map[int64]int64 {
 	pending := make(map[int64]int64)
 	for _, w := range workers {
-		if h := w.GetHealth(); w.GetLive() && !w.GetSilent() && h != nil && h.ProbeRound != nil && h.GetProbeRound() != round {
+		if h := w.GetHealth(); w.GetLive() && !w.GetSilent() && h.GetProbeRound() != round {
 			pending[w.GetWorkerId()] = w.GetStartTimeMs()
 		}
 	}

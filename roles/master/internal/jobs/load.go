@@ -175,7 +175,7 @@ func (s *Service) StartLoad(ctx context.Context, req *clusterpb.StartLoadRequest
 	if r.Inode.Symlink != "" {
 		return nil, core.LinkError("load", r.Path, r.Inode.Symlink)
 	}
-	if err := s.checkSelection(ctx, r.Path, only); err != nil {
+	if err := s.checkSelection(r.Path, only); err != nil {
 		return nil, err
 	}
 	head := s.HeaderOf(ctx, nil)

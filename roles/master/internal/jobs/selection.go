@@ -29,12 +29,9 @@ func (l *treeJob) selectedHosts() workers.Hosts {
 }
 
 // checkSelection refuses a list that is malformed, and hosts without a worker.
-func (s *Service) checkSelection(ctx context.Context, root string, only *clusterpb.LoadSelection) error {
+func (s *Service) checkSelection(root string, only *clusterpb.LoadSelection) error {
 	refuse := func(errno syscall.Errno, format string, args ...any) error {
 		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: fserr.Path("load", root, errno)}
-	}
-	if only != nil && !s.AwaitFormat(ctx, metastore.SelectionFormat) {
-		return refuse(syscall.ENOTSUP, "upgrade all masters to load a list, or on chosen hosts")
 	}
 	for _, host := range only.GetHosts() {
 		if found, _ := s.Workers.LoadersOn(workers.Hosts{host}); len(found) == 0 {

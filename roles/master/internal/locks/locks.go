@@ -89,17 +89,15 @@ type Answer struct {
 	Changed  <-chan struct{}
 }
 
-// Take gives somebody a lock, unless it is only tested or another one has it. aliases are what others may call the file.
-func (l *Table) Take(file string, want filelock.Lock, test bool, now time.Time, aliases ...string) Answer {
+// Take gives somebody a lock, unless it is only tested or another one has it.
+func (l *Table) Take(file string, want filelock.Lock, test bool, now time.Time) Answer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked(now)
 	answer := Answer{Changed: l.changed}
-	for _, name := range append(aliases, file) {
-		if conflict, is := filelock.Conflict(l.files[name], want); is {
-			answer.Conflict = &conflict
-			return answer
-		}
+	if conflict, is := filelock.Conflict(l.files[file], want); is {
+		answer.Conflict = &conflict
+		return answer
 	}
 	if answer.Starting = now.Before(l.startedAt); answer.Starting || test {
 		return answer

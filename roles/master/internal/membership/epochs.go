@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"fmt"
 	"syscall"
 
 	"goosefs/raftlog"
@@ -22,14 +21,6 @@ func (q *Quorum) heed(p *clusterpb.Peer) bool {
 		q.cfg.Fence("master " + p.GetJournalAddress())
 	}
 	return later
-}
-
-// wantFenceable refuses a program that would not keep the epoch of a recovered cluster.
-func (q *Quorum) wantFenceable(p *clusterpb.Peer) error {
-	if q.identity.Recovery.Epoch == 0 || p.GetRecovery() != nil {
-		return nil
-	}
-	return &raftError{fmt.Sprintf("%s runs a version that cannot join a recovered cluster: install the version of the other masters there (%s)", p.GetJournalAddress(), q.cfg.Release), syscall.EPERM}
 }
 
 // KeptAll says whether a recovery has kept every committed entry of a journal of an epoch that ends at last.

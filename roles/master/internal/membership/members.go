@@ -40,7 +40,7 @@ func (q *Quorum) addMember(ctx context.Context, addr string) error {
 	case p.GetJournalAddress() != addr:
 		return &raftError{fmt.Sprintf("the master at %s reports its address as %s", addr, p.GetJournalAddress()), syscall.EINVAL}
 	}
-	if err := q.wantFenceable(p); err != nil {
+	if err := q.cfg.Admit(p); err != nil {
 		return err
 	}
 	for _, member := range q.raft.Status().Members {
@@ -140,7 +140,7 @@ func (q *Quorum) JournalAddress(id uint64) string {
 	return fmt.Sprintf("%x", id)
 }
 
-// ClientAddress is where clients reach a member: as the log says, or, of one that an older program wrote down, as the
+// ClientAddress is where clients reach a member: as the log says, or, of one that journal format 1 has recorded, as the
 // configuration does.
 func (q *Quorum) ClientAddress(p raftlog.Member) string {
 	if p.ID == q.identity.ID {
@@ -242,9 +242,6 @@ func (q *Quorum) handleJoinRequest(other *clusterpb.Peer) error {
 		return fmt.Errorf("%s is not one of the masters; to add it, run: goosefs fsadmin journal quorum add -domain MASTER -address %s", addr, addr)
 	}
 	if err := q.cfg.Admit(other); err != nil {
-		return err
-	}
-	if err := q.wantFenceable(other); err != nil {
 		return err
 	}
 	if !q.adding.TryLock() {

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -43,11 +44,11 @@ func (s *journalService) Meet(ctx context.Context, other *clusterpb.Peer) (*clus
 		me.Refused = fmt.Sprintf("%s is a member of cluster %s, and %s of cluster %s", q.cfg.Self.Journal, ClusterName(me.GetClusterId()), other.GetJournalAddress(), ClusterName(other.GetClusterId()))
 		q.peers.noteForeign(other, time.Now())
 	case other.GetRecovery().GetEpoch() < me.GetRecovery().GetEpoch():
-		me.Removed = true // all that a program without recoveries understands
+		me.Removed = true
 	default:
 		me.Removed = q.raft.Removed(other.GetMemberId())
 		q.peers.note(other, time.Now())
-		if err := q.incarnations.check(other.GetMemberId(), other.GetLife(), time.Now()); err != nil {
+		if err := cmp.Or(q.cfg.Admit(other), q.incarnations.check(other.GetMemberId(), other.GetLife(), time.Now())); err != nil {
 			me.Refused = err.Error()
 		}
 	}

@@ -166,6 +166,13 @@ func (q *Quorum) Watch(ctx context.Context) {
 	}
 }
 
+// MeetMembers returns what the other members say of themselves now. Those that do not answer are left out.
+func (q *Quorum) MeetMembers(ctx context.Context) []*clusterpb.Peer {
+	return slices.DeleteFunc(q.peerConns.exchangeAll(ctx, q.otherMembers(), q.peer()), func(p *clusterpb.Peer) bool {
+		return p.GetClusterId() != q.identity.ClusterID
+	})
+}
+
 // otherMembers are the journal addresses of the other members.
 func (q *Quorum) otherMembers() (addrs []string) {
 	for _, p := range q.raft.Members() {

@@ -52,7 +52,7 @@ type Config struct {
 
 	// Describe adds what only the master knows to what others are told of it. open reports whether it has joined a cluster.
 	Describe func(p *clusterpb.Peer, open bool)
-	// Admit refuses a new master whose program cannot read this cluster's journal.
+	// Admit refuses a master whose release is too old.
 	Admit func(*clusterpb.Peer) error
 	// Lead runs work in the background for as long as this master leads. It reports whether it does.
 	Lead func(work func(context.Context)) bool

@@ -42,7 +42,7 @@ func decideRecovery(me *clusterpb.Peer, others []string, answered []*clusterpb.P
 		default:
 			member.Journal, member.Last = clusterpb.RecoveryPlan_Member_KEPT, p.GetLast()
 			kept = append(kept, p.GetMemberId())
-			if p.GetLast() == nil { // it is starting, or runs an older version
+			if p.GetLast() == nil { // it is starting
 				unaccounted = addr
 			} else if cmp.Or(positionOf(p.GetLast()).Compare(positionOf(best.GetLast())), cmp.Compare(best.GetJournalAddress(), addr)) > 0 {
 				best = p // of equal journals all masters choose the same one

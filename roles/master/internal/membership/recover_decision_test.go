@@ -117,14 +117,3 @@ func TestJoinLatestEpoch(t *testing.T) {
 		t.Errorf("it does not join the recovered cluster: %+v", b)
 	}
 }
-
-func TestOlderProgramJoinsNoRecoveredCluster(t *testing.T) {
-	m := &Quorum{}
-	if err := m.wantFenceable(&clusterpb.Peer{}); err != nil {
-		t.Errorf("without a recovery: %v", err)
-	}
-	m.identity.Recovery.Epoch = 5
-	if m.wantFenceable(&clusterpb.Peer{}) == nil || m.wantFenceable(&clusterpb.Peer{Recovery: &clusterpb.Recovery{}}) != nil {
-		t.Error("after a recovery the wrong program may join")
-	}
-}

@@ -131,7 +131,7 @@ func (p *pass) marksOrigin(dir metastore.Resolution, pair diff.Pair) bool {
 	}
 	marked := *n
 	marked.Origin = metastore.ListedWithRights
-	return marked.Mirrors(dir.Inode) && p.store.Format() >= metastore.MirrorFormat
+	return marked.Mirrors(dir.Inode)
 }
 
 // treeDir is the state of a folder of a flat listing. Without a directory, the folder is left out.

@@ -64,7 +64,7 @@ func (p *pass) check(ctx context.Context, differs func(pair diff.Pair, at string
 				return err
 			}
 			verdict, at := rules.Judge(pair), nspath.Child(p.path, pair.Name())
-			if verdict == diff.Same || verdict == diff.Added && (!p.root.Inode.ChildrenLoaded || p.root.Mount.Arriving(at)) {
+			if verdict == diff.Same || verdict == diff.Added && !p.root.Inode.ChildrenLoaded {
 				continue
 			}
 			r, err := p.store.Resolve(at)

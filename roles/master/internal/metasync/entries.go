@@ -2,7 +2,6 @@ package metasync
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"goosefs/metastore"
@@ -25,8 +24,7 @@ func (l *Syncer) describe(ctx context.Context, u ufs.UFS, d description, infos [
 	if keeper == nil {
 		return nil
 	}
-	allowed := sync.OnceValue(func() bool { return l.leader.AwaitFormat(ctx, metastore.MetadataFormat) })
-	return keeper.Describe(ctx, d.dir.Rel, infos, d.began, func(info ufs.Info) bool { return l.lacksDescription(d, info) && allowed() })
+	return keeper.Describe(ctx, d.dir.Rel, infos, d.began, func(info ufs.Info) bool { return l.lacksDescription(d, info) })
 }
 
 // countDescriptions returns for how many files describe would make a request.

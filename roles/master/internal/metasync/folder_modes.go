@@ -15,7 +15,7 @@ import (
 // followMode closes a known directory as far as its local folder was closed, and opens it again with that. It never gives more than the
 // directory had: somebody may have closed it in the namespace alone.
 func (l *Syncer) followMode(ctx context.Context, look *writeback.Look, dir metastore.Resolution, now ufs.Info) error {
-	if scheme.Folder(dir.Mount.UFS) == "" || !l.leader.KnowsFormat(2) {
+	if scheme.Folder(dir.Mount.UFS) == "" {
 		return nil
 	}
 	at := nspath.Child(dir.Path, now.Name)

@@ -3,7 +3,6 @@ package metasync
 import (
 	"context"
 	"path"
-	"slices"
 	"syscall"
 	"time"
 
@@ -12,16 +11,6 @@ import (
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/ufs"
 )
-
-// fitLinks unmarks the followed links among some entries if a master does not know the mark, or if nothing can be changed through them.
-func (l *Syncer) fitLinks(ctx context.Context, m metastore.Mount, entries []metastore.Entry) {
-	marked := slices.ContainsFunc(entries, func(e metastore.Entry) bool { return e.FollowedLink != "" })
-	if marked && (m.ReadOnly || !l.leader.AwaitFormat(ctx, metastore.FollowedLinkFormat)) {
-		for i := range entries {
-			entries[i].FollowedLink = ""
-		}
-	}
-}
 
 // Unfollow replaces a followed link by the link itself, for a change of its name. It returns what the path is then. The next comparison
 // with the source follows the link again. One with pending changes behind it stays as it is.

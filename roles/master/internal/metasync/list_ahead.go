@@ -127,7 +127,7 @@ func (l *Syncer) credit(f *flatListing, r metastore.Resolution) bool {
 // startFlat counts a miss, and starts the flat listing that it has earned, if any.
 func (l *Syncer) startFlat(r metastore.Resolution) *flatListing {
 	src, err := l.sources.Get(r.Mount)
-	able := err == nil && src.Paged() && len(r.Mount.Intents) == 0
+	able := err == nil && src.Paged()
 	l.ahead.mu.Lock()
 	defer l.ahead.mu.Unlock()
 	now := time.Now()

@@ -20,7 +20,7 @@ import (
 func (l *Syncer) LoadTree(ctx context.Context, p string, max MaxAge) (loaded bool, err error) {
 	l.Uses.HoldUntil(ctx, path.Clean(p), forget.Tree)
 	r, err := l.Stat(ctx, p, min(max, AnyAge))
-	if err != nil || !inSource(r) || len(r.Mount.Intents) > 0 {
+	if err != nil || !inSource(r) {
 		return false, err
 	}
 	src, err := l.sources.Get(r.Mount)

@@ -77,7 +77,7 @@ func (l *Syncer) recordOmitted(ctx context.Context, r metastore.Resolution, o *o
 		l.log.Warn("entries of a directory are not shown", "path", r.Path, "summary", text)
 		set.SetXattr = map[string][]byte{omittedXattr: []byte(text)}
 	}
-	if !l.leader.KnowsFormat(2) || l.leader.CheckDiskSpace() != nil {
+	if l.leader.CheckDiskSpace() != nil {
 		return nil // the log has said it
 	}
 	_, err := l.leader.Propose(ctx, set, r.Path)

@@ -205,7 +205,11 @@ func (l *Syncer) trySyncPath(ctx context.Context, target string, background bool
 // can have seen a listing.
 func (l *Syncer) LoadEntries(ctx context.Context, look *writeback.Look, r metastore.Resolution, c metastore.LoadEntries, paths ...string) error {
 	c.Dir, c.DirID, c.BlockSize = r.Path, r.Inode.ID, l.blockSize
-	l.fitLinks(ctx, r.Mount, c.Entries)
+	if r.Mount.ReadOnly { // only changes depend on these marks
+		for i := range c.Entries {
+			c.Entries[i].FollowedLink, c.Entries[i].Archived = "", false
+		}
+	}
 	if err := look.Confirm(ctx, r, &c); err != nil {
 		return err
 	}
@@ -214,11 +218,6 @@ func (l *Syncer) LoadEntries(ctx context.Context, look *writeback.Look, r metast
 	err := look.Tell(ctx, func(settled func(string) bool) (err error) {
 		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(nspath.Child(r.Path, e.Name)) })
 		c.Gone = slices.DeleteFunc(c.Gone, func(g metastore.Gone) bool { return settled(nspath.Child(r.Path, g.Name)) })
-		if metastore.FormatOf(c) > 1 && (r.Mount.ReadOnly || !l.leader.KnowsFormat(metastore.LogFormat)) { // only renames care
-			for i := range c.Entries {
-				c.Entries[i].Archived = false
-			}
-		}
 		l.prepareLoad(ctx, r, &c)
 		result, err = l.leader.Propose(ctx, c)
 		return err
@@ -233,20 +232,13 @@ func (l *Syncer) LoadEntries(ctx context.Context, look *writeback.Look, r metast
 	return nil
 }
 
-// prepareLoad has a command keep the rights and the readers of what it removes, if all masters can do that.
+// prepareLoad has a command keep the rights and the readers of what it removes.
 func (l *Syncer) prepareLoad(ctx context.Context, dir metastore.Resolution, c *metastore.LoadEntries) {
-	var read []int64
 	if dir.Inode.Children > 0 {
-		read = l.leader.MayBeRead(ctx, *c)
+		c.Retain = l.leader.MayBeRead(ctx, *c)
 	}
-	vanished := func(g metastore.Gone) bool { // and not by a change of our own
-		r, _ := l.store.Resolve(nspath.Child(dir.Path, g.Name))
-		return r.Inode != nil && r.Inode.ID == g.ID && !r.Pending
-	}
-	if l.store.Format() >= metastore.MirrorFormat || (len(read) > 0 || slices.ContainsFunc(c.Gone, vanished)) && l.leader.TryFormat(ctx, metastore.MirrorFormat) {
-		src, err := l.sources.Get(dir.Mount)
-		c.Retain, c.SourceRights = read, err == nil && !src.Flat()
-	}
+	src, err := l.sources.Get(dir.Mount)
+	c.SourceRights = err == nil && !src.Flat()
 }
 
 // Outdated says that the namespace refused what was seen, because the directory is not the one it was any more.

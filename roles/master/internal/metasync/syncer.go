@@ -36,12 +36,7 @@ type Leader interface {
 	Push(paths []string)
 	// MountUses reports whether a mount is notified of changes of a path.
 	MountUses(path string) bool
-	// KnowsFormat reports whether all masters know a format of the journal. AwaitFormat gives them time to say so.
-	KnowsFormat(format int) bool
-	AwaitFormat(ctx context.Context, format int) bool
 	CheckDiskSpace() error
-	// TryFormat raises the journal to a format if it can, and reports whether it has that.
-	TryFormat(ctx context.Context, format int) bool
 	// WithoutWritten returns the names that are gone from a directory, except those that a program is writing.
 	WithoutWritten(ctx context.Context, dir string, gone []metastore.Gone) []metastore.Gone
 	// MayBeRead returns the files that a command would take from programs which read them, see [metastore.LoadEntries.Retain].

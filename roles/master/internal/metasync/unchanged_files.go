@@ -28,7 +28,7 @@ func (l *Syncer) keepUnchanged(ctx context.Context, look *writeback.Look, u ufs.
 		return l.followMode(ctx, look, dir, now)
 	}
 	comparer, able := u.(ufs.Comparer)
-	if !able || asked.inVain.Load() >= mostInVain || !l.leader.KnowsFormat(2) {
+	if !able || asked.inVain.Load() >= mostInVain {
 		return nil
 	}
 	at := nspath.Child(dir.Path, now.Name)

@@ -32,7 +32,7 @@ func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirector
 	}
 	h := core.WithOperation(s.core.HeaderOf(ctx, nil), req.GetOperation())
 	switch {
-	case s.core.Applied(h.OpID), r.Inode == nil && req.GetCreate() && s.core.AwaitFormat(ctx, metastore.ImpliedFormat):
+	case s.core.Applied(h.OpID), r.Inode == nil && req.GetCreate():
 		err = s.makeDirectory(ctx, metastore.PutObject{Header: h, Path: r.Path, Description: description, Dir: true, Implies: true})
 	case r.Inode == nil || !r.Inode.Dir:
 		err = fserr.New("put", r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)

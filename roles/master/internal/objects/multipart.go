@@ -108,9 +108,6 @@ func (s *Service) AbortMultipart(ctx context.Context, req *clusterpb.AbortMultip
 
 // checkParts adds up the parts that a command joins. It refuses those that the workers have lost: the file would replace a whole one.
 func (s *Service) checkParts(c metastore.PutObject) (length int64, err error) {
-	if !s.core.KnowsFiles() {
-		return 0, fserr.New("put", c.Path, syscall.ENOTSUP, "Not possible yet: a master or worker runs an older version")
-	}
 	chosen := slices.Sorted(slices.Values(c.Parts))
 	for _, p := range s.core.Store.UploadedParts(c.Upload, 0, metastore.MaxPartNumber) {
 		if _, is := slices.BinarySearch(chosen, p.ID); !is {

@@ -78,7 +78,7 @@ func (a *admissions) admit(u uploadKey, length int64, fits func(beside int64) bo
 
 // mayBypass reports whether the bytes for a path can go to its under file system without the cache.
 func (s *Service) mayBypass(ctx context.Context, p string) bool {
-	return core.Persists(s.writeType(ctx, p)) && s.core.Store.MountAt(p).ID != 0 && s.core.Workers.FillParts() && s.core.AwaitFormat(ctx, metastore.PartsFormat)
+	return core.Persists(s.writeType(ctx, p)) && s.core.Store.MountAt(p).ID != 0 && s.core.Workers.AnyLive()
 }
 
 // checkFits is EFBIG for an object that is better written as the part [writeback.Whole] of an upload. A smaller one waits for room.

@@ -76,7 +76,7 @@ func (s *Service) putOf(ctx context.Context, req *clusterpb.PutObjectRequest) me
 		Header: core.WithOperation(s.core.HeaderOf(ctx, nil), req.GetOperation()), Path: p, Mode: req.GetMode(),
 		ID: b.GetId(), Length: b.GetSize(), Content: b.GetContent(), BlockSize: s.blockSize,
 		Upload: req.GetUpload(), Parts: req.GetParts(), Persist: core.Persists(s.writeType(ctx, p)) && s.core.Store.MountAt(p).ID != 0,
-		Implies: s.core.AwaitFormat(ctx, metastore.ImpliedFormat),
+		Implies: true,
 	}
 }
 

@@ -75,10 +75,9 @@ func (s *submission) makeWay(ctx context.Context, c *clusterpb.QueuedChange) err
 
 // checkRules applies the rules that a grant would have ruled out.
 func (s *submission) checkRules(ctx context.Context, c *clusterpb.QueuedChange) error {
-	open, _ := s.core.Store.LogState()
 	for _, p := range pathsOf(c) {
 		mount := s.core.Store.MountAt(p)
-		if mount.ID == 0 || !open {
+		if mount.ID == 0 {
 			return fserr.New("write", p, syscall.ESTALE, "%s is in no source that takes changes", p)
 		}
 		if err := cmp.Or(snapshots.Refuse(mount, p), s.core.CheckWritable("write", p, false), s.core.CheckName("write", p, false)); err != nil {

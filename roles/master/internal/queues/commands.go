@@ -131,7 +131,7 @@ func (m *commands) headerAt(ctx context.Context, p string) metastore.Header {
 	h.Queue = 0
 	abilities, known := m.abilities[mount.ID]
 	if !known && mount.ID != 0 {
-		abilities = m.term.Writeback.Abilities(ctx, mount)
+		abilities = m.term.Writeback.Abilities(mount)
 		m.abilities[mount.ID] = abilities
 	}
 	h.Store = abilities
@@ -142,7 +142,7 @@ func (m *commands) publication(ctx context.Context, h metastore.Header, c *clust
 	p := metastore.PublishFile{
 		Header: h, Path: c.GetAt().GetPath(), ID: c.GetId(), Length: int64(len(c.GetContent())), Content: c.GetContent(),
 		BlockSize: core.RoundBlockSize(0, m.core.Options.BlockSize), Mode: c.GetMode(), ModTime: c.GetModifiedMs(), ModNanos: int64(c.GetModifiedNanos()),
-		Persist: true, Withholding: m.core.Withholding(ctx, c.GetWithholding(), pb.WritePType_ASYNC_THROUGH),
+		Persist: true, Withholding: core.Withholding(c.GetWithholding(), pb.WritePType_ASYNC_THROUGH),
 	}
 	if c.GetKind() == clusterpb.QueuedChange_WRITE {
 		p.Replaces = c.GetAt().GetVersion()

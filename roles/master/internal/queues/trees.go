@@ -42,7 +42,7 @@ func (s *submission) mayGrant(ctx context.Context, tree string) bool {
 	if all := co.Store.Grants(); len(all) >= metastore.MostGrants/2 {
 		s.recallAbandoned(all)
 	}
-	return len(co.Store.GrantsAround(tree, metastore.ReachTree, s.header.Queue)) == 0 && co.KnowsFiles() && co.TryFormat(ctx, metastore.QueuesFormat)
+	return len(co.Store.GrantsAround(tree, metastore.ReachTree, s.header.Queue)) == 0
 }
 
 // recallAbandoned ends the grants of mounts that are gone. Otherwise they last until somebody uses their trees.
@@ -131,5 +131,5 @@ func (s *submission) announce(ctx context.Context, dirs []string) bool {
 }
 
 func (s *submission) takesContent() bool {
-	return s.core.Store.ContentBytes()+contentMargin <= s.core.Options.ContentBytes && s.core.Workers.ReadContent()
+	return s.core.Store.ContentBytes()+contentMargin <= s.core.Options.ContentBytes && s.core.Workers.AnyLive()
 }

@@ -31,9 +31,6 @@ func (s *Service) CreateSnapshot(ctx context.Context, req *clusterpb.CreateSnaps
 	if err == nil {
 		err = s.Leader.Confirm(ctx)
 	}
-	if err == nil {
-		err = s.Leader.Upgraded(ctx)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +78,7 @@ func (s *Service) CreateSnapshot(ctx context.Context, req *clusterpb.CreateSnaps
 		return nil, err
 	}
 	of.Mount, of.Source = c.mount.Path, checksumOf(c.mount)
-	if slices.ContainsFunc(c.items, hasVersionID) && s.Leader.Shares(ctx) {
+	if slices.ContainsFunc(c.items, hasVersionID) {
 		s.markShared(of, c.items)
 	}
 	return reply, s.mount(ctx, at, of, c.items)

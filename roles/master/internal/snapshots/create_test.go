@@ -50,8 +50,6 @@ func (l *failingLeader) Unmount(ctx context.Context, p string) error {
 }
 
 func (l *failingLeader) Confirm(context.Context) error                              { return nil }
-func (l *failingLeader) Upgraded(context.Context) error                             { return nil }
-func (l *failingLeader) Shares(context.Context) bool                                { return true }
 func (l *failingLeader) Header(context.Context) metastore.Header                    { return metastore.Header{Time: 1} }
 func (l *failingLeader) LoadTree(context.Context, metastore.Resolution, bool) error { return nil }
 

@@ -41,10 +41,6 @@ import (
 type Leader interface {
 	// Confirm returns when the store is up to date.
 	Confirm(ctx context.Context) error
-	// Upgraded is nil if all masters know snapshots.
-	Upgraded(ctx context.Context) error
-	// Shares reports whether all masters know [metastore.ShareFiles].
-	Shares(ctx context.Context) bool
 	// Header is that of a command for the caller.
 	Header(ctx context.Context) metastore.Header
 	Propose(ctx context.Context, c writeback.Command, paths ...string) (*metastore.Result, error)

@@ -11,17 +11,9 @@ import (
 // A folder or HDFS gets the mode and the time that a record has. A bucket ([ufs.AttributeKeeper]) replaces all attributes of an object at
 // once, so it gets those that the inode has when the request is made, and a record only says that one is due.
 
-// keeper returns the store as one that keeps attributes, or nil if it does not, or not before an upgrade has ended.
-func (l *Log) keeper(s store) ufs.AttributeKeeper {
-	if l.Store.Format() < metastore.MetadataFormat {
-		return nil
-	}
-	return ufs.KeeperOf(s.plain)
-}
-
 // attributes returns what a bucket is to keep of the inode of a task, or nil. If that is not all, it notes so in the task.
 func (t *try) attributes(s store, k *task) *ufs.Attributes {
-	keeper := t.keeper(s)
+	keeper := s.keeper()
 	if keeper == nil {
 		return nil
 	}
@@ -84,7 +76,7 @@ func (t *try) setAttributes(s store, k *task) error {
 	if verdict == passing && !gone {
 		return err
 	}
-	if verdict == refused && t.keeper(s) != nil {
+	if verdict == refused && s.keeper() != nil {
 		k.settled.Described = metastore.NamespaceOnly
 	}
 	t.Logger.Warn("an under file system keeps its own mode and time of a file", "path", t.pathOf(k.Record), "reason", err)
@@ -110,7 +102,7 @@ func (t *try) noteUnchanged(s store, k *task) error {
 func (t *try) attributesRequest(s store, k *task) func() (ufs.Info, error) {
 	file := object(k.Name, k.Over)
 	if a := t.attributes(s, k); a != nil {
-		return func() (ufs.Info, error) { return t.storeAttributes(t.keeper(s), k, *a) }
+		return func() (ufs.Info, error) { return t.storeAttributes(s.keeper(), k, *a) }
 	}
 	attributer, able := s.plain.(ufs.Attributer)
 	if !able {

@@ -1,7 +1,6 @@
 package writeback
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -138,18 +137,10 @@ func (l *Log) AwaitPath(ctx context.Context, m metastore.Mount, path string) err
 // AwaitFile returns when the store has a file, or a later version that took its place in the log. It fails when a try does, except
 // in a short outage; the put stays in the log.
 func (l *Log) AwaitFile(ctx context.Context, file int64) error {
-	if open, _ := l.Store.LogState(); !open {
-		_, at, _ := l.Store.Get(file) // one that is gone has nothing to wait for
-		if err := l.persistOlder(ctx, l.Store.MountAt(cmp.Or(at, "/")).ID); err != nil {
-			return err
-		}
-	}
 	for {
 		r := l.Store.RecordOf(file, metastore.Put)
 		if r == nil {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			return l.mu.olderFailed[file]
+			return nil
 		}
 		if err := l.awaitRecord(ctx, r.Seq, true); err != nil {
 			return err
@@ -206,9 +197,8 @@ const admitLimit = 30 * time.Second
 
 // TakesMore reports whether changes of a mount are accepted without a wait or a check.
 func (l *Log) TakesMore(m metastore.Mount) bool {
-	open, _ := l.Store.LogState()
 	changes, bytes := l.Store.Backlog(m.ID)
-	return open && changes < l.MostChanges && bytes < l.MostBytes && l.Store.Parked(m.ID, metastore.Refused) == 0 && !l.writeCheckOf(m).doubted.Load()
+	return changes < l.MostChanges && bytes < l.MostBytes && l.Store.Parked(m.ID, metastore.Refused) == 0 && !l.writeCheckOf(m).doubted.Load()
 }
 
 // Admit returns when the backlog of a mount has room for a change, which adds bytes or not.

@@ -26,18 +26,6 @@ type Change struct {
 func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 	m := l.Store.MountAt(c.Path)
 	stores := !c.CacheOnly && m.ID != 0 && !m.ReadOnly
-	for {
-		if open, _ := l.Store.LogState(); open {
-			break
-		}
-		if stores && l.Leader.AwaitFormat(ctx, metastore.LogFormat) {
-			if err := l.open(ctx); err != nil {
-				return nil, err
-			}
-		} else if result, err := l.applyOlder(ctx, m, c, stores); !errors.Is(err, errOpened) {
-			return result, err
-		}
-	}
 	h := c.Header
 	if h.Client = c.Client; stores {
 		if err := l.Admit(ctx, m, c.Adds); err != nil {
@@ -46,7 +34,7 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 		if err := l.checkWrite(ctx, m, c); err != nil {
 			return nil, err
 		}
-		h.Wait, h.Store = c.Wait, l.Abilities(ctx, m)
+		h.Wait, h.Store = c.Wait, l.Abilities(m)
 	}
 	before := l.Store.LastRecord()
 	command := c.Command(h)
@@ -107,40 +95,6 @@ func (l *Log) awaitRest(ctx context.Context, seq uint64) error {
 		return err
 	}
 	return l.Leader.Confirm(ctx) // a try also fails when the leadership ends, and then the caller asks the next leader
-}
-
-// openBatch is how many files one command gives their records.
-const openBatch = 1000
-
-// open opens the log. Meanwhile nothing changes the namespace that a store would have to follow.
-func (l *Log) open(ctx context.Context) error {
-	if err := l.olderPuts.Acquire(ctx, whole); err != nil {
-		return err
-	}
-	defer l.olderPuts.Release(whole)
-	if err := l.gate.Acquire(ctx, whole); err != nil {
-		return err
-	}
-	defer l.gate.Release(whole)
-	if err := l.Leader.Confirm(ctx); err != nil {
-		return err
-	}
-	open, restored := l.Store.LogState()
-	if open {
-		return nil
-	}
-	files, err := l.Store.Unfinished(l.ctx)
-	for last := false; err == nil && !last; {
-		n := min(len(files), openBatch)
-		last = n == len(files)
-		// Not the caller's context: a log that is half open must not be left to the commands of a closed one.
-		_, err = l.Leader.ProposeReserved(l.ctx, metastore.OpenLog{Header: l.Leader.Header(), Files: files[:n], Last: last, Restored: restored})
-		files = files[n:]
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	clear(l.mu.olderFailed)
-	return err
 }
 
 // nameIn is a clean path within its mount.

@@ -11,9 +11,6 @@ const confirmedFor = 100 * time.Millisecond
 // confirm is called right before a request that changes the store. The log cannot undo that.
 func (t *try) confirm(tasks ...*task) error {
 	err := context.Cause(t.ctx)
-	if err == nil && t.older != nil {
-		err = t.older()
-	}
 	if err == nil {
 		err = t.askQuorum()
 	}

@@ -97,13 +97,8 @@ func (l *Log) BeginEarly(ctx context.Context, f metastore.File) (begun *clusterp
 	m := l.Store.MountAt(f.Path)
 	l.awaitWorkers(ctx)
 	err = l.useBucket(m, func(s store, bucket uploads.Bucket) error {
-		if f.Linked || !l.Workers.SendRanges() || !l.Leader.AwaitFormat(ctx, metastore.EarlyFormat) {
-			return errorf(f.Path, syscall.ENOTSUP, "%s has several names, or a master or worker runs an older version", f.Path)
-		}
-		if open, _ := l.Store.LogState(); !open {
-			if err := l.open(ctx); err != nil {
-				return err
-			}
+		if f.Linked || !l.Workers.AnyLive() {
+			return errorf(f.Path, syscall.ENOTSUP, "%s has several names, or no worker is running", f.Path)
 		}
 		if err := l.AwaitPath(ctx, m, f.Path); err != nil { // Amazon completes no upload whose key has changed since it began
 			return err
@@ -122,7 +117,7 @@ func (l *Log) BeginEarly(ctx context.Context, f metastore.File) (begun *clusterp
 
 // awaitWorkers gives the workers a moment to report to a new leader.
 func (l *Log) awaitWorkers(ctx context.Context) {
-	for began := time.Now(); len(l.Workers.Uploaders()) == 0 && time.Since(began) < silenceLimit && ctx.Err() == nil; {
+	for began := time.Now(); !l.Workers.AnyLive() && time.Since(began) < silenceLimit && ctx.Err() == nil; {
 		sleep.For(ctx, earlyAnswer)
 	}
 }
@@ -131,16 +126,15 @@ func (l *Log) awaitWorkers(ctx context.Context) {
 func (l *Log) beginEarly(s store, bucket uploads.Bucket, m metastore.Mount, f metastore.File) (*clusterpb.EarlyLayout, error) {
 	draft := &metastore.Record{Name: nameIn(m, f.Path), Token: l.Cluster + "-" + rand.Text(), Length: -1, Over: metastore.Stored{Version: cmp.Or(f.Version, f.Outdated)}}
 	d := draftOf(draft)
-	if l.keeper(s) != nil {
+	if s.keeper() != nil {
 		d.Attributes = &ufs.Attributes{Mode: f.StoredMode(), HasMode: true}
 	}
-	follows := l.Leader.AwaitFormat(l.ctx, metastore.FollowsFormat)
 	upload, err := s.Begin(l.ctx, d)
 	if err != nil {
 		return nil, forCallers(draft, f.Path, err)
 	}
 	result, err := l.Leader.ProposeReserved(l.ctx, metastore.BeginUpload{
-		Header: l.Leader.Header(), Early: f.FileNumber(), Mode: f.StoredMode(), Name: draft.Name, Token: draft.Token, Upload: upload, Follows: follows,
+		Header: l.Leader.Header(), Early: f.FileNumber(), Mode: f.StoredMode(), Name: draft.Name, Token: draft.Token, Upload: upload, Follows: true,
 	})
 	if err != nil {
 		_ = l.cancelUpload(m, draft, upload) // it has no byte
@@ -148,7 +142,7 @@ func (l *Log) beginEarly(s store, bucket uploads.Bucket, m metastore.Mount, f me
 	}
 	layout, err := bucket.LayoutOf(upload)
 	return &clusterpb.EarlyLayout{
-		Id: uint64(result.Reserved), First: layout.First, Grows: layout.Grows, Parallel: int32(layout.Parallel), Follows: follows,
+		Id: uint64(result.Reserved), First: layout.First, Grows: layout.Grows, Parallel: int32(layout.Parallel), Follows: true,
 	}, err
 }
 

@@ -68,7 +68,7 @@ func (l *Log) SendEarly(ctx context.Context, req *clusterpb.EarlyUpload, f metas
 	if err := l.useBucket(m, func(_ store, bucket uploads.Bucket) error { return checkParts(bucket, r, req.GetParts()) }); err != nil {
 		return nil, err
 	}
-	if l.Workers.SendRanges() {
+	if l.Workers.AnyLive() {
 		for _, o := range l.planParts(r, u, req, l.orderOfVersion(r, f), blockSize) {
 			go l.sendParts(u, m, o, !req.GetThrough())
 		}
@@ -89,7 +89,7 @@ func (l *Log) orderOfVersion(r *metastore.Record, f metastore.File) *partsOrder 
 		return nil
 	}
 	var err error
-	if o.worker, _, err = l.chooseHolder(&o.file); err != nil {
+	if o.worker, err = l.chooseHolder(&o.file); err != nil {
 		return nil
 	}
 	return o

@@ -13,8 +13,8 @@ import (
 
 // A store that lists late corrects its listings for the changes that were made through it ([ufs.LateLister]). What a former leader
 // did, or this one before the mount's options changed, it cannot know. So the keys that it changes are logged with the steps of their
-// records ([metastore.RecentKey]), and its successor is told of them. That leaves the work of tries that never ended, and of leaders before
-// format 12. For as long as listings may lack that, a move or a removal of a directory tells the store the names that the namespace and
+// records ([metastore.RecentKey]), and its successor is told of them. That leaves the work of tries that never ended.
+// For as long as listings may lack that, a move or a removal of a directory tells the store the names that the namespace and
 // the log know, and a listing changes the namespace only if a lookup agrees (confirm_listing.go).
 
 // firstUse is when a leadership first used one instance of the store of a mount.
@@ -60,9 +60,6 @@ func (l *Log) takeRecentKeys() (keys []metastore.RecentKey, err error) {
 		}
 	}
 	l.mu.Unlock()
-	if l.Store.Format() < metastore.MetadataFormat {
-		return nil, nil
-	}
 	for ; len(keys) > mostRecentKeys && err == nil; keys = keys[mostRecentKeys:] {
 		_, err = l.Leader.ProposeReserved(l.ctx, metastore.Advance{Header: l.Leader.Header(), Recent: keys[:mostRecentKeys]})
 	}

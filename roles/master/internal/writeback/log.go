@@ -11,6 +11,7 @@
 //	put.go, move.go, remove.go, perform.go   the requests to the store
 //	way.go        how the bytes of a file get there: put_single.go has one request, and put_parts.go an upload
 //	attributes.go, unstored.go   links and attributes, and those that a store lacks
+//	old_data.go   converts the pending work and the links that earlier releases have stored
 //	links.go      changes that would pass through a symbolic link in a folder
 //	withheld.go   files that their writers have not closed yet
 //	doubt.go      what a failed request of a waiting caller has done
@@ -22,9 +23,6 @@
 //
 // Every request names the version that it may replace, and can be repeated. So a new leader just goes on, and the late request of a
 // former one finds another version. How often a record has failed is known to the leader only; that it is parked is in the log.
-//
-// While a master of an older version is in the cluster, the log is closed, and older.go and older_put.go make the same requests
-// directly.
 //
 // # Decisions
 //
@@ -44,7 +42,6 @@ import (
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 
-	"golang.org/x/sync/semaphore"
 	"golang.org/x/sync/singleflight"
 )
 
@@ -59,8 +56,6 @@ type Leader interface {
 	ProposeReserved(ctx context.Context, c Command, paths ...string) (*metastore.Result, error)
 	// Confirm returns nil if a quorum says that this master still leads.
 	Confirm(ctx context.Context) error
-	// AwaitFormat reports whether all masters know a format of the journal.
-	AwaitFormat(ctx context.Context, format int) bool
 	// UseSource calls do with the under file system of a mount.
 	UseSource(m metastore.Mount, do func(ufs.UFS) error) error
 	// UploadOrder tells a worker how to reach the mount of a put, and where the blocks of its file are.
@@ -71,10 +66,9 @@ type Leader interface {
 
 // Workers is what a Log needs of the workers.
 type Workers interface {
-	// Uploaders are the workers that live, and whether each obeys an UploadOrder.
-	Uploaders() map[int64]bool
-	// SendRanges reports whether they all know its put and its ranges.
-	SendRanges() bool
+	// Live returns the ids of the live workers.
+	Live() map[int64]bool
+	AnyLive() bool
 	HolderOf(block int64) (worker int64, found bool)
 	CachedBytes(file int64) map[int64]int64
 	FilesBeingWritten() map[int64]bool
@@ -99,8 +93,6 @@ type Options struct {
 	SyncPath func(ctx context.Context, path string) error
 	// Writers knows who has a file open for writing; nil: nobody.
 	Writers Writers
-	// RaiseFormat says in the journal that all masters know a format, if they do.
-	RaiseFormat func(ctx context.Context, format int) error
 
 	Every      time.Duration // between two looks at what no event tells
 	Retry      time.Duration // after a first failure; doubled for each next
@@ -128,39 +120,27 @@ type Log struct {
 	copies        sync.Map           // the uploads of the copies that run, see stray.go
 	newLinks      sync.Map           // the paths that [Log.learnLink] works on
 
-	// Locks are taken in this order: the round of an olderMount, olderPuts, gate, mu, that of the early uploads, that of the metastore.
-
-	// olderPuts is held in part while files of a closed log are persisted, and whole while the log opens.
-	olderPuts *semaphore.Weighted
-	// gate is held whole while the log opens, while a store is changed with the log closed, and while a mount is removed. Commits that must
-	// not overlap with those hold it in part.
-	gate *semaphore.Weighted
-	mu   struct {
+	// Locks are taken in this order: mu, that of the early uploads, that of the metastore.
+	mu struct {
 		sync.Mutex
 		schedule
-		refusals    map[uint64]refusal    // of held records, for their callers
-		landed      map[int64]time.Time   // files that doubted records have completed, likewise
-		olderFailed map[int64]error       // by file, while the log is closed
-		older       map[int64]*olderMount // by id, likewise
-		firstUses   map[int64]firstUse    // by mount, of stores that list late
-		changed     chan struct{}         // closed and replaced when a record has come further
+		refusals  map[uint64]refusal  // of held records, for their callers
+		landed    map[int64]time.Time // files that doubted records have completed, likewise
+		firstUses map[int64]firstUse  // by mount, of stores that list late
+		changed   chan struct{}       // closed and replaced when a record has come further
 	}
 }
-
-// whole is the weight of all of the gate.
-const whole = 1 << 30
 
 // New makes the Log of a leadership, which ends with ctx.
 func New(ctx context.Context, o Options) *Log {
 	l := &Log{
 		Options: o, ctx: ctx, waking: make(chan struct{}, 1), steps: make(chan *steps), awaited: make(chan struct{}, 1), looks: newLooks(),
-		olderPuts: semaphore.NewWeighted(whole), gate: semaphore.NewWeighted(whole),
 	}
 	l.senders.mu.orders = map[uint64]*order{}
 	l.mu.schedule = newSchedule()
 	l.mu.inherited = o.Store.LastRecord()
 	l.mu.refusals, l.mu.changed = map[uint64]refusal{}, make(chan struct{})
-	l.mu.landed, l.mu.olderFailed, l.mu.older = map[int64]time.Time{}, map[int64]error{}, map[int64]*olderMount{}
+	l.mu.landed = map[int64]time.Time{}
 	l.mu.firstUses = map[int64]firstUse{}
 	return l
 }
@@ -169,9 +149,7 @@ func New(ctx context.Context, o Options) *Log {
 func (l *Log) Run() {
 	defer l.running.Wait()
 	l.running.Go(l.proposeSteps)
-	l.running.Go(l.runOlder)
-	l.running.Go(l.allowOvertaking)
-	l.running.Go(l.persistOlderLinks)
+	l.running.Go(l.persistOldLinks)
 	l.running.Go(l.releaseAbandoned)
 	watch := l.Store.WatchLog()
 	defer watch.End()
@@ -229,8 +207,11 @@ type store struct {
 	plain ufs.UFS
 }
 
+// keeper returns the store as one that keeps attributes, or nil.
+func (s store) keeper() ufs.AttributeKeeper { return ufs.KeeperOf(s.plain) }
+
 // Abilities says what the store of a mount can do; nothing if it cannot be opened.
-func (l *Log) Abilities(ctx context.Context, m metastore.Mount) (a metastore.Abilities) {
+func (l *Log) Abilities(m metastore.Mount) (a metastore.Abilities) {
 	_ = l.use(m, func(s store) error { // the record will fail, and say why
 		if s.Copies() {
 			a |= metastore.CopiesToMove
@@ -241,7 +222,7 @@ func (l *Log) Abilities(ctx context.Context, m metastore.Mount) (a metastore.Abi
 		if _, able := s.plain.(ufs.Linker); able {
 			a |= metastore.KeepsLinks
 		}
-		if ufs.KeeperOf(s.plain) != nil && (l.keeper(s) != nil || l.Leader.AwaitFormat(ctx, metastore.MetadataFormat)) {
+		if s.keeper() != nil {
 			a |= metastore.KeepsMetadata | metastore.KeepsAttributes | metastore.KeepsLinks
 		}
 		return nil

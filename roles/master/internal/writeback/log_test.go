@@ -27,7 +27,6 @@ type stand struct {
 	store       *metastore.Store
 	ufs         ufs.UFS
 	deposed     atomic.Bool
-	older       atomic.Bool            // another master does not know the log
 	beforeSteps atomic.Pointer[func()] // is called once, before the next steps are applied
 
 	mu         sync.Mutex
@@ -51,6 +50,8 @@ func newStand(tb testing.TB, u ufs.UFS, changes ...func(*Options)) *stand {
 		change(&o)
 	}
 	s.Log = New(ctx, o)
+	s.must(s.ProposeReserved(ctx, metastore.RaiseFormat{Format: metastore.Format}))
+	s.must(nil, s.Convert(ctx))
 	var running sync.WaitGroup
 	running.Go(s.Run)
 	tb.Cleanup(func() {
@@ -94,10 +95,9 @@ func (s *stand) Confirm(context.Context) error {
 	return nil
 }
 
-func (s *stand) AwaitFormat(context.Context, int) bool                     { return !s.older.Load() }
 func (s *stand) UseSource(_ metastore.Mount, do func(ufs.UFS) error) error { return do(s.ufs) }
 func (s *stand) PutLost(*metastore.Record) bool                            { return true }
-func (s *stand) Uploaders() map[int64]bool                                 { return nil }
+func (s *stand) Live() map[int64]bool                                      { return nil }
 func (s *stand) CacheOn(*clusterpb.FileSource)                             {}
 func (s *stand) MarkPersistedOnHolders([]int64)                            {}
 
@@ -364,4 +364,30 @@ func TestFileThatAnOlderLeaderHasPlaced(t *testing.T) {
 	if r, err := s.store.Resolve("/f"); err != nil || !r.Inode.Completed || r.Inode.Persistence != metastore.Persisted {
 		t.Errorf("%+v, %v", r.Inode, err)
 	}
+}
+
+// deafTo is a store that fails slowly for one name.
+type deafTo struct {
+	*mem.UFS
+	name  string
+	asked atomic.Int32
+}
+
+func (s *deafTo) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
+	if d.Name != s.name {
+		return s.UFS.PutFile(ctx, d, content)
+	}
+	return s.Landed(ctx, d, "")
+}
+
+func (s *deafTo) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info, error) {
+	if d.Name != s.name {
+		return s.UFS.Landed(ctx, d, receipt)
+	}
+	s.asked.Add(1)
+	select {
+	case <-time.After(10 * time.Second):
+	case <-ctx.Done():
+	}
+	return ufs.Info{}, syscall.ETIMEDOUT
 }

@@ -30,10 +30,6 @@ func (k *Look) Overtaken() bool { return k.l.looks.overtaken(k.sight) }
 // Tell calls tell, which brings what was seen into the namespace, but for the paths that have settled. Meanwhile no record ends that
 // concerns another path of the look. ESTALE says that the look has to be repeated.
 func (k *Look) Tell(ctx context.Context, tell func(settled func(path string) bool) error) error {
-	if err := k.l.gate.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer k.l.gate.Release(1)
 	end, err := k.l.looks.beginTell(ctx, k.sight)
 	if err != nil {
 		return err

@@ -34,7 +34,7 @@ func (t *try) move(s store, k *task) error {
 	}
 	info, err := s.MoveFile(t.ctx, object(k.From, k.Source), object(k.Name, k.Over))
 	k.settled.Version, k.settled.Copied = string(info.Version), s.Copies()
-	if t.keeper(s) != nil {
+	if s.keeper() != nil {
 		k.noteDescribed(info)
 	}
 	return err

@@ -23,7 +23,7 @@ type senders struct {
 		sync.Mutex
 		orders map[uint64]*order // by ticket
 	}
-	written, uploaders snapshot // of [Workers.FilesBeingWritten] and [Workers.Uploaders]
+	written, live snapshot // of [Workers.FilesBeingWritten] and [Workers.Live]
 }
 
 // snapshot is a map that all waiting orders share, because it is built under the lock of the workers. Nobody changes it.
@@ -46,7 +46,6 @@ func (s *snapshot) get(maxAge time.Duration, take func() map[int64]bool) map[int
 
 type order struct {
 	worker, file int64
-	current      bool // the worker knows tickets
 	answer       chan *clusterpb.PersistedRequest
 
 	needless func() bool  // reports whether it should be stopped; nil: never
@@ -61,17 +60,13 @@ const (
 	withdrawn
 )
 
-// delegate gives a worker an order, and returns its answer. Without a body it is for a worker that knows no tickets.
+// delegate gives a worker an order, and returns its answer.
 func (l *Log) delegate(ctx context.Context, o *order, body *clusterpb.UploadOrder) (*clusterpb.PersistedRequest, error) {
-	o.current, o.answer = body != nil, make(chan *clusterpb.PersistedRequest, 1)
+	o.answer = make(chan *clusterpb.PersistedRequest, 1)
 	ticket := l.senders.add(o)
 	defer l.senders.remove(ticket)
-	orders := &clusterpb.WorkerOrders{Persist: []int64{o.file}}
-	if o.current {
-		body.Ticket = ticket
-		orders = &clusterpb.WorkerOrders{Uploads: []*clusterpb.UploadOrder{body}}
-	}
-	if !l.Workers.OrderOn(o.worker, orders) {
+	body.Ticket = ticket
+	if !l.Workers.OrderOn(o.worker, &clusterpb.WorkerOrders{Uploads: []*clusterpb.UploadOrder{body}}) {
 		return nil, judged{errorf("", syscall.EIO, "the worker takes no orders"), later}
 	}
 	answer, err := l.awaitAnswer(ctx, o)
@@ -99,7 +94,7 @@ func (l *Log) awaitAnswer(ctx context.Context, o *order) (*clusterpb.PersistedRe
 		if time.Since(heard) > silenceLimit/10 && l.senders.written.get(maxAge, l.Workers.FilesBeingWritten)[o.file] {
 			heard = time.Now()
 		}
-		_, lives := l.senders.uploaders.get(maxAge, l.Workers.Uploaders)[o.worker]
+		lives := l.senders.live.get(maxAge, l.Workers.Live)[o.worker]
 		if !lives || time.Since(heard) > silenceLimit {
 			return nil, judged{errorf("", syscall.EIO, "the worker that was to send the file is gone"), later}
 		}
@@ -134,24 +129,16 @@ func (s *senders) remove(ticket uint64) {
 	delete(s.mu.orders, ticket)
 }
 
-// deliver hands an answer to its order, and says whether there is one.
-func (s *senders) deliver(answer *clusterpb.PersistedRequest) bool {
+// deliver hands an answer to its order, if that still waits.
+func (s *senders) deliver(answer *clusterpb.PersistedRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.mu.orders[answer.GetTicket()]
-	if answer.GetTicket() == 0 {
-		for _, other := range s.mu.orders {
-			if !other.current && other.file == answer.GetFileId() {
-				o = other
-			}
-		}
-	}
 	if o == nil || o.file != answer.GetFileId() {
-		return false
+		return
 	}
 	select {
 	case o.answer <- answer:
 	default: // it was told twice
 	}
-	return true
 }

@@ -25,7 +25,7 @@ func (w *busyWorkers) FilesBeingWritten() map[int64]bool {
 	return map[int64]bool{1: true}
 }
 
-func (w *busyWorkers) Uploaders() map[int64]bool {
+func (w *busyWorkers) Live() map[int64]bool {
 	w.uploaders.Add(1)
 	return map[int64]bool{1: true}
 }

@@ -8,25 +8,6 @@ import (
 	"goosefs/metastore"
 )
 
-// allowOvertaking raises the format once a conflict is parked, so that the changes that do not depend on it go on. Until all masters know
-// that format, they wait. A cluster without conflicts keeps the format that older versions can read.
-func (l *Log) allowOvertaking() {
-	for l.RaiseFormat != nil && l.Store.Format() < metastore.OvertakeFormat {
-		select {
-		case <-time.After(l.Every):
-		case <-l.ctx.Done():
-			return
-		}
-		if l.hasConflicts() {
-			_ = l.RaiseFormat(l.ctx, metastore.OvertakeFormat) // it is tried again
-		}
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.mu.again = slices.AppendSeq(l.mu.again, maps.Keys(l.mu.blocked))
-	l.wake()
-}
-
 func (l *Log) hasConflicts() bool {
 	return slices.ContainsFunc(l.Store.Mounts(), func(m metastore.Mount) bool { return l.Store.Parked(m.ID, metastore.Conflict) > 0 })
 }

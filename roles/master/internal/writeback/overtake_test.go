@@ -2,8 +2,6 @@ package writeback
 
 import (
 	"context"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,20 +12,10 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-func TestChangesPassAConflictOnceAllMastersKnowHow(t *testing.T) {
+func TestChangesPassAConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := mem.New()
-		var upgraded atomic.Pointer[stand]
-		s := newStand(t, store, func(o *Options) {
-			o.RaiseFormat = func(ctx context.Context, format int) error {
-				s := upgraded.Load()
-				if s == nil {
-					return syscall.ENOTSUP
-				}
-				_, err := s.ProposeReserved(ctx, metastore.RaiseFormat{Format: format})
-				return err
-			}
-		})
+		s := newStand(t, store)
 		s.publish("/config", "ours", false)
 		store.Put("config", []byte("theirs"))
 		time.Sleep(busyWait)
@@ -38,12 +26,7 @@ func TestChangesPassAConflictOnceAllMastersKnowHow(t *testing.T) {
 			return metastore.Delete{Header: h, Path: "/1.pt"}
 		}}))
 		time.Sleep(2 * mostPause)
-		if !s.has("1.pt") || !s.has("2.pt") {
-			t.Error("a removal has passed the conflict, which an older master would not follow")
-		}
-		upgraded.Store(s)
-		time.Sleep(2 * s.Every)
-		if s.has("1.pt") || s.Store.Parked(s.Store.MountAt("/").ID, metastore.Conflict) != 1 {
+		if s.has("1.pt") || !s.has("2.pt") || s.Store.Parked(s.Store.MountAt("/").ID, metastore.Conflict) != 1 {
 			t.Error("the removal still waits, or the conflict is gone")
 		}
 	})

@@ -28,11 +28,6 @@ func (l *Log) BeginPart(ctx context.Context, u metastore.Multipart, file int64, 
 	if err := stopped(m); err != nil {
 		return "", err
 	}
-	if open, _ := l.Store.LogState(); !open {
-		if err := l.open(ctx); err != nil {
-			return "", err
-		}
-	}
 	err = l.use(m, func(s store) (err error) {
 		handle, err = l.beginPart(ctx, s, u, file, number)
 		return err
@@ -143,14 +138,14 @@ func (t *try) storePart(ctx context.Context, s store, k *task, u metastore.Multi
 		return nil, context.Cause(ctx)
 	}
 	r := &metastore.Record{Seq: k.Seq, Mount: k.Mount, Kind: metastore.Put, Name: k.Name, File: p.ID, Length: p.Length, BlockSize: p.BlockSize}
-	worker, current, err := t.chooseSender(r)
+	worker, err := t.chooseSender(r)
 	if err != nil {
 		return nil, err
 	}
 	if r.Upload, err = t.beginPart(ctx, s, u, p.ID, int(p.Number)); err != nil {
 		return nil, err
 	}
-	sent, err := t.send(&task{Record: r, upload: r.Upload}, worker, current)
+	sent, err := t.send(&task{Record: r, upload: r.Upload}, worker)
 	if err != nil {
 		return nil, err
 	}
@@ -174,13 +169,13 @@ func (t *try) assemble(s store, k *task, d ufs.Draft, parts []*metastore.Record)
 		receipt, err = taker.JoinParts(d.Name, first.Upload, receipts)
 		return first.Upload, receipt, err
 	}
-	worker, current, err := t.chooseSender(&metastore.Record{Seq: k.Seq, Mount: k.Mount, Name: k.Name}) // which needs no cached byte
+	worker, err := t.chooseSender(&metastore.Record{Seq: k.Seq, Mount: k.Mount, Name: k.Name}) // which needs no cached byte
 	if err != nil {
 		return "", "", err
 	}
 	if err := t.begin(s, k, d); err != nil {
 		return "", "", err
 	}
-	sent, err := t.send(&task{Record: k.Record, upload: k.upload, parts: receipts}, worker, current)
+	sent, err := t.send(&task{Record: k.Record, upload: k.upload, parts: receipts}, worker)
 	return k.upload, sent.GetReceipt(), err
 }

@@ -78,7 +78,7 @@ func (t *try) mkdir(s store, k *task) error {
 	if a == nil {
 		return s.PutDir(t.ctx, k.Name, modeOf(k.Record))
 	}
-	info, err := t.keeper(s).PutDirWith(t.ctx, k.Name, *a)
+	info, err := s.keeper().PutDirWith(t.ctx, k.Name, *a)
 	k.noteDescribed(info)
 	if info.Described.IsZero() && (a.Mode != usualDirMode || len(a.Xattr) > 0) { // the store has dropped them
 		k.settled.Described = metastore.NamespaceOnly

@@ -48,7 +48,7 @@ func (t *try) write(s store, k *task) (ufs.Info, error) {
 		}
 	}
 	if k.Held != "" && k.Length > 0 && t.Store.Content(k.File) == nil {
-		return t.adoptHeld(s, k, d)
+		return ufs.Info{}, t.uploadLost(k)
 	}
 	if k.Held == "" && (k.repeated || k.upload != "") {
 		t.logCutShort(k)
@@ -76,12 +76,12 @@ func (t *try) sendBytes(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 			return ufs.Info{}, err
 		}
 	}
-	worker, current, err := t.chooseSender(k.Record)
+	worker, err := t.chooseSender(k.Record)
 	if err != nil {
 		return ufs.Info{}, err
 	}
 	bucket, isBucket := s.plain.(uploads.Bucket)
-	now.staging, now.takesParts = !current, isBucket && t.older == nil && t.Workers.SendRanges()
+	now.takesParts = isBucket
 	early, check := (*metastore.Record)(nil), uploads.PutCheck{End: func() {}}
 	if now.takesParts {
 		early, check = t.earlyOf(k), bucket.CheckPut(t.ctx, d)
@@ -99,27 +99,20 @@ func (t *try) sendBytes(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 		return t.relay(s, k, d, worker, check)
 	}
 	check.End()
-	switch now.way() {
-	case byParts:
+	if now.way() == byParts {
 		return t.putParts(s, bucket, k, d, worker, early)
-	case byStream:
-		return t.putStream(s, k, d, worker)
 	}
-	sent, err := t.send(k, worker, false)
-	if err != nil {
-		return ufs.Info{}, err
-	}
-	return t.adopt(s, k, d, sent.GetStaged())
+	return t.putStream(s, k, d, worker)
 }
 
 // earlier finds what an earlier try has made; ENOENT if it has not.
 func (t *try) earlier(s store, k *task, d ufs.Draft) (ufs.Info, error) {
-	if k.Placed != "" {
+	if k.Placed != "" { // stored by journal format 7
 		if info, err := s.Moved(t.ctx, k.Name, ufs.Version(k.Placed)); ufs.Errno(err) != syscall.ESTALE && ufs.Errno(err) != syscall.ENOENT {
 			return info, err
 		}
 	}
-	if !k.repeated && k.Receipt == "" || !k.unsure && t.older == nil {
+	if !k.repeated && k.Receipt == "" || !k.unsure {
 		return ufs.Info{}, syscall.ENOENT
 	}
 	info, err := s.Landed(t.ctx, d, k.Receipt)
@@ -174,7 +167,7 @@ func (t *try) putStream(s store, k *task, d ufs.Draft, worker int64) (ufs.Info, 
 	if err := t.begin(s, k, d); err != nil {
 		return ufs.Info{}, err
 	}
-	sent, err := t.send(k, worker, true)
+	sent, err := t.send(k, worker)
 	if err != nil {
 		return ufs.Info{}, err
 	}
@@ -212,30 +205,14 @@ func stillTaken(ctx context.Context, s store, d ufs.Draft) error {
 	return syscall.EEXIST
 }
 
-// adoptHeld is for a held put without an upload that can be completed. Its bytes can only have been staged.
-func (t *try) adoptHeld(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+// uploadLost returns the error of a held put that has no upload to complete. The cache has no copy of its bytes.
+func (t *try) uploadLost(k *task) error {
+	at := t.pathOf(k.Record)
 	if u := t.Store.RecordOf(k.File, metastore.Upload); u != nil && u.Early != 0 {
 		t.giveUpEarly(u.Seq)
-		at := t.pathOf(k.Record)
-		return ufs.Info{}, judged{errorf(at, syscall.ENOSPC, "%s is larger than the cache, and the under file system has lost its upload", at), refused}
+		return judged{errorf(at, syscall.ENOSPC, "%s is larger than the cache, and the under file system has lost its upload", at), refused}
 	}
-	return t.adopt(s, k, d, ufs.Staged(k.Name, k.File))
-}
-
-// adopt completes what a worker of an older version has staged.
-func (t *try) adopt(s store, k *task, d ufs.Draft, staged string) (ufs.Info, error) {
-	upload, receipt, size, err := s.Adopt(t.ctx, staged)
-	if err != nil && ufs.Errno(err) != syscall.ENOENT {
-		return ufs.Info{}, err
-	}
-	if size != k.Length {
-		return ufs.Info{}, errShort(t.pathOf(k.Record), size, k.Length)
-	}
-	k.upload = upload
-	if err := t.note(k, receipt); err != nil {
-		return ufs.Info{}, err
-	}
-	return t.complete(s, k, d, receipt)
+	return errShort(at, 0, k.Length)
 }
 
 func errShort(path string, has, wanted int64) error {
@@ -244,7 +221,7 @@ func errShort(path string, has, wanted int64) error {
 
 func (t *try) note(k *task, receipt string) error {
 	err := t.advance(metastore.Step{Seq: k.Seq, Kind: metastore.Note, Token: k.Token, Upload: k.upload, Receipt: receipt})
-	if r, _ := t.Store.Record(k.Seq); t.older == nil && (err != nil || r == nil || r.Upload != k.upload) {
+	if r, _ := t.Store.Record(k.Seq); err != nil || r == nil || r.Upload != k.upload {
 		t.cancelUpload(k) // nobody else may know of it
 		return judged{errorf(k.Name, syscall.EAGAIN, "the upload could not be noted in the log"), later}
 	}

@@ -48,7 +48,7 @@ func (t *try) relay(s store, k *task, d ufs.Draft, worker int64, check uploads.P
 func (t *try) fetch(k *task, worker int64) ([]byte, error) {
 	content := make([]byte, 0, k.Length)
 	for off := int64(0); off < k.Length; off += fetchStep {
-		piece := &clusterpb.PartRange{Offset: off, Size: min(fetchStep, k.Length-off)} // a worker that knows no ranges gets only short files
+		piece := &clusterpb.PartRange{Offset: off, Size: min(fetchStep, k.Length-off)}
 		answer, err := t.sendOrder(k, worker, func(o *clusterpb.UploadOrder) {
 			o.Ranges, o.Cache = []*clusterpb.PartRange{piece}, off == 0 && t.worthCaching(k)
 		})

@@ -43,13 +43,8 @@ func (p *pending) reason() string {
 }
 
 // pendingAt lists the changes at and below a path, and those of directories above it, up to a number if that is not 0.
-func (l *Log) pendingAt(ctx context.Context, path string, upTo uint64) (all []*pending, err error) {
+func (l *Log) pendingAt(path string, upTo uint64) (all []*pending) {
 	var records []*metastore.Record
-	if open, _ := l.Store.LogState(); !open {
-		if records, err = l.Store.Unlogged(ctx); err != nil {
-			return nil, err
-		}
-	}
 	for _, m := range l.Store.Mounts() {
 		if nspath.Within(m.Path, path) || nspath.Within(path, m.Path) {
 			records = append(records, l.Store.Records(m.ID)...)
@@ -65,7 +60,7 @@ func (l *Log) pendingAt(ctx context.Context, path string, upTo uint64) (all []*p
 		}
 	}
 	l.annotate(all)
-	return all, nil
+	return all
 }
 
 // annotate adds what the leader knows of the tries of records.
@@ -73,9 +68,11 @@ func (l *Log) annotate(all []*pending) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, p := range all {
-		if e := l.mu.entries[p.Seq]; e == nil {
-			p.failure = l.mu.olderFailed[p.File]
-		} else if p.began, p.done = e.began, e.done; e.retrying {
+		e := l.mu.entries[p.Seq]
+		if e == nil {
+			continue
+		}
+		if p.began, p.done = e.began, e.done; e.retrying {
 			p.park, p.earlier = metastore.NotParked, e.failure
 		} else {
 			p.failure, p.tries = e.failure, e.failures
@@ -109,7 +106,7 @@ func (l *Log) obstacles(waiting []*pending) (others []*pending) {
 // Backlog tells what is pending, as the call of that name does.
 func (l *Log) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
 	if req.GetFlush() && req.GetUpTo() == 0 {
-		if _, err := l.logOlderLinks(ctx); err != nil {
+		if _, err := l.logOldLinks(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -123,14 +120,12 @@ func (l *Log) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clus
 		return nil, err
 	}
 	upTo := cmp.Or(req.GetUpTo(), l.Store.LastRecord())
-	all, err := l.pendingAt(ctx, req.GetPath(), upTo)
-	if err == nil && req.GetFlush() && len(all)+len(orphans) > 0 {
-		if err = l.flush(ctx, slices.Concat(all, orphans), req.GetUpTo() == 0, req.GetAwaited()); err == nil {
-			all, err = l.pendingAt(ctx, req.GetPath(), upTo)
+	all := l.pendingAt(req.GetPath(), upTo)
+	if req.GetFlush() && len(all)+len(orphans) > 0 {
+		if err := l.flush(ctx, slices.Concat(all, orphans), req.GetUpTo() == 0, req.GetAwaited()); err != nil {
+			return nil, err
 		}
-	}
-	if err != nil {
-		return nil, err
+		all = l.pendingAt(req.GetPath(), upTo)
 	}
 	if req.GetFlush() && len(all) == 0 && !req.GetNeedsRoom() {
 		l.awaitAborts(ctx)
@@ -175,8 +170,8 @@ func (l *Log) flush(ctx context.Context, all []*pending, retry, awaited bool) er
 	defer cancel()
 	err := l.until(moment, func(uint64) (bool, error) {
 		for ; len(all) > 0; all = all[1:] {
-			if all[0].Seq == 0 { // the log is closed, or the file is withheld
-				if n, _, err := l.Store.Get(all[0].File); err == nil && n.Persistence == metastore.ToBePersisted || all[0].Dir {
+			if all[0].Seq == 0 { // the file is withheld
+				if n, _, err := l.Store.Get(all[0].File); err == nil && n.Persistence == metastore.ToBePersisted {
 					return false, nil
 				}
 			} else if r, _ := l.Store.Record(all[0].Seq); r != nil && (r.Park == metastore.NotParked || l.mu.entry(r).retrying) {
@@ -279,9 +274,8 @@ func kindName(r *metastore.Record) string {
 }
 
 // Directories lists the renames and removals of whole directories that stores have yet to follow, and how far they are.
-func (l *Log) Directories(ctx context.Context) (changes []*clusterpb.PendingChange, err error) {
-	all, err := l.pendingAt(ctx, "/", 0)
-	for _, p := range all {
+func (l *Log) Directories() (changes []*clusterpb.PendingChange) {
+	for _, p := range l.pendingAt("/", 0) {
 		if !p.Copies && p.Kind != metastore.RemoveTree {
 			continue
 		}
@@ -294,22 +288,21 @@ func (l *Log) Directories(ctx context.Context) (changes []*clusterpb.PendingChan
 		}
 		changes = append(changes, c)
 	}
-	return changes, err
+	return changes
 }
 
 // FailedFiles lists the files whose last try failed, or that wait for such a change, by rising id.
-func (l *Log) FailedFiles(ctx context.Context) (failed []int64, err error) {
-	all, err := l.pendingAt(ctx, "/", 0)
+func (l *Log) FailedFiles() (failed []int64) {
 	stuck := map[uint64]bool{}
-	for _, p := range all {
+	for _, p := range l.pendingAt("/", 0) {
 		_, blocker := l.Store.Record(p.Seq)
-		fails := p.tries > 0 || p.Park != metastore.NotParked || p.Seq == 0 && p.failure != nil || blocker != 0 && stuck[blocker]
+		fails := p.tries > 0 || p.Park != metastore.NotParked || blocker != 0 && stuck[blocker]
 		if stuck[p.Seq] = fails; fails && p.Kind == metastore.Put {
 			failed = append(failed, p.File)
 		}
 	}
 	slices.Sort(failed)
-	return failed, err
+	return failed
 }
 
 // Tries tells how the tries to persist a file went, or those of the change that it waits for.
@@ -318,9 +311,6 @@ func (l *Log) Tries(file int64) *clusterpb.PersistenceTries {
 	defer l.mu.Unlock()
 	r := cmp.Or(l.Store.RecordOf(file, metastore.Put), l.Store.RecordOf(file, metastore.Move))
 	if r == nil {
-		if err := l.mu.olderFailed[file]; err != nil {
-			return triesOf(&metastore.Record{}, 1, err)
-		}
 		return &clusterpb.PersistenceTries{}
 	}
 	if err := stopped(l.mountOf(r.Mount)); err != nil {

@@ -30,14 +30,10 @@ func DropCommand(path string) string {
 
 // Resolve decides the parked changes at and below a path.
 func (l *Log) Resolve(ctx context.Context, path string, keep clusterpb.ResolveRequest_Keep) (*clusterpb.ResolveReply, error) {
-	all, err := l.pendingAt(ctx, path, 0)
-	if err != nil {
-		return nil, err
-	}
 	reply := &clusterpb.ResolveReply{}
-	for _, p := range all {
+	for _, p := range l.pendingAt(path, 0) {
 		// Changes of a directory above the path are more than the caller has named.
-		if p.Park == metastore.NotParked || p.Seq == 0 || !slices.ContainsFunc(p.paths, func(at string) bool { return nspath.Within(at, path) }) {
+		if p.Park == metastore.NotParked || !slices.ContainsFunc(p.paths, func(at string) bool { return nspath.Within(at, path) }) {
 			continue
 		}
 		if keep == clusterpb.ResolveRequest_RETRY && p.Park != metastore.Refused {
@@ -190,14 +186,11 @@ func (l *Log) Unmount(ctx context.Context, c metastore.RemoveMount, discard bool
 			return nil, err
 		}
 	}
-	if err := l.gate.Acquire(ctx, whole); err != nil { // a closed log has no other way to keep writers out
+	unclosed, err := l.withheldAt(ctx, c.Path)
+	if err != nil {
 		return nil, err
 	}
-	unclosed, err := l.withheldAt(ctx, c.Path)
-	var all []*pending
-	if err == nil {
-		all, err = l.pendingAt(ctx, c.Path, 0)
-	}
+	all := l.pendingAt(c.Path, 0)
 	for _, f := range unclosed {
 		all = append(all, l.pendingOf(f))
 	}
@@ -206,15 +199,11 @@ func (l *Log) Unmount(ctx context.Context, c metastore.RemoveMount, discard bool
 		lost.Changes, lost.Bytes = lost.Changes+1, lost.Bytes+p.Bytes()
 	}
 	records := l.Store.Records(m.ID)
-	if err == nil && len(all) > 0 && !discard {
-		err = errorf(m.Path, syscall.EBUSY, "Cannot unmount %s: it is being written. Stop that, or drop its pending changes with goosefs fs unmount --discard %s", m.Path, m.Path)
+	if len(all) > 0 && !discard {
+		return lost, errorf(m.Path, syscall.EBUSY, "Cannot unmount %s: it is being written. Stop that, or drop its pending changes with goosefs fs unmount --discard %s", m.Path, m.Path)
 	}
-	if open, _ := l.Store.LogState(); err == nil {
-		c.Discard = discard && open
-		_, err = l.Leader.ProposeReserved(ctx, c, c.Path)
-	}
-	l.gate.Release(whole)
-	if err != nil || m.Path != c.Path {
+	c.Discard = discard
+	if _, err := l.Leader.ProposeReserved(ctx, c, c.Path); err != nil || m.Path != c.Path {
 		return lost, err
 	}
 	if err := l.Halt(ctx, m.ID); err != nil {

@@ -155,7 +155,7 @@ func (s *schedule) noteChange(seq uint64, r *metastore.Record, now time.Time) {
 
 // turn looks at the records that have changed or are due, and starts what can run. It returns how long nothing is due.
 func (l *Log) turn(changed []uint64) time.Duration {
-	crowded, workers := l.Store.ContentBytes() > l.SmallBytes, len(l.Workers.Uploaders())
+	crowded, workers := l.Store.ContentBytes() > l.SmallBytes, len(l.Workers.Live())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s, now := &l.mu.schedule, time.Now()

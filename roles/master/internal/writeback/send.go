@@ -13,37 +13,36 @@ import (
 )
 
 // chooseSender is chooseHolder for a put, whose bytes may be lost.
-func (l *Log) chooseSender(r *metastore.Record) (worker int64, current bool, err error) {
+func (l *Log) chooseSender(r *metastore.Record) (worker int64, err error) {
 	if l.stillLost(r) {
-		return 0, false, judged{errorf(l.pathOf(r), syscall.EIO, "%s", r.Reason), lost}
+		return 0, judged{errorf(l.pathOf(r), syscall.EIO, "%s", r.Reason), lost}
 	}
 	if l.Leader.PutLost(r) {
-		return 0, false, judged{errorf(l.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more; see goosefs fsadmin report lost", l.pathOf(r)), lost}
+		return 0, judged{errorf(l.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more; see goosefs fsadmin report lost", l.pathOf(r)), lost}
 	}
 	return l.chooseHolder(r)
 }
 
-// chooseHolder chooses the worker that holds most of a file, of those that obey an UploadOrder if there are any.
-func (l *Log) chooseHolder(r *metastore.Record) (worker int64, current bool, err error) {
-	live, held, busy := l.Workers.Uploaders(), l.Workers.CachedBytes(r.File), map[int64]int{}
+// chooseHolder chooses the worker that holds most of a file.
+func (l *Log) chooseHolder(r *metastore.Record) (worker int64, err error) {
+	live, held, busy := l.Workers.Live(), l.Workers.CachedBytes(r.File), map[int64]int{}
 	for _, part := range l.Store.Parts(r.File) {
 		for id, bytes := range l.Workers.CachedBytes(part.ID) {
 			held[id] += bytes
 		}
 	}
 	if len(live) == 0 {
-		return 0, false, judged{errorf(l.pathOf(r), syscall.EIO, "no worker is running"), later}
+		return 0, judged{errorf(l.pathOf(r), syscall.EIO, "no worker is running"), later}
 	}
 	l.senders.mu.Lock()
 	for _, o := range l.senders.mu.orders {
 		busy[o.worker]++
 	}
 	l.senders.mu.Unlock()
-	age := map[bool]int{false: 1}
 	worker = slices.MinFunc(slices.Collect(maps.Keys(live)), func(a, b int64) int {
-		return cmp.Or(cmp.Compare(age[live[a]], age[live[b]]), cmp.Compare(held[b], held[a]), cmp.Compare(busy[a], busy[b]), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(held[b], held[a]), cmp.Compare(busy[a], busy[b]), cmp.Compare(a, b))
 	})
-	return worker, live[worker], nil
+	return worker, nil
 }
 
 // stillLost reports whether a put of a backup is parked for its bytes, and no worker has told of them since. Unlike [Leader.PutLost] it
@@ -59,15 +58,11 @@ func (l *Log) stillLost(r *metastore.Record) bool {
 	return slices.ContainsFunc(l.Store.Parts(r.File), func(p metastore.Part) bool { return !p.Stored && unheld(p.ID) })
 }
 
-// send has a worker fill the upload of a task, or else stage its file.
-func (t *try) send(k *task, worker int64, current bool) (answer *clusterpb.PersistedRequest, err error) {
-	if current {
-		answer, err = t.sendOrder(k, worker, func(o *clusterpb.UploadOrder) {
-			o.Source.Upload, o.Parts, o.Cache = k.upload, k.parts, t.keepsWhole(k)
-		})
-	} else if answer, err = t.delegate(t.ctx, &order{worker: worker, file: k.File}, nil); err == nil {
-		err = t.failureIn(k, answer)
-	}
+// send has a worker fill the upload of a task.
+func (t *try) send(k *task, worker int64) (*clusterpb.PersistedRequest, error) {
+	answer, err := t.sendOrder(k, worker, func(o *clusterpb.UploadOrder) {
+		o.Source.Upload, o.Parts, o.Cache = k.upload, k.parts, t.keepsWhole(k)
+	})
 	if err == nil && answer.GetLength() != k.Length {
 		err = errShort(t.pathOf(k.Record), answer.GetLength(), k.Length)
 	}
@@ -163,11 +158,11 @@ func failureOf(path string, answer *clusterpb.PersistedRequest) error {
 // needless reports whether the put of a task should stop, because its file has been removed or replaced. It gives way to a newer version
 // only once, or a file that is rewritten faster than it is sent would never arrive.
 func (t *try) needless(k *task) bool {
-	if k.unsure || k.Multipart != 0 || !k.Claimed() || t.older != nil {
+	if k.unsure || k.Multipart != 0 || !k.Claimed() {
 		return false
 	}
 	later := t.Store.SupersededBy(k.Record)
-	return later != nil && (later.Kind != metastore.Put || !k.yielded) && t.Leader.AwaitFormat(t.ctx, metastore.EarlyFormat)
+	return later != nil && (later.Kind != metastore.Put || !k.yielded)
 }
 
 func errSuperseded() error {
@@ -182,8 +177,6 @@ func (l *Log) Sent(ctx context.Context, answer *clusterpb.PersistedRequest) erro
 		})
 		return err
 	}
-	if !l.senders.deliver(answer) && answer.GetStaged() != "" {
-		l.dropStaged(ctx, l.mountOf(answer.GetMountId()), answer.GetStaged())
-	}
+	l.senders.deliver(answer)
 	return nil
 }

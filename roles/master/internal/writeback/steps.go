@@ -126,10 +126,6 @@ func (l *Log) outcomesOf(list []metastore.Step) (ended []outcome, sent []int64) 
 
 // proposeEnds proposes a command that ends records.
 func (l *Log) proposeEnds(ctx context.Context, c metastore.Advance, ended []outcome) error {
-	if err := l.gate.Acquire(l.ctx, 1); err != nil {
-		return ErrNotLeading
-	}
-	defer l.gate.Release(1)
 	f, err := l.looks.announce(l.ctx, ended)
 	if err != nil {
 		return ErrNotLeading

@@ -14,9 +14,6 @@ const strayToken = "stray"
 
 // logStray returns the number of the record; 0 if the masters cannot take one. Then only the caller's own abort removes the upload.
 func (l *Log) logStray(mount int64, name, upload string) uint64 {
-	if !l.Leader.AwaitFormat(l.ctx, metastore.FollowsFormat) {
-		return 0
-	}
 	result, err := l.Leader.ProposeReserved(l.ctx, metastore.BeginUpload{Header: l.Leader.Header(), Mount: mount, Name: name, Token: strayToken, Upload: upload})
 	if err != nil {
 		return 0
@@ -26,7 +23,7 @@ func (l *Log) logStray(mount int64, name, upload string) uint64 {
 
 // logCutShort is called before the upload of a put is aborted. Parts of it may still be on their way.
 func (t *try) logCutShort(k *task) {
-	if k.upload != "" && k.Receipt == "" && !k.filled && t.older == nil && t.Abilities(t.Log.ctx, t.mount)&metastore.CopiesToMove != 0 {
+	if k.upload != "" && k.Receipt == "" && !k.filled && t.Abilities(t.mount)&metastore.CopiesToMove != 0 {
 		t.logStray(t.mount.ID, k.Name, k.upload)
 	}
 }

@@ -11,7 +11,7 @@ import (
 const sweepLimit = 10 * time.Minute
 
 // Sweep removes what writers that died have left in the stores, and nobody has written for so long. It is for what no record knows
-// of: the temporary files of older versions, and of a leader that died before it could note them.
+// of: the temporary files that earlier releases have left, and those of a leader that died before it could note them.
 func (l *Log) Sweep(age time.Duration) {
 	for _, m := range l.Store.Mounts() {
 		if stopped(m) != nil {

@@ -14,12 +14,8 @@ import (
 // A file that is written through has its upload from the start, and a worker fills it while the client writes. CompleteFile is then
 // held by a put that has nothing left to do but to complete the upload.
 
-// BeginUpload begins the upload of an incomplete file, and returns its name in the store and its handle. The handle is empty while
-// the log is closed.
+// BeginUpload begins the upload of an incomplete file, and returns its name in the store and its handle.
 func (l *Log) BeginUpload(ctx context.Context, r metastore.Resolution) (name, upload string, err error) {
-	if open, _ := l.Store.LogState(); !open {
-		return "", "", nil
-	}
 	draft := &metastore.Record{Name: nameIn(r.Mount, r.Path), Token: l.Cluster + "-" + rand.Text(), Length: -1, Mode: r.Inode.UFSMode()}
 	if err := l.AwaitName(ctx, r.Mount, r.Path); err != nil {
 		return "", "", err
@@ -32,7 +28,7 @@ func (l *Log) BeginUpload(ctx context.Context, r metastore.Resolution) (name, up
 	}
 	err = l.use(r.Mount, func(s store) (err error) {
 		d := draftOf(draft)
-		if l.keeper(s) != nil {
+		if s.keeper() != nil {
 			d.Attributes = &ufs.Attributes{Mode: r.Inode.StoredMode(), HasMode: true}
 		}
 		upload, err = s.Begin(ctx, d)
@@ -66,7 +62,7 @@ func (l *Log) CheckVacant(ctx context.Context, r metastore.Resolution) error {
 
 // AwaitName returns when the directory of a path has its name in a store that keeps unfinished files beside their targets.
 func (l *Log) AwaitName(ctx context.Context, m metastore.Mount, path string) error {
-	if l.Abilities(ctx, m)&metastore.CopiesToMove != 0 {
+	if l.Abilities(m)&metastore.CopiesToMove != 0 {
 		return nil
 	}
 	return l.AwaitPath(ctx, m, path)
@@ -95,21 +91,9 @@ func (l *Log) CheckUpload(r metastore.Resolution, length int64) error {
 	return errShort(r.Path, u.Length, length)
 }
 
-// Abandon removes from the store what is left of an incomplete file that has been removed. begun says that the log had its upload.
-func (l *Log) Abandon(ctx context.Context, was metastore.Resolution, begun bool) {
-	if !begun {
-		l.dropStaged(ctx, was.Mount, ufs.Staged(was.Rel, was.Inode.ID))
-	} else if r := l.Store.RecordOf(was.Inode.ID, metastore.Upload); r != nil {
+// Abandon waits until the store has dropped the upload of an incomplete file that has been removed.
+func (l *Log) Abandon(ctx context.Context, file int64) {
+	if r := l.Store.RecordOf(file, metastore.Upload); r != nil {
 		_ = l.await(ctx, r.Seq) // the log goes on with it
-	}
-}
-
-// dropStaged removes what a worker of an older version has staged, and nobody wants.
-func (l *Log) dropStaged(ctx context.Context, m metastore.Mount, staged string) {
-	if stopped(m) != nil {
-		return
-	}
-	if err := l.Leader.UseSource(m, func(u ufs.UFS) error { return ufs.Discard(ctx, u, staged) }); err != nil {
-		l.Logger.Warn("cannot remove the temporary object of an incomplete file", "mount", m.Path, "name", staged, "err", err)
 	}
 }

@@ -24,8 +24,6 @@ type try struct {
 
 	confirmed atomic.Pointer[time.Time] // when a quorum was last asked, and has said that this master leads
 
-	// older is set while the log is closed: nothing is noted, and it is called right before the store is changed.
-	older func() error
 }
 
 // task is one record in a try.
@@ -195,7 +193,7 @@ func (t *try) refuse(k *task) metastore.Step {
 
 // advance tells the log of steps, together with those of other tries.
 func (t *try) advance(list ...metastore.Step) error {
-	if len(list) == 0 || t.older != nil {
+	if len(list) == 0 {
 		return nil
 	}
 	return t.Log.propose(&steps{list: list, awaited: t.awaited})

@@ -11,7 +11,6 @@ const (
 	byWorker             // a worker makes the one request, which the leader prepares and confirms
 	byParts              // workers make the numbered parts of an upload, and the leader completes that
 	byStream             // a worker fills an upload from start to end, and the leader completes that
-	byStaging            // a worker of journal format 7 writes a hidden file, and the leader gives that its name
 )
 
 const (
@@ -31,8 +30,7 @@ type situation struct {
 	// the bytes of a version cannot be compared once it has replaced the file that it builds on.
 	incomparable bool
 
-	staging    bool               // the worker that has it obeys no orders
-	takesParts bool               // the store does, and all workers can make them
+	takesParts bool               // the store is a bucket
 	conditions uploads.Conditions // of one request, as far as a worker may make that
 	failures   int                // of earlier tries
 }
@@ -42,8 +40,6 @@ func (s situation) way() way {
 	switch {
 	case s.inJournal || s.length == 0:
 		return byJournal
-	case s.staging:
-		return byStaging
 	case s.takesParts && s.early:
 		return byParts
 	case single && s.conditions == uploads.Checked:

@@ -12,7 +12,7 @@ func TestWay(t *testing.T) {
 		situation
 		want way
 	}{
-		"empty":                  {situation{staging: true}, byJournal},
+		"empty":                  {situation{}, byJournal},
 		"in the journal":         {situation{length: 100, inJournal: true}, byJournal},
 		"photo":                  {situation{length: small, takesParts: true, conditions: uploads.Checked}, byWorker},
 		"first photo":            {situation{length: medium, takesParts: true, conditions: uploads.Untested}, byRelay},
@@ -26,8 +26,6 @@ func TestWay(t *testing.T) {
 		"small, folder":          {situation{length: small}, byRelay},
 		"appended, folder":       {situation{length: small, incomparable: true}, byStream},
 		"large, folder":          {situation{length: large}, byStream},
-		"early, older worker":    {situation{length: large, early: true}, byStream},
-		"oldest worker":          {situation{length: small, staging: true}, byStaging},
 	} {
 		if got := c.way(); got != c.want {
 			t.Errorf("%s: way %d, want %d", name, got, c.want)

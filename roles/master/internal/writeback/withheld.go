@@ -72,9 +72,8 @@ func (l *Log) releaseForRoom(ctx context.Context) error {
 	if err != nil || len(files) == 0 {
 		return err
 	}
-	all, err := l.pendingAt(ctx, "/", 0)
-	if err != nil || l.anyUnderWay(slices.DeleteFunc(all, func(p *pending) bool { return p.Bytes() <= metastore.OwnBytes })) {
-		return err
+	if l.anyUnderWay(slices.DeleteFunc(l.pendingAt("/", 0), func(p *pending) bool { return p.Bytes() <= metastore.OwnBytes })) {
+		return nil
 	}
 	largest := slices.MaxFunc(files, func(a, b metastore.File) int { return cmp.Compare(a.Length, b.Length) })
 	if largest.Length <= metastore.MaxContent {

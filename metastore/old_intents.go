@@ -8,6 +8,8 @@ import (
 	"goosefs/metastore/metapb"
 )
 
+// This file replays journals of formats 2 to 7, and reads their databases.
+
 // Intent is a change of a directory that the namespace has made and the mount's under file system has not followed yet: a
 // move, or a removal if To is empty. Names are paths within the mount. No two intents overlap: a change of what one is about
 // has to wait for it. Formats 2 to 7 have them; [OpenLog] makes records of them.

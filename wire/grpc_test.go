@@ -22,20 +22,26 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // cluster is a service whose answers a test makes up.
 type cluster struct {
 	clusterpb.UnimplementedClusterServer
+	clusterpb.UnimplementedFeedServer
 	status  func(context.Context) (*clusterpb.ClusterStatus, error)
-	changes func(grpc.ServerStreamingServer[clusterpb.Invalidation]) error
+	changes func(grpc.ServerStreamingServer[clusterpb.FeedBatch]) error
 }
 
 func (c cluster) Status(ctx context.Context, _ *clusterpb.StatusRequest) (*clusterpb.ClusterStatus, error) {
 	return c.status(ctx)
 }
 
-func (c cluster) Invalidations(_ *clusterpb.InvalidationsRequest, s grpc.ServerStreamingServer[clusterpb.Invalidation]) error {
+func (c cluster) WatchChanges(_ *clusterpb.FeedRequest, s grpc.ServerStreamingServer[clusterpb.FeedBatch]) error {
 	return c.changes(s)
 }
 
+type clients struct {
+	clusterpb.ClusterClient
+	clusterpb.FeedClient
+}
+
 // serve runs a server and gives a client of it, and what ends the server.
-func serve(t *testing.T, c cluster, log *slog.Logger) (client clusterpb.ClusterClient, stop func()) {
+func serve(t *testing.T, c cluster, log *slog.Logger) (client clients, stop func()) {
 	t.Helper()
 	m := NewMemory()
 	l, err := m.Host("server").Listen("server:1")
@@ -44,13 +50,14 @@ func serve(t *testing.T, c cluster, log *slog.Logger) (client clusterpb.ClusterC
 	}
 	s := NewServer(log)
 	clusterpb.RegisterClusterServer(s, c)
+	clusterpb.RegisterFeedServer(s, c)
 	go s.Serve(l)
 	conn, err := Dial(m.Host("client"), "server:1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close(); s.Stop() })
-	return clusterpb.NewClusterClient(conn), s.Stop
+	return clients{clusterpb.NewClusterClient(conn), clusterpb.NewFeedClient(conn)}, s.Stop
 }
 
 // A panic in a handler is INTERNAL to its caller and a line in the log, and the server lives on.
@@ -58,7 +65,7 @@ func TestPanicIsAnAnswer(t *testing.T) {
 	var log strings.Builder
 	client, _ := serve(t, cluster{
 		status:  func(context.Context) (*clusterpb.ClusterStatus, error) { panic("at the disco") },
-		changes: func(grpc.ServerStreamingServer[clusterpb.Invalidation]) error { panic("in a stream") },
+		changes: func(grpc.ServerStreamingServer[clusterpb.FeedBatch]) error { panic("in a stream") },
 	}, slog.New(slog.NewTextHandler(&log, nil)))
 	for range 2 {
 		_, err := client.Status(t.Context(), &clusterpb.StatusRequest{})
@@ -66,7 +73,7 @@ func TestPanicIsAnAnswer(t *testing.T) {
 			t.Errorf("the caller hears %v", err)
 		}
 	}
-	stream, err := client.Invalidations(t.Context(), &clusterpb.InvalidationsRequest{})
+	stream, err := client.WatchChanges(t.Context(), &clusterpb.FeedRequest{})
 	if err == nil {
 		_, err = stream.Recv()
 	}
@@ -85,13 +92,13 @@ func TestHandlerErrors(t *testing.T) {
 	refuse := &fs.PathError{Op: "stat", Path: "/a", Err: syscall.ENOTEMPTY}
 	client, _ := serve(t, cluster{
 		status:  func(context.Context) (*clusterpb.ClusterStatus, error) { return nil, refuse },
-		changes: func(grpc.ServerStreamingServer[clusterpb.Invalidation]) error { return refuse },
+		changes: func(grpc.ServerStreamingServer[clusterpb.FeedBatch]) error { return refuse },
 	}, slog.New(slog.DiscardHandler))
 	_, err := client.Status(t.Context(), &clusterpb.StatusRequest{})
 	if got := FromStatus("", "", err); !errors.Is(got, syscall.ENOTEMPTY) {
 		t.Errorf("a call: %v", got)
 	}
-	stream, err := client.Invalidations(t.Context(), &clusterpb.InvalidationsRequest{})
+	stream, err := client.WatchChanges(t.Context(), &clusterpb.FeedRequest{})
 	if err == nil {
 		_, err = stream.Recv()
 	}

@@ -29,14 +29,15 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // echo is a service that says who calls.
 type echo struct {
 	clusterpb.UnimplementedClusterServer
+	clusterpb.UnimplementedFeedServer
 }
 
 func (echo) Status(ctx context.Context, _ *clusterpb.StatusRequest) (*clusterpb.ClusterStatus, error) {
 	return &clusterpb.ClusterStatus{Leader: said(ctx)}, nil
 }
 
-func (echo) Invalidations(_ *clusterpb.InvalidationsRequest, s grpc.ServerStreamingServer[clusterpb.Invalidation]) error {
-	return s.Send(&clusterpb.Invalidation{Paths: []string{said(s.Context())}})
+func (echo) WatchChanges(_ *clusterpb.FeedRequest, s grpc.ServerStreamingServer[clusterpb.FeedBatch]) error {
+	return s.Send(&clusterpb.FeedBatch{Cursor: said(s.Context())})
 }
 
 func said(ctx context.Context) string {
@@ -73,6 +74,7 @@ func behindIn(t testing.TB, o Options, n wire.Network, addr string) *gated {
 	g.server = wire.NewServer(slog.New(slog.DiscardHandler), g.ServerOptions()...)
 	g.Register(g.server)
 	clusterpb.RegisterClusterServer(g.server, echo{})
+	clusterpb.RegisterFeedServer(g.server, echo{})
 	done := make(chan struct{})
 	go func() { defer close(done); g.server.Serve(l) }()
 	t.Cleanup(func() { g.server.Stop(); <-done })
@@ -202,12 +204,12 @@ func TestOfficialHandshake(t *testing.T) {
 			t.Errorf("the server takes the call for %q's (%v)", name, err)
 		}
 	}
-	changes, err := clusterpb.NewClusterClient(conn).Invalidations(metadata.AppendToOutgoingContext(t.Context(), channelKey, id), &clusterpb.InvalidationsRequest{})
+	changes, err := clusterpb.NewFeedClient(conn).WatchChanges(metadata.AppendToOutgoingContext(t.Context(), channelKey, id), &clusterpb.FeedRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m, err := changes.Recv(); err != nil || m.GetPaths()[0] != "runner" {
-		t.Errorf("the server takes the stream for %v's (%v)", m.GetPaths(), err)
+	if m, err := changes.Recv(); err != nil || m.GetCursor() != "runner" {
+		t.Errorf("the server takes the stream for %v's (%v)", m.GetCursor(), err)
 	}
 	g.settles(t, 1, 1)
 	// The client goes away.
@@ -405,7 +407,7 @@ func TestThousandSessions(t *testing.T) {
 
 // What needs no session, and what may be called by who had one before a restart.
 func TestExempt(t *testing.T) {
-	unary, stream := clusterpb.Cluster_Status_FullMethodName, clusterpb.Cluster_Invalidations_FullMethodName
+	unary, stream := clusterpb.Cluster_Status_FullMethodName, clusterpb.Feed_WatchChanges_FullMethodName
 	call := func(t *testing.T, g *gated, channel string) (unary, streamed codes.Code) {
 		conn := dial(t, g.addr)
 		_, err := who(t, conn, channel)
@@ -413,7 +415,7 @@ func TestExempt(t *testing.T) {
 		if channel != "" {
 			ctx = metadata.AppendToOutgoingContext(ctx, channelKey, channel)
 		}
-		s, failed := clusterpb.NewClusterClient(conn).Invalidations(ctx, &clusterpb.InvalidationsRequest{})
+		s, failed := clusterpb.NewFeedClient(conn).WatchChanges(ctx, &clusterpb.FeedRequest{})
 		if failed == nil {
 			_, failed = s.Recv()
 		}

@@ -38,7 +38,7 @@ func as(t *testing.T, l Login, addr string) *grpc.ClientConn {
 // whoStreams asks who calls in a stream.
 func whoStreams(t *testing.T, conn *grpc.ClientConn) (string, error) {
 	t.Helper()
-	s, err := clusterpb.NewClusterClient(conn).Invalidations(t.Context(), &clusterpb.InvalidationsRequest{})
+	s, err := clusterpb.NewFeedClient(conn).WatchChanges(t.Context(), &clusterpb.FeedRequest{})
 	if err != nil {
 		return "", err
 	}
@@ -49,7 +49,7 @@ func whoStreams(t *testing.T, conn *grpc.ClientConn) (string, error) {
 	if _, err := s.Recv(); err != io.EOF {
 		t.Errorf("the stream ends with %v", err)
 	}
-	return m.GetPaths()[0], nil
+	return m.GetCursor(), nil
 }
 
 // However many call at once, a connection has one session, and its end takes it away.
@@ -179,6 +179,7 @@ func made(t *testing.T, answer func(saslStream) error) string {
 		pb.RegisterSaslAuthenticationServiceServer(server, sasl{answer: answer})
 	}
 	clusterpb.RegisterClusterServer(server, echo{})
+	clusterpb.RegisterFeedServer(server, echo{})
 	done := make(chan struct{})
 	go func() { defer close(done); server.Serve(l) }()
 	t.Cleanup(func() { server.Stop(); <-done })

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/client"
@@ -342,13 +343,6 @@ func TestStatfs(t *testing.T) {
 	if s.Bsize != 4096 || s.Blocks != 4<<30/4096 || s.Bfree != (4<<30-used)/4096 || s.Bavail != s.Bfree || s.Files-s.Ffree != 3 || s.Ffree < 1<<20 || s.Namelen != 255 {
 		t.Errorf("%+v", s)
 	}
-	calls := tree.count("workers")
-	for range 100 {
-		statfs()
-	}
-	if more := tree.count("workers") - calls; more > 3 {
-		t.Errorf("%d calls for 100 times df", more)
-	}
 	tree.fail("workers ", syscall.EAGAIN)
 	m.capacity.mu.Lock()
 	m.capacity.mu.until = time.Time{}
@@ -356,6 +350,22 @@ func TestStatfs(t *testing.T) {
 	if statfs(); s.Blocks != 4<<30/4096 {
 		t.Error("without a master df forgets what it knew")
 	}
+}
+
+func TestStatfsAsksOnceASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tree := newMemTree()
+		c := &capacity{tree: tree}
+		for want := 1; want <= 2; want++ {
+			for range 100 {
+				c.usage(t.Context())
+				time.Sleep(capacityAge / 100)
+			}
+			if calls := tree.count("workers"); calls != want {
+				t.Errorf("%d calls for %d times df in %d s", calls, 100*want, want)
+			}
+		}
+	})
 }
 
 // df must not hang for a cluster that does not answer.

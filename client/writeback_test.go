@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/wire/clusterpb"
 
@@ -48,6 +49,10 @@ func withBacklog(t *testing.T, states ...*clusterpb.MountBacklog) (*FS, *scripte
 }
 
 func TestFlushWaitsForWhatWasPendingAtItsStart(t *testing.T) {
+	synctest.Test(t, testFlushWaitsForWhatWasPendingAtItsStart)
+}
+
+func testFlushWaitsForWhatWasPendingAtItsStart(t *testing.T) {
 	failing := &clusterpb.MountBacklog{Changes: 1, Failing: 1}
 	f, s := withBacklog(t, &clusterpb.MountBacklog{Changes: 3}, failing, failing, nil)
 	var told []int64
@@ -59,7 +64,9 @@ func TestFlushWaitsForWhatWasPendingAtItsStart(t *testing.T) {
 	}
 }
 
-func TestDrainGivesUpWithTheReason(t *testing.T) {
+func TestDrainGivesUpWithTheReason(t *testing.T) { synctest.Test(t, testDrainGivesUpWithTheReason) }
+
+func testDrainGivesUpWithTheReason(t *testing.T) {
 	for remedy, state := range map[string]*clusterpb.MountBacklog{
 		"goosefs fs resolve /m/d": {Changes: 3, Parked: 1},
 		"--mode readWrite":        {Changes: 3, Stopped: true},
@@ -76,6 +83,10 @@ func TestDrainGivesUpWithTheReason(t *testing.T) {
 }
 
 func TestFlushNamesOneCommandThatHelps(t *testing.T) {
+	synctest.Test(t, testFlushNamesOneCommandThatHelps)
+}
+
+func testFlushNamesOneCommandThatHelps(t *testing.T) {
 	for _, c := range []struct{ parked, reason, want string }{
 		{"/m/d/f", "the reason", "run: goosefs fs resolve /m/d"},
 		{"/m/elsewhere", "the reason", "run: goosefs fs resolve /m/elsewhere"},
@@ -91,7 +102,9 @@ func TestFlushNamesOneCommandThatHelps(t *testing.T) {
 	}
 }
 
-func TestFlushEndsWithItsContext(t *testing.T) {
+func TestFlushEndsWithItsContext(t *testing.T) { synctest.Test(t, testFlushEndsWithItsContext) }
+
+func testFlushEndsWithItsContext(t *testing.T) {
 	f, _ := withBacklog(t, &clusterpb.MountBacklog{Changes: 1})
 	ctx, cancel := context.WithCancel(t.Context())
 	if err := f.Flush(ctx, "/", func(Backlog) { cancel() }); !errors.Is(err, context.Canceled) {

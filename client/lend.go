@@ -23,7 +23,7 @@ type lentBlocks struct {
 	failed  atomic.Bool
 }
 
-// CanLend says whether the next block can be written by [Writer.Lend].
+// CanLend says whether the next block can be written by [Writer.LendBlock].
 func (w *Writer) CanLend() bool {
 	if w.source == nil || w.length%w.info.BlockSize != 0 || w.kind.through() || w.lent.failed.Load() {
 		return false
@@ -32,33 +32,25 @@ func (w *Writer) CanLend() bool {
 	return found && !w.fs.workers.failedLately(keeper)
 }
 
-// Lend writes the next n bytes, which are a whole block or the end of the file. file has them at their offsets, until the writer has ended.
-func (w *Writer) Lend(file *os.File, n int64) { w.LendChecked(file, n, nil) }
-
 // lentChecksums is how many checksums fit into one request.
 const lentChecksums = 1024
-
-// LendChecked is [Writer.Lend] with the checksums of the bytes, cut at each multiple of [ChecksumPiece] of the file. 0 is one that is
-// not known. The worker does not take a block that has other bytes.
-func (w *Writer) LendChecked(file *os.File, n int64, checksums []uint32) {
-	w.lend(LentBlock{File: file, Offset: w.length, Length: n, Checksums: checksums}, func() error { return nil })
-}
 
 // LentBlock is a whole block, or the end of a file, in a local file.
 type LentBlock struct {
 	File           *os.File // nil: the block is streamed when the writer is closed
 	Offset, Length int64    // in File
-	Checksums      []uint32 // see [Writer.LendChecked]
+
+	// Checksums are those of the bytes, cut at each multiple of [ChecksumPiece] of the file. 0 is one that is not known. The worker does not
+	// take a block that has other bytes.
+	Checksums []uint32
 
 	// Immutable promises that File is never changed again, even if the write fails. If it holds only this block, the worker may then keep
 	// it by a hard link instead of copying it.
 	Immutable bool
 }
 
-// LendBlock is [Writer.LendChecked] for bytes at any offset of a file. It closes the file when the worker has answered.
-func (w *Writer) LendBlock(b LentBlock) { w.lend(b, b.File.Close) }
-
-func (w *Writer) lend(b LentBlock, done func() error) {
+// LendBlock writes the next block. It closes the file when the worker has answered.
+func (w *Writer) LendBlock(b LentBlock) {
 	if !w.lent.begun {
 		w.lent.begun = true
 		w.lent.copying.SetLimit(lentAtOnce)
@@ -83,11 +75,11 @@ func (w *Writer) lend(b LentBlock, done func() error) {
 				w.fs.cfg.Log.Debug("the worker on this host did not copy a block", "path", w.info.Path, "reason", reply.GetRefused(), "err", err)
 				w.lent.failed.Store(true)
 			}
-			return done()
+			return b.File.Close()
 		})
 	} else {
 		w.lent.failed.Store(true)
-		_ = done()
+		_ = b.File.Close()
 	}
 	w.blocks = append(w.blocks, block)
 	w.length += b.Length

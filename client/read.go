@@ -7,8 +7,6 @@ import (
 	"io/fs"
 	"slices"
 	"syscall"
-
-	"goosefs/client/internal/reader"
 )
 
 // readPiece is how much of a read is planned at once: the first of it is here while the rest is fetched.
@@ -65,16 +63,7 @@ func (x *File) View(ctx context.Context, off int64, n int) (data []byte, release
 // read on, and nothing behind it.
 func (x *File) WillRead(off, n int64) { x.reader.Expect(off, n) }
 
-// Probe checks that the file's version can be read, and has as little of it fetched as possible. Unlike a read of its first
-// bytes, it does not suggest that the rest will follow.
-func (x *File) Probe(ctx context.Context) error {
-	if x.info.Length == 0 {
-		return nil
-	}
-	return x.readError(ctx, x.fetch(ctx, &reader.Slice{0}, 0))
-}
-
-// Prepare is [File.Probe] for a file that is about to be read. A small one comes whole, and waits for that read.
+// Prepare checks that the version of a file that is about to be read is readable. A small file comes whole, and waits for that read.
 func (x *File) Prepare(ctx context.Context) error {
 	if x.info.Length == 0 || x.Packed() {
 		return nil

@@ -119,7 +119,7 @@ func run(o plan.Options, probes, preferences string) error {
 		}
 	}
 	p := &operator.Operator{Client: m.GetClient(), Fresh: m.GetAPIReader(), Events: m.GetEventRecorderFor("goosefs-operator"), Options: o}
-	if err := errors.Join(p.Start(m), p.ServePreferencesAt(m, o.Namespace, host, hook.Port)); err != nil {
+	if err := errors.Join(p.Start(m), p.ServePreferences(m, o.Namespace, host, hook.Port)); err != nil {
 		return err
 	}
 	return m.Start(ctrl.SetupSignalHandler())

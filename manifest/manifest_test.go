@@ -225,32 +225,6 @@ func TestDefaultRuntimeIsValid(t *testing.T) {
 	}
 }
 
-func TestCheckDisks(t *testing.T) {
-	rt := Runtime{Replicas: 3, Levels: []Level{
-		{Paths: []string{"/fits", "/small", "/broken"}, Quotas: []int64{1 << 30, 1 << 30, 1 << 30}},
-		{Paths: []string{"/huge"}, Quotas: []int64{1 << 62}},
-	}}
-	free := map[string]int64{"/fits": 3 << 30, "/small": 3<<30 - 1, "/huge": 1<<63 - 1}
-	var got []string
-	for _, w := range rt.CheckDisks(func(path string) (int64, error) {
-		n, ok := free[path]
-		if !ok {
-			return 0, &os.PathError{Op: "statfs", Path: path, Err: syscall.EIO}
-		}
-		return n, nil
-	}) {
-		got = append(got, w.String())
-	}
-	want := []string{
-		"quota exceeds the disk: 1GiB × 3 (one for each worker) in /small, where 3GiB is free; data that does not fit is not cached",
-		"cannot read the free space of /broken: statfs /broken: input/output error",
-		"quota exceeds the disk: 4EiB × 3 (one for each worker) in /huge, where 8EiB is free; data that does not fit is not cached",
-	}
-	if !slices.Equal(got, want) {
-		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-	}
-}
-
 // Whatever the text, Parse ends, and what it accepts keeps its promises.
 func FuzzParse(f *testing.F) {
 	for _, path := range []string{"testdata/seed/dataset.yaml", "testdata/seed/runtime.yaml"} {

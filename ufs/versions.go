@@ -12,10 +12,6 @@ type Sought struct {
 
 // Versioner is an ability of a UFS that may keep the old versions of its files.
 type Versioner interface {
-	// FindVersions looks for files below a directory by listings, and changes them in place. They are sorted by name.
-	// unversioned says why the store keeps no old versions, or does not show them; it is empty if it does.
-	FindVersions(ctx context.Context, dir string, files []Sought) (unversioned string, err error)
-
 	// CopyVersion has the store copy a version of a file, in place of the version that to names. The names may be the same. It follows
 	// the rules of [Changer].
 	CopyVersion(ctx context.Context, from, to Object) (Info, error)

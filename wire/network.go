@@ -3,7 +3,6 @@ package wire
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"net"
 	"sort"
@@ -55,24 +54,7 @@ func (n TCP) Resolve(addr string) string {
 	return addr
 }
 
-// ParseHosts reads a static host table: name=ip pairs separated by commas.
-func ParseHosts(table string) (map[string]string, error) {
-	hosts := make(map[string]string)
-	for _, pair := range strings.Split(table, ",") {
-		pair = strings.TrimSpace(pair)
-		if pair == "" {
-			continue
-		}
-		name, ip, ok := strings.Cut(pair, "=")
-		if !ok || name == "" || net.ParseIP(ip) == nil {
-			return nil, fmt.Errorf("host table entry %q: want name=ip, such as master-0=10.0.0.5", pair)
-		}
-		hosts[name] = ip
-	}
-	return hosts, nil
-}
-
-// FormatHosts writes a static host table, sorted by name, as [ParseHosts] reads it.
+// FormatHosts writes a static host table: name=ip pairs, sorted by name and separated by commas.
 func FormatHosts(hosts map[string]string) string {
 	names := make([]string, 0, len(hosts))
 	for name := range hosts {

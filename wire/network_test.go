@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
 	"net"
 	"syscall"
 	"testing"
@@ -12,17 +11,9 @@ import (
 )
 
 func TestHosts(t *testing.T) {
-	hosts, err := ParseHosts(" master-0=127.0.0.2, w=::1 ,,")
-	if err != nil || !maps.Equal(hosts, map[string]string{"master-0": "127.0.0.2", "w": "::1"}) {
-		t.Fatalf("%v, %v", hosts, err)
-	}
+	hosts := map[string]string{"master-0": "127.0.0.2", "w": "::1"}
 	if got := FormatHosts(hosts); got != "master-0=127.0.0.2,w=::1" {
 		t.Errorf("written as %q", got)
-	}
-	for _, bad := range []string{"master-0", "=1.2.3.4", "a=b", "a=1.2.3"} {
-		if _, err := ParseHosts(bad); err == nil {
-			t.Errorf("%q is taken", bad)
-		}
 	}
 	n := TCP{Hosts: hosts}
 	for addr, want := range map[string]string{

@@ -147,13 +147,8 @@ const (
 	hookPath = "/prefer"
 )
 
-// ServePreferences answers the API server, which trusts a certificate that is made anew with each start.
-func (o *Operator) ServePreferences(m ctrl.Manager, namespace string, port int) error {
-	return o.ServePreferencesAt(m, namespace, "", port)
-}
-
-// ServePreferencesAt is ServePreferences on one address of the host.
-func (o *Operator) ServePreferencesAt(m ctrl.Manager, namespace, host string, port int) error {
+// ServePreferences answers the API server on one address of the host. The server trusts a certificate that is made anew with each start.
+func (o *Operator) ServePreferences(m ctrl.Manager, namespace, host string, port int) error {
 	certificate, public, err := newCertificate(hookName + "." + namespace + ".svc")
 	if err != nil {
 		return err

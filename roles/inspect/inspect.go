@@ -20,12 +20,8 @@ import (
 
 // Register has a server answer about its process: its configuration, which may change, the name under which others reach it, its log
 // (see [WithLevel]) and, of a worker, the files that are read most.
-func Register(server *grpc.Server, c func() *conf.Conf, host string, log *slog.Logger, hot func() []*clusterpb.HotFile) {
-	RegisterWithPorts(server, c, host, log, hot, portcheck.Prober{})
-}
-
-// RegisterWithPorts is [Register] for a process that also checks the ports of others.
-func RegisterWithPorts(server *grpc.Server, c func() *conf.Conf, host string, log *slog.Logger, hot func() []*clusterpb.HotFile, ports portcheck.Prober) {
+// ports checks the ports of other processes.
+func Register(server *grpc.Server, c func() *conf.Conf, host string, log *slog.Logger, hot func() []*clusterpb.HotFile, ports portcheck.Prober) {
 	clusterpb.RegisterProcessServer(server, &service{conf: c, host: host, log: log, hot: hot, ports: ports})
 }
 

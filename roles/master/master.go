@@ -181,7 +181,7 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterAccessServer(services, &accessService{core: m.core})
 	clusterpb.RegisterAdminServer(services, &adminService{Master: m})
 	clusterpb.RegisterPathsServer(services, &pathsService{core: m.core})
-	inspect.RegisterWithPorts(server, m.confInForce, hostOf(m.self.Address), m.log, nil, portcheck.Prober{
+	inspect.Register(server, m.confInForce, hostOf(m.self.Address), m.log, nil, portcheck.Prober{
 		Role: conf.RoleMaster, Network: m.options.Network, Known: func(context.Context) []string { return knownAddresses(m.core) },
 	})
 	clusterpb.RegisterJobsServer(services, m.jobs)

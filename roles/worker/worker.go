@@ -147,7 +147,7 @@ func (w *Worker) start() (err error) {
 	clusterpb.RegisterHintsServer(services, hintService{worker: w})
 	clusterpb.RegisterProbeServer(services, probeService{})
 	clusterpb.RegisterFailoversServer(services, failoverService{worker: w})
-	inspect.RegisterWithPorts(w.server, w.confInForce, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) },
+	inspect.Register(w.server, w.confInForce, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) },
 		portcheck.Prober{Role: conf.RoleWorker, Network: o.Network, Known: w.knownAddresses})
 	w.wg.Go(func() {
 		if err := w.server.Serve(listener); err != nil && w.ctx.Err() == nil {

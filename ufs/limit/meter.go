@@ -68,16 +68,6 @@ func (m *Meters) Attach(mount int64, u ufs.UFS) {
 	metered.CountOn(m.mu.byMount[mount])
 }
 
-// Throttled returns how often the source of a mount has ever asked for fewer requests.
-func (m *Meters) Throttled(mount int64) int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if meter := m.mu.byMount[mount]; meter != nil {
-		return meter.Counts().Throttled
-	}
-	return 0
-}
-
 // Clear begins anew.
 func (m *Meters) Clear() {
 	m.mu.Lock()

@@ -17,13 +17,12 @@ var _ ufs.Versioner = (*UFS)(nil)
 // nullID is the id of a version that was written while its bucket had no versioning. It lasts only while versioning is on.
 const nullID = "null"
 
-// FindVersions implements [ufs.Versioner]. A file is found by its ETag and length, so the mount need not read by version ids.
-func (u *UFS) FindVersions(ctx context.Context, dir string, files []ufs.Sought) (unversioned string, err error) {
-	return u.FindAndList(ctx, dir, files, nil)
-}
-
-// FindAndList is FindVersions that also passes the current objects and directory markers of its listing to current, with their whole
-// names. It calls current in no order, and perhaps twice for an object.
+// FindAndList looks for files below a directory by listings, and changes them in place. They are sorted by name. A file is found by its ETag
+// and length, so the mount need not read by version ids. unversioned says why the store keeps no old versions, or does not show them; it is
+// empty if it does.
+//
+// current, unless it is nil, gets the current objects and directory markers of the listing, with their whole names, in no order, and perhaps
+// twice for an object.
 func (u *UFS) FindAndList(ctx context.Context, dir string, files []ufs.Sought, current func(ufs.Info)) (unversioned string, err error) {
 	if dir, err = u.enter(ctx, "list", dir); err != nil {
 		return "", err

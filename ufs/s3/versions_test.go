@@ -36,7 +36,7 @@ func TestFindAndCopyVersions(t *testing.T) {
 	}
 	find := func(o ufs.Object) ufs.Sought {
 		files := []ufs.Sought{{Object: o}}
-		_, err := u.FindVersions(ctx, "", files)
+		_, err := u.FindAndList(ctx, "", files, nil)
 		must(err)
 		return files[0]
 	}

@@ -73,8 +73,8 @@ func TestSlowAndEmptyPages(t *testing.T) {
 						entries, err := ufstest.Collect(ctx, u, "")
 						return len(entries) == 1, err
 					},
-					"FindVersions": func(ctx context.Context) (bool, error) {
-						unversioned, err := u.FindVersions(ctx, "", files)
+					"FindAndList": func(ctx context.Context) (bool, error) {
+						unversioned, err := u.FindAndList(ctx, "", files, nil)
 						return unversioned == "" && files[0].Lasting != "", err
 					},
 					"RemoveDirs": func(ctx context.Context) (bool, error) {

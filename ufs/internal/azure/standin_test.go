@@ -105,7 +105,7 @@ func TestVersions(t *testing.T) {
 			"f", "<VersionId>"+first+"</VersionId>", "0x1", "f", "<VersionId>"+second+"</VersionId><IsCurrentVersion>true</IsCurrentVersion>", "0x2")
 	})
 	files := []ufs.Sought{{Object: ufs.Object{Name: "early", Version: "e1:0x0"}}, {Object: ufs.Object{Name: "f", Version: "e1:0x1"}}}
-	unversioned, err := u.FindVersions(t.Context(), "", files)
+	unversioned, err := u.FindAndList(t.Context(), "", files, nil)
 	if err != nil || unversioned != "" || !files[0].Readable || files[0].Lasting != "" {
 		t.Fatalf("%+v, %s, %v", files, unversioned, err)
 	}

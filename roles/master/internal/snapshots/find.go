@@ -44,8 +44,8 @@ func (it *item) object(dir string) ufs.Object {
 	return ufs.Object{Name: path.Join(dir, it.Path), Version: ufs.Version(it.Version)}
 }
 
-// find looks in a directory of a source for the items that have bytes, and calls found for each. See [ufs.Versioner] for unversioned.
-// listed gets the current objects of a bucket.
+// find looks in a directory of a source for the items that have bytes, and calls found for each. unversioned says why the source keeps no
+// old versions. listed gets the current objects of a bucket.
 func (s *Service) find(ctx context.Context, source metastore.Mount, dir string, items []item, listed func(rel string, is ufs.Info), found func(*item, ufs.Sought)) (unversioned string, err error) {
 	var sought []*item
 	for i := range items {

@@ -34,6 +34,17 @@ func serve(t *testing.T, store http.HandlerFunc, opt Options) *UFS {
 	return u
 }
 
+// handlerStore is a store in memory, for tests in simulated time.
+type handlerStore http.HandlerFunc
+
+func (h handlerStore) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	h(w, r)
+	answer := w.Result()
+	answer.Request = r
+	return answer, nil
+}
+
 // TestRequestsOfAFailure: the library repeats nothing on its own account.
 func TestRequestsOfAFailure(t *testing.T) {
 	for _, status := range []int{429, 500, 503} {
@@ -49,18 +60,23 @@ func TestRequestsOfAFailure(t *testing.T) {
 }
 
 // TestBusyStore: a store that accepts some requests gets all of them in the end, however many it refuses.
-func TestBusyStore(t *testing.T) {
+func TestBusyStore(t *testing.T) { synctest.Test(t, testBusyStore) }
+
+func testBusyStore(t *testing.T) {
 	var asked atomic.Int32
 	data := ufstest.Bytes(10)
-	u := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+	store := handlerStore(func(w http.ResponseWriter, _ *http.Request) {
 		if n := asked.Add(1); n > 1 && n < 5 {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}
 		w.Header().Set("ETag", `"e"`)
 		w.Header().Set("Last-Modified", "Sat, 03 Feb 2024 04:05:16 GMT")
+		w.Header().Set("Content-Length", "10")
 		w.Write(data)
-	}, Options{Retry: ufs.Retry{Attempts: 2, Base: time.Millisecond}})
+	})
+	u := mountStandIn(t, store, "", func(o *Options) { o.Retry = ufs.Retry{Attempts: 2, Base: time.Millisecond} })
+	defer u.Close()
 	for range 2 {
 		if got, err := ufstest.Read(t.Context(), u, "f", pin{size: 10, etag: "e"}.version(), 0, 10); err != nil || !bytes.Equal(got, data) {
 			t.Fatalf("%d bytes, %v, after %d requests", len(got), err, asked.Load())
@@ -90,15 +106,14 @@ type stuckStore struct {
 }
 
 func (s *stuckStore) RoundTrip(r *http.Request) (*http.Response, error) {
-	w := httptest.NewRecorder()
-	w.Header().Set("ETag", `"e"`)
-	http.ServeContent(w, r, "", time.Date(2024, 2, 3, 4, 5, 16, 0, time.UTC), bytes.NewReader(s.data))
-	answer := w.Result()
-	answer.Request = r
+	answer, err := handlerStore(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("ETag", `"e"`)
+		http.ServeContent(w, r, "", time.Date(2024, 2, 3, 4, 5, 16, 0, time.UTC), bytes.NewReader(s.data))
+	}).RoundTrip(r)
 	if s.asked.Add(1) == 1 {
 		answer.Body = trickle{answer.Body, r.Context()}
 	}
-	return answer, nil
+	return answer, err
 }
 
 // trickle is the body of that answer. It ends with its request.

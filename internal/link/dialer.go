@@ -16,7 +16,8 @@ const (
 
 // Dialer spreads the connections of a [Transport] over the addresses of a name, and keeps them away from those that fail.
 type Dialer struct {
-	lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	lookup  func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	stagger time.Duration // firstTry, except in tests
 
 	mu          sync.Mutex
 	turn        int
@@ -28,7 +29,8 @@ type Dialer struct {
 // NewDialer returns a dialer that uses the system's resolver.
 func NewDialer() *Dialer {
 	return &Dialer{
-		lookup: net.DefaultResolver.LookupNetIP, resolved: map[string][]netip.Addr{}, addresses: failures{}, connections: map[netip.AddrPort]struct{}{},
+		lookup: net.DefaultResolver.LookupNetIP, stagger: firstTry,
+		resolved: map[string][]netip.Addr{}, addresses: failures{}, connections: map[netip.AddrPort]struct{}{},
 	}
 }
 
@@ -98,7 +100,7 @@ func (d *Dialer) race(order []netip.Addr, dial func(netip.Addr) (net.Conn, error
 				return r.conn, nil
 			}
 			first, failed = cmp.Or(first, r.err), failed+1
-		case <-time.After(firstTry):
+		case <-time.After(d.stagger):
 		}
 	}
 	return nil, first

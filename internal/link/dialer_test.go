@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/wait"
 	"goosefs/ufs"
 )
 
@@ -57,6 +58,7 @@ func startGateways(t *testing.T, dead int, sick func(i int) bool) *gateways {
 		t.Cleanup(func() { server.Close() })
 	}
 	d := NewDialer()
+	d.stagger = wait.Limit // on a busy machine any address can seem slow, and the next would get its turn
 	d.lookup = func(context.Context, string, string) ([]netip.Addr, error) { return slices.Clone(all), nil }
 	base := &http.Transport{DialContext: func(ctx context.Context, network, to string) (net.Conn, error) {
 		return d.Dial(ctx, &net.Dialer{}, network, to)

@@ -141,11 +141,3 @@ func (f *File) Info() client.Info {
 	info.Length, info.Modified, info.Number = f.size(), f.time, f.number
 	return info
 }
-
-// Removed notes that no path leads to the file any more: it is there for those who have it open.
-func (f *File) Removed() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.step(lostName)
-	f.noteIfPossible()
-}

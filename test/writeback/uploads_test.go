@@ -155,7 +155,9 @@ func (a *actor) writeEarly(in *area, name string, end fate, pause time.Duration)
 		}
 	case removed:
 		if a.doSeen(in, change{verb: remove, name: name}, h, "") {
-			f.Removed()
+			gone := f.Published()
+			gone.Gone = true
+			f.Observe(gone)
 			_ = writeInOrder(f, data, most) // nobody reads it
 			_ = f.Flush(a.ctx, "", nil)
 			return false

@@ -32,8 +32,7 @@ func routine(method string) bool {
 		clusterpb.Files_Session_FullMethodName,
 		clusterpb.Files_SendEarly_FullMethodName,
 		clusterpb.Locks_KeepLocks_FullMethodName,
-		clusterpb.Writes_Reserve_FullMethodName,
-		clusterpb.Writes_ReleaseClaim_FullMethodName:
+		clusterpb.Writes_Reserve_FullMethodName:
 		return true
 	}
 	service, _, _ := strings.Cut(method[1:], "/")

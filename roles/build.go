@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"goosefs/blockcache"
-	"goosefs/metastore"
+	"goosefs/roles/master"
 )
 
 // Formats are those of what the program stores. It reads all of them, and writes the newest.
 func Formats() string {
-	return fmt.Sprintf("journal 1 to %d, cache %d", metastore.Format, blockcache.FileFormat)
+	return fmt.Sprintf("journal 1 to %d, cache %d", master.Format, blockcache.FileFormat)
 }
 
 // build names this build: the release and, as semantic versions have it, the commit behind a plus sign.

@@ -335,22 +335,22 @@ func TestHalfChanges(t *testing.T) {
 	}
 }
 
-// A file is persisted when what its writer said is there, staged, and not before. What others put there under its name is not
+// A file is persisted when what its writer said is in its upload, and not before. What others put there under its name is not
 // taken for it.
 func TestCompleteWrittenThrough(t *testing.T) {
 	src := mem.New()
 	m := alone(t, nil, map[string]ufs.UFS{"mem://root": src})
 	ctx := t.Context()
 	must(t, create("/f")(ctx, m.rpc, op(1)))
-	staged := ufs.Staged("f", stat(t, m.FS, "/f").ID)
 	want(t, complete("/f", 5)(ctx, m.rpc, op(2)), syscall.EIO, "/f has 0 bytes in the under file system, not 5")
 	put(t, src, "f", "54321")
 	want(t, complete("/f", 5)(ctx, m.rpc, op(3)), syscall.EIO, "/f has 0 bytes in the under file system, not 5")
-	put(t, src, staged, "123")
+	upload(t, m, src, "f", "123")
 	want(t, complete("/f", 5)(ctx, m.rpc, op(4)), syscall.EIO, "/f has 3 bytes in the under file system, not 5")
-	put(t, src, staged, "12345")
+	upload(t, m, src, "f", "12345")
 	want(t, complete("/f", 5)(ctx, m.rpc, op(5)), syscall.EEXIST, "")
 	must(t, src.Remove(ctx, "f"))
+	upload(t, m, src, "f", "12345")
 	must(t, complete("/f", 5)(ctx, m.rpc, op(6)))
 	must(t, complete("/f", 5)(ctx, m.rpc, op(6)))
 	if info := stat(t, m.FS, "/f"); info.Length != 5 || info.Persistence != "PERSISTED" || len(info.Blocks) != 1 {
@@ -479,4 +479,19 @@ func TestSpellings(t *testing.T) {
 	must(t, f.Rename(ctx, "/d/./f", "//d/sub//g"))
 	wantNames(t, f, "/d", false, "sub")
 	wantNames(t, f, "/d/sub", false, "g")
+}
+
+// upload writes a file through to the root's source, as a worker does.
+func upload(t *testing.T, m *lone, src ufs.UFS, name, content string) {
+	t.Helper()
+	ctx := t.Context()
+	to, err := m.BeginUpload(ctx, 1, "mem://root/"+name)
+	must(t, err)
+	w, err := ufs.FillUpload(ctx, src, to.GetName(), to.GetUpload())
+	must(t, err)
+	_, err = w.Write([]byte(content))
+	must(t, err)
+	receipt, err := w.Finish(ctx)
+	must(t, err)
+	must(t, m.Persisted(ctx, &clusterpb.PersistedRequest{FileId: to.GetFileId(), Upload: to.GetUpload(), Receipt: receipt, Length: int64(len(content))}))
 }

@@ -47,7 +47,7 @@ func (m *Master) runLeader(t *core.Term) {
 	if m.options.BackUpDaily {
 		m.wg.Go(func() { m.backUpDaily(t) })
 	}
-	if !m.waitForVoters(t.Ctx) || !m.convertJournal(t) || !prepareSecrets(t.Ctx, m.core) {
+	if !m.waitForVoters(t.Ctx) || !convertJournal(m.core, t, &m.releases, m.options.Release) || !prepareSecrets(t.Ctx, m.core) {
 		return
 	}
 	for {

@@ -21,6 +21,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+// Format is the newest format of journal and namespace that this program knows.
+const Format = metastore.Format
+
 // A cluster is upgraded host by host from the previous release only. So every leader can raise the journal to the format of that release
 // before it serves, and no other code of the master asks for a format. A command of a later format may be proposed only after a second
 // [metastore.RaiseFormat], once all members report that format in [clusterpb.Peer].
@@ -33,9 +36,9 @@ const (
 
 // convertJournal brings a new journal, or one that an earlier release has stored, to the form that the rest of the master knows: the
 // format of the previous release, with the write-back log open. It returns false if the leadership ended first.
-func (m *Master) convertJournal(t *core.Term) bool {
+func convertJournal(co *core.Core, t *core.Term, releases *releaseGate, program string) bool {
 	for logged := ""; ; {
-		err := m.raiseFormat(t.Ctx)
+		err := raiseFormat(t.Ctx, co, releases, program)
 		if err == nil {
 			err = t.Writeback.Convert(t.Ctx)
 		}
@@ -44,7 +47,7 @@ func (m *Master) convertJournal(t *core.Term) bool {
 		}
 		if t.Ctx.Err() == nil && err.Error() != logged {
 			logged = err.Error()
-			m.log.Warn("cannot convert the journal; will retry", "err", err)
+			co.Log.Warn("cannot convert the journal; will retry", "err", err)
 		}
 		if !sleep.For(t.Ctx, time.Second) {
 			return false
@@ -54,24 +57,23 @@ func (m *Master) convertJournal(t *core.Term) bool {
 
 // raiseFormat leaves the journal unchanged while a member runs that could not read it afterwards. That member gets the lead, so the
 // cluster goes on serving, and this master can be downgraded again.
-func (m *Master) raiseFormat(ctx context.Context) error {
-	co := m.core
+func raiseFormat(ctx context.Context, co *core.Core, releases *releaseGate, program string) error {
 	if co.Store.Format() >= previousFormat {
 		return nil
 	}
 	for _, p := range co.Quorum.MeetMembers(ctx) {
-		if refusal := m.releases.checkMaster(p); refusal != nil {
+		if refusal := releases.checkMaster(p); refusal != nil {
 			_ = co.Raft.TransferLeadership(ctx, p.GetMemberId()) // the next attempt repeats it
 			return refusal
 		}
 	}
-	raise := metastore.RaiseFormat{Header: co.Header(), Format: previousFormat, Program: m.options.Release}
+	raise := metastore.RaiseFormat{Header: co.Header(), Format: previousFormat, Program: program}
 	answer, err := co.Raft.ProposeBarrier(ctx, raise.Encode())
 	if refused, is := answer.(error); is {
 		return refused
 	}
 	if err == nil {
-		m.log.Info("raised the journal's format", "format", previousFormat)
+		co.Log.Info("raised the journal's format", "format", previousFormat)
 	}
 	return err
 }

@@ -86,7 +86,6 @@ func admitted() map[string]string {
 		{"Admin", superusers, "ChangeQuorum Checkpoint Backup SendBackup LostFiles Decommission Recover"},
 		{"Certificates", certified, "Join Renew ListRevoked"}, // a plain connection gets no certificate
 		{"Certificates", masters, "Revoke"},
-		{"Cluster", notServed, "Invalidations"},
 		{"Cluster", users, "Status ListWorkers Sources"},
 		{"Cluster", owners, "Persistence LoadTree"},
 		{"Console", certified, "Login"},
@@ -126,7 +125,6 @@ func admitted() map[string]string {
 		{"Writeback", trusted, "Backlog"},
 		{"Writeback", owners, "CheckWrites"},
 		{"Writeback", superusers, "Resolve DiscardMount"},
-		{"Writes", notServed, "Claim HoldClaim ReleaseClaim"},
 		{"Writes", users, "Reserve"},
 		{"Writes", owners, "Publish PublishContent MakeDirectory RenameFile"},
 	} {

@@ -231,6 +231,13 @@ func (l *fakeMaster) take(r *clusterpb.WorkerReport) {
 		clear(l.mu.blocks)
 		l.mu.resets++
 	}
+	for _, list := range r.GetLists() {
+		var block int64
+		for i, step := range list.GetSteps() {
+			block += step
+			l.mu.blocks[block] = list.GetBytes()[i]
+		}
+	}
 	for _, c := range r.GetChanges() {
 		if l.mu.blocks[c.GetBlockId()] = c.GetBytes(); c.GetBytes() == 0 {
 			delete(l.mu.blocks, c.GetBlockId())

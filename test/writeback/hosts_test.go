@@ -127,8 +127,8 @@ func TestDirectoriesKeepTheOrderOfTheirTimes(t *testing.T) {
 	})
 }
 
-// A mount without attributes leaves links as the versions before format 12 did.
-func TestOldLinksAreStored(t *testing.T) {
+// Links that were made for the namespace alone stay there, and are reported.
+func TestLinksOfTheNamespaceAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		bucket := standin.New(standin.Store("amazon"))
@@ -139,10 +139,7 @@ func TestOldLinksAreStored(t *testing.T) {
 		a.noAttributes = false
 		a.cluster.StartMaster(0)
 		time.Sleep(time.Minute)
-		if got := newHost(t, bucket, false).listed("/"); got["link"].Symlink != "file" || len(got) != 2 {
-			t.Errorf("another host has %+v", got)
-		}
-		a.wantUnstored("/", client.Unstored{Specials: 1})
+		a.wantUnstored("/", client.Unstored{Links: 1, Specials: 1})
 
 		a.did(a.fs.Symlink(client.WithDefaultWriteType(a.ctx, client.MustCache), "file", "/cached", client.SymlinkOptions{}))
 		if bucket.Objects()["cached"] != nil {

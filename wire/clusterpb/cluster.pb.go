@@ -168,7 +168,7 @@ func (x RecoverRequest_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoverRequest_Mode.Descriptor instead.
 func (RecoverRequest_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{75, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{73, 0}
 }
 
 type RecoveryPlan_Member_Journal int32
@@ -217,7 +217,7 @@ func (x RecoveryPlan_Member_Journal) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoveryPlan_Member_Journal.Descriptor instead.
 func (RecoveryPlan_Member_Journal) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{76, 0, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{74, 0, 0}
 }
 
 type QuorumChange_Action int32
@@ -269,7 +269,7 @@ func (x QuorumChange_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QuorumChange_Action.Descriptor instead.
 func (QuorumChange_Action) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{79, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{77, 0}
 }
 
 // Route names both ends of a raft message. A master refuses what is not addressed to it or comes from another cluster.
@@ -359,7 +359,6 @@ type Peer struct {
 	Members        []*Member              `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"`                                     // of its cluster, as far as it knows
 	Leader         uint64                 `protobuf:"fixed64,6,opt,name=leader,proto3" json:"leader,omitempty"`                                     // 0: it knows none
 	Full           bool                   `protobuf:"varint,7,opt,name=full,proto3" json:"full,omitempty"`                                          // the disk of its journal
-	Hashes         []*StateHash           `protobuf:"bytes,8,rep,name=hashes,proto3" json:"hashes,omitempty"`                                       // as states, of the first releases: their texts of errors, which are in it, are others
 	Removed        bool                   `protobuf:"varint,9,opt,name=removed,proto3" json:"removed,omitempty"`                                    // in a reply: the asking member was removed
 	Refused        string                 `protobuf:"bytes,10,opt,name=refused,proto3" json:"refused,omitempty"`                                    // in a reply: why the asking one is not taken in
 	Life           uint64                 `protobuf:"fixed64,11,opt,name=life,proto3" json:"life,omitempty"`                                        // random, of its process
@@ -455,13 +454,6 @@ func (x *Peer) GetFull() bool {
 		return x.Full
 	}
 	return false
-}
-
-func (x *Peer) GetHashes() []*StateHash {
-	if x != nil {
-		return x.Hashes
-	}
-	return nil
 }
 
 func (x *Peer) GetRemoved() bool {
@@ -3977,8 +3969,8 @@ func (x *BlockHolder) GetLeaving() bool {
 }
 
 // HandoutRequest asks a worker on the same host, over a unix socket (SOCK_SEQPACKET, one message a packet), for a
-// descriptor of a file that it holds whole or, if length is above 0, for one in which those bytes are: it fetches them
-// first. It answers with a HandoutReply; the descriptor comes with it (SCM_RIGHTS).
+// descriptor of a file that it holds whole or, if length is above 0, for one in which those bytes are.
+// It answers with a HandoutReply; the descriptor comes with it (SCM_RIGHTS).
 type HandoutRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // that the file id is of
@@ -3986,14 +3978,11 @@ type HandoutRequest struct {
 	Worker        string                 `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"` // host:port of the worker that is meant; empty: whichever listens
 	Offset        int64                  `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
 	Length        int64                  `protobuf:"varint,5,opt,name=length,proto3" json:"length,omitempty"`                            // bytes that are wanted; 0: the file, whole
-	Ahead         int64                  `protobuf:"varint,6,opt,name=ahead,proto3" json:"ahead,omitempty"`                              // bytes behind them that will be wanted soon
 	Lent          uint64                 `protobuf:"varint,7,opt,name=lent,proto3" json:"lent,omitempty"`                                // which descriptor of the file the asker has; 0: none
-	Fill          bool                   `protobuf:"varint,8,opt,name=fill,proto3" json:"fill,omitempty"`                                // no descriptor now: what is missing of the file should come in, in the background
-	Near          bool                   `protobuf:"varint,9,opt,name=near,proto3" json:"near,omitempty"`                                // the asker is on the worker's host: what is missing and another worker's comes from there
 	Store         *StoreBlock            `protobuf:"bytes,10,opt,name=store,proto3" json:"store,omitempty"`                              // instead of all but cluster_id: a descriptor comes with this
 	ReadsPacks    bool                   `protobuf:"varint,11,opt,name=reads_packs,json=readsPacks,proto3" json:"reads_packs,omitempty"` // with a range: the asker can read a small file from a pack
 	Pack          *PackRequest           `protobuf:"bytes,12,opt,name=pack,proto3" json:"pack,omitempty"`                                // instead of all but cluster_id
-	CachedOnly    bool                   `protobuf:"varint,14,opt,name=cached_only,json=cachedOnly,proto3" json:"cached_only,omitempty"` // with a range: nothing is fetched, and the reply to a miss is partial
+	CachedOnly    bool                   `protobuf:"varint,14,opt,name=cached_only,json=cachedOnly,proto3" json:"cached_only,omitempty"` // true with a range: a worker of release 0.7 would fetch a miss
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4063,32 +4052,11 @@ func (x *HandoutRequest) GetLength() int64 {
 	return 0
 }
 
-func (x *HandoutRequest) GetAhead() int64 {
-	if x != nil {
-		return x.Ahead
-	}
-	return 0
-}
-
 func (x *HandoutRequest) GetLent() uint64 {
 	if x != nil {
 		return x.Lent
 	}
 	return 0
-}
-
-func (x *HandoutRequest) GetFill() bool {
-	if x != nil {
-		return x.Fill
-	}
-	return false
-}
-
-func (x *HandoutRequest) GetNear() bool {
-	if x != nil {
-		return x.Near
-	}
-	return false
 }
 
 func (x *HandoutRequest) GetStore() *StoreBlock {
@@ -4124,7 +4092,6 @@ type PackRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Open          PackRequest_Part       `protobuf:"varint,2,opt,name=open,proto3,enum=goosefs.cluster.v1.PackRequest_Part" json:"open,omitempty"` // of which a descriptor is wanted
-	Used          []int64                `protobuf:"fixed64,3,rep,packed,name=used,proto3" json:"used,omitempty"`                                  // files that the asker has read from it since its last request
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4171,13 +4138,6 @@ func (x *PackRequest) GetOpen() PackRequest_Part {
 		return x.Open
 	}
 	return PackRequest_NONE
-}
-
-func (x *PackRequest) GetUsed() []int64 {
-	if x != nil {
-		return x.Used
-	}
-	return nil
 }
 
 // StoreBlock writes a block of a new file, as WriteBlock does, from a range of the asker's file.
@@ -5324,88 +5284,6 @@ func (x *WorkerStatus) GetSilent() bool {
 	return false
 }
 
-type InvalidationsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *InvalidationsRequest) Reset() {
-	*x = InvalidationsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[62]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *InvalidationsRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*InvalidationsRequest) ProtoMessage() {}
-
-func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[62]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use InvalidationsRequest.ProtoReflect.Descriptor instead.
-func (*InvalidationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
-}
-
-type Invalidation struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Paths whose entry or attributes changed; a directory stands for its listing too. Of a directory that directly follows one of its
-	// entries, no other entry changed.
-	Paths         []string `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Invalidation) Reset() {
-	*x = Invalidation{}
-	mi := &file_cluster_cluster_proto_msgTypes[63]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Invalidation) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Invalidation) ProtoMessage() {}
-
-func (x *Invalidation) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[63]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Invalidation.ProtoReflect.Descriptor instead.
-func (*Invalidation) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
-}
-
-func (x *Invalidation) GetPaths() []string {
-	if x != nil {
-		return x.Paths
-	}
-	return nil
-}
-
 type StartLoadRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Path           string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -5425,7 +5303,7 @@ type StartLoadRequest struct {
 
 func (x *StartLoadRequest) Reset() {
 	*x = StartLoadRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5437,7 +5315,7 @@ func (x *StartLoadRequest) String() string {
 func (*StartLoadRequest) ProtoMessage() {}
 
 func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5450,7 +5328,7 @@ func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartLoadRequest.ProtoReflect.Descriptor instead.
 func (*StartLoadRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *StartLoadRequest) GetPath() string {
@@ -5542,7 +5420,7 @@ type LoadSelection struct {
 
 func (x *LoadSelection) Reset() {
 	*x = LoadSelection{}
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5554,7 +5432,7 @@ func (x *LoadSelection) String() string {
 func (*LoadSelection) ProtoMessage() {}
 
 func (x *LoadSelection) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5567,7 +5445,7 @@ func (x *LoadSelection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSelection.ProtoReflect.Descriptor instead.
 func (*LoadSelection) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LoadSelection) GetPath() string {
@@ -5609,7 +5487,7 @@ type StartCopyRequest struct {
 
 func (x *StartCopyRequest) Reset() {
 	*x = StartCopyRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5621,7 +5499,7 @@ func (x *StartCopyRequest) String() string {
 func (*StartCopyRequest) ProtoMessage() {}
 
 func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5634,7 +5512,7 @@ func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartCopyRequest.ProtoReflect.Descriptor instead.
 func (*StartCopyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *StartCopyRequest) GetPath() string {
@@ -5720,7 +5598,7 @@ type StartPersistRequest struct {
 
 func (x *StartPersistRequest) Reset() {
 	*x = StartPersistRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5732,7 +5610,7 @@ func (x *StartPersistRequest) String() string {
 func (*StartPersistRequest) ProtoMessage() {}
 
 func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5745,7 +5623,7 @@ func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPersistRequest.ProtoReflect.Descriptor instead.
 func (*StartPersistRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *StartPersistRequest) GetPath() string {
@@ -5792,7 +5670,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5804,7 +5682,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5817,7 +5695,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GetJobRequest) GetId() int64 {
@@ -5835,7 +5713,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5847,7 +5725,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5860,7 +5738,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 type JobList struct {
@@ -5872,7 +5750,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5884,7 +5762,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5897,7 +5775,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -5916,7 +5794,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5928,7 +5806,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5941,7 +5819,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *CancelJobRequest) GetId() int64 {
@@ -5979,7 +5857,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5991,7 +5869,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6004,7 +5882,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Job) GetId() int64 {
@@ -6157,7 +6035,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6169,7 +6047,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6182,7 +6060,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -6211,7 +6089,7 @@ type JobTask struct {
 
 func (x *JobTask) Reset() {
 	*x = JobTask{}
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6223,7 +6101,7 @@ func (x *JobTask) String() string {
 func (*JobTask) ProtoMessage() {}
 
 func (x *JobTask) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6236,7 +6114,7 @@ func (x *JobTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTask.ProtoReflect.Descriptor instead.
 func (*JobTask) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *JobTask) GetWorker() string {
@@ -6276,7 +6154,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6288,7 +6166,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6301,7 +6179,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RecoverRequest) GetMode() RecoverRequest_Mode {
@@ -6325,7 +6203,7 @@ type RecoveryPlan struct {
 
 func (x *RecoveryPlan) Reset() {
 	*x = RecoveryPlan{}
-	mi := &file_cluster_cluster_proto_msgTypes[76]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6337,7 +6215,7 @@ func (x *RecoveryPlan) String() string {
 func (*RecoveryPlan) ProtoMessage() {}
 
 func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[76]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6350,7 +6228,7 @@ func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RecoveryPlan) GetMembers() []*RecoveryPlan_Member {
@@ -6398,7 +6276,7 @@ type DecommissionRequest struct {
 
 func (x *DecommissionRequest) Reset() {
 	*x = DecommissionRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6410,7 +6288,7 @@ func (x *DecommissionRequest) String() string {
 func (*DecommissionRequest) ProtoMessage() {}
 
 func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6423,7 +6301,7 @@ func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionRequest.ProtoReflect.Descriptor instead.
 func (*DecommissionRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{77}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DecommissionRequest) GetWorker() string {
@@ -6449,7 +6327,7 @@ type DecommissionReply struct {
 
 func (x *DecommissionReply) Reset() {
 	*x = DecommissionReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[78]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6461,7 +6339,7 @@ func (x *DecommissionReply) String() string {
 func (*DecommissionReply) ProtoMessage() {}
 
 func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[78]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6474,7 +6352,7 @@ func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionReply.ProtoReflect.Descriptor instead.
 func (*DecommissionReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{78}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DecommissionReply) GetForgotten() bool {
@@ -6494,7 +6372,7 @@ type QuorumChange struct {
 
 func (x *QuorumChange) Reset() {
 	*x = QuorumChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[79]
+	mi := &file_cluster_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6506,7 +6384,7 @@ func (x *QuorumChange) String() string {
 func (*QuorumChange) ProtoMessage() {}
 
 func (x *QuorumChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[79]
+	mi := &file_cluster_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6519,7 +6397,7 @@ func (x *QuorumChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChange.ProtoReflect.Descriptor instead.
 func (*QuorumChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{79}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *QuorumChange) GetAction() QuorumChange_Action {
@@ -6545,7 +6423,7 @@ type QuorumChanged struct {
 
 func (x *QuorumChanged) Reset() {
 	*x = QuorumChanged{}
-	mi := &file_cluster_cluster_proto_msgTypes[80]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6557,7 +6435,7 @@ func (x *QuorumChanged) String() string {
 func (*QuorumChanged) ProtoMessage() {}
 
 func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[80]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6570,7 +6448,7 @@ func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChanged.ProtoReflect.Descriptor instead.
 func (*QuorumChanged) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{80}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *QuorumChanged) GetAddress() string {
@@ -6588,7 +6466,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[81]
+	mi := &file_cluster_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6600,7 +6478,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[81]
+	mi := &file_cluster_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6613,7 +6491,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{81}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 type CheckpointDone struct {
@@ -6626,7 +6504,7 @@ type CheckpointDone struct {
 
 func (x *CheckpointDone) Reset() {
 	*x = CheckpointDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[82]
+	mi := &file_cluster_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6638,7 +6516,7 @@ func (x *CheckpointDone) String() string {
 func (*CheckpointDone) ProtoMessage() {}
 
 func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[82]
+	mi := &file_cluster_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6651,7 +6529,7 @@ func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointDone.ProtoReflect.Descriptor instead.
 func (*CheckpointDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{82}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *CheckpointDone) GetHost() string {
@@ -6677,7 +6555,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[83]
+	mi := &file_cluster_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6689,7 +6567,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[83]
+	mi := &file_cluster_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6702,7 +6580,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{83}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *BackupRequest) GetDirectory() string {
@@ -6723,7 +6601,7 @@ type BackupDone struct {
 
 func (x *BackupDone) Reset() {
 	*x = BackupDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[84]
+	mi := &file_cluster_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6735,7 +6613,7 @@ func (x *BackupDone) String() string {
 func (*BackupDone) ProtoMessage() {}
 
 func (x *BackupDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[84]
+	mi := &file_cluster_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6748,7 +6626,7 @@ func (x *BackupDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupDone.ProtoReflect.Descriptor instead.
 func (*BackupDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{84}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *BackupDone) GetHost() string {
@@ -6782,7 +6660,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_cluster_cluster_proto_msgTypes[85]
+	mi := &file_cluster_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6794,7 +6672,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[85]
+	mi := &file_cluster_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6807,7 +6685,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{85}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -6833,7 +6711,7 @@ type LostFilesRequest struct {
 
 func (x *LostFilesRequest) Reset() {
 	*x = LostFilesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[86]
+	mi := &file_cluster_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6845,7 +6723,7 @@ func (x *LostFilesRequest) String() string {
 func (*LostFilesRequest) ProtoMessage() {}
 
 func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[86]
+	mi := &file_cluster_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6858,7 +6736,7 @@ func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFilesRequest.ProtoReflect.Descriptor instead.
 func (*LostFilesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{86}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *LostFilesRequest) GetMost() int64 {
@@ -6878,7 +6756,7 @@ type LostFileList struct {
 
 func (x *LostFileList) Reset() {
 	*x = LostFileList{}
-	mi := &file_cluster_cluster_proto_msgTypes[87]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6890,7 +6768,7 @@ func (x *LostFileList) String() string {
 func (*LostFileList) ProtoMessage() {}
 
 func (x *LostFileList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[87]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6903,7 +6781,7 @@ func (x *LostFileList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFileList.ProtoReflect.Descriptor instead.
 func (*LostFileList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{87}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *LostFileList) GetFiles() []*LostFile {
@@ -6932,7 +6810,7 @@ type LostFile struct {
 
 func (x *LostFile) Reset() {
 	*x = LostFile{}
-	mi := &file_cluster_cluster_proto_msgTypes[88]
+	mi := &file_cluster_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6944,7 +6822,7 @@ func (x *LostFile) String() string {
 func (*LostFile) ProtoMessage() {}
 
 func (x *LostFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[88]
+	mi := &file_cluster_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6957,7 +6835,7 @@ func (x *LostFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFile.ProtoReflect.Descriptor instead.
 func (*LostFile) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{88}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *LostFile) GetPath() string {
@@ -7000,7 +6878,7 @@ type WorkerHealth_Disk struct {
 
 func (x *WorkerHealth_Disk) Reset() {
 	*x = WorkerHealth_Disk{}
-	mi := &file_cluster_cluster_proto_msgTypes[89]
+	mi := &file_cluster_cluster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7012,7 +6890,7 @@ func (x *WorkerHealth_Disk) String() string {
 func (*WorkerHealth_Disk) ProtoMessage() {}
 
 func (x *WorkerHealth_Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[89]
+	mi := &file_cluster_cluster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7066,7 +6944,7 @@ type WorkerHealth_Source struct {
 
 func (x *WorkerHealth_Source) Reset() {
 	*x = WorkerHealth_Source{}
-	mi := &file_cluster_cluster_proto_msgTypes[90]
+	mi := &file_cluster_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7078,7 +6956,7 @@ func (x *WorkerHealth_Source) String() string {
 func (*WorkerHealth_Source) ProtoMessage() {}
 
 func (x *WorkerHealth_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[90]
+	mi := &file_cluster_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7119,7 +6997,7 @@ type RecoveryPlan_Member struct {
 
 func (x *RecoveryPlan_Member) Reset() {
 	*x = RecoveryPlan_Member{}
-	mi := &file_cluster_cluster_proto_msgTypes[92]
+	mi := &file_cluster_cluster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7131,7 +7009,7 @@ func (x *RecoveryPlan_Member) String() string {
 func (*RecoveryPlan_Member) ProtoMessage() {}
 
 func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[92]
+	mi := &file_cluster_cluster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7144,7 +7022,7 @@ func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan_Member.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan_Member) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{76, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{74, 0}
 }
 
 func (x *RecoveryPlan_Member) GetJournalAddress() string {
@@ -7179,7 +7057,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\x06R\x04from\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\x06R\x02to\x12\x18\n" +
 	"\aaddress\x18\x04 \x01(\tR\aaddress\x12\x12\n" +
-	"\x04life\x18\x05 \x01(\x06R\x04life\"\xb0\x06\n" +
+	"\x04life\x18\x05 \x01(\x06R\x04life\"\xff\x05\n" +
 	"\x04Peer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x06R\tclusterId\x12\x1b\n" +
@@ -7188,8 +7066,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\aaddress\x18\x04 \x01(\tR\aaddress\x124\n" +
 	"\amembers\x18\x05 \x03(\v2\x1a.goosefs.cluster.v1.MemberR\amembers\x12\x16\n" +
 	"\x06leader\x18\x06 \x01(\x06R\x06leader\x12\x12\n" +
-	"\x04full\x18\a \x01(\bR\x04full\x125\n" +
-	"\x06hashes\x18\b \x03(\v2\x1d.goosefs.cluster.v1.StateHashR\x06hashes\x12\x18\n" +
+	"\x04full\x18\a \x01(\bR\x04full\x12\x18\n" +
 	"\aremoved\x18\t \x01(\bR\aremoved\x12\x18\n" +
 	"\arefused\x18\n" +
 	" \x01(\tR\arefused\x12\x12\n" +
@@ -7209,7 +7086,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\bStanding\x12\v\n" +
 	"\aSETTLED\x10\x00\x12\f\n" +
 	"\bSTARTING\x10\x01\x12\v\n" +
-	"\aYIELDED\x10\x02\"j\n" +
+	"\aYIELDED\x10\x02J\x04\b\b\x10\t\"j\n" +
 	"\bRecovery\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x04R\x06before\x120\n" +
@@ -7517,33 +7394,30 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12&\n" +
 	"\x0flast_contact_ms\x18\x06 \x01(\x03R\rlastContactMs\x12\x12\n" +
 	"\x04near\x18\a \x01(\bR\x04near\x12\x18\n" +
-	"\aleaving\x18\b \x01(\bR\aleaving\"\x95\x03\n" +
+	"\aleaving\x18\b \x01(\bR\aleaving\"\xe9\x02\n" +
 	"\x0eHandoutRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
 	"\afile_id\x18\x02 \x01(\x03R\x06fileId\x12\x16\n" +
 	"\x06worker\x18\x03 \x01(\tR\x06worker\x12\x16\n" +
 	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12\x16\n" +
-	"\x06length\x18\x05 \x01(\x03R\x06length\x12\x14\n" +
-	"\x05ahead\x18\x06 \x01(\x03R\x05ahead\x12\x12\n" +
-	"\x04lent\x18\a \x01(\x04R\x04lent\x12\x12\n" +
-	"\x04fill\x18\b \x01(\bR\x04fill\x12\x12\n" +
-	"\x04near\x18\t \x01(\bR\x04near\x124\n" +
+	"\x06length\x18\x05 \x01(\x03R\x06length\x12\x12\n" +
+	"\x04lent\x18\a \x01(\x04R\x04lent\x124\n" +
 	"\x05store\x18\n" +
 	" \x01(\v2\x1e.goosefs.cluster.v1.StoreBlockR\x05store\x12\x1f\n" +
 	"\vreads_packs\x18\v \x01(\bR\n" +
 	"readsPacks\x123\n" +
 	"\x04pack\x18\f \x01(\v2\x1f.goosefs.cluster.v1.PackRequestR\x04pack\x12\x1f\n" +
 	"\vcached_only\x18\x0e \x01(\bR\n" +
-	"cachedOnlyJ\x04\b\r\x10\x0e\"\x95\x01\n" +
+	"cachedOnlyJ\x04\b\x06\x10\aJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
+	"J\x04\b\r\x10\x0e\"\x87\x01\n" +
 	"\vPackRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x128\n" +
-	"\x04open\x18\x02 \x01(\x0e2$.goosefs.cluster.v1.PackRequest.PartR\x04open\x12\x12\n" +
-	"\x04used\x18\x03 \x03(\x10R\x04used\"(\n" +
+	"\x04open\x18\x02 \x01(\x0e2$.goosefs.cluster.v1.PackRequest.PartR\x04open\"(\n" +
 	"\x04Part\x12\b\n" +
 	"\x04NONE\x10\x00\x12\v\n" +
 	"\aRECORDS\x10\x01\x12\t\n" +
-	"\x05INDEX\x10\x02\"\xb0\x01\n" +
+	"\x05INDEX\x10\x02J\x04\b\x03\x10\x04\"\xb0\x01\n" +
 	"\n" +
 	"StoreBlock\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x16\n" +
@@ -7642,10 +7516,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x06socket\x18\v \x01(\tR\x06socket\x12;\n" +
 	"\tdeparture\x18\f \x01(\v2\x1d.goosefs.cluster.v1.DepartureR\tdeparture\x128\n" +
 	"\x06health\x18Z \x01(\v2 .goosefs.cluster.v1.WorkerHealthR\x06health\x12\x16\n" +
-	"\x06silent\x18[ \x01(\bR\x06silent\"\x16\n" +
-	"\x14InvalidationsRequest\"$\n" +
-	"\fInvalidation\x12\x14\n" +
-	"\x05paths\x18\x01 \x03(\tR\x05paths\"\x8b\x03\n" +
+	"\x06silent\x18[ \x01(\bR\x06silent\"\x8b\x03\n" +
 	"\x10StartLoadRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x1a\n" +
@@ -7800,11 +7671,10 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\n" +
 	"ConfirmPut\x12%.goosefs.cluster.v1.ConfirmPutRequest\x1a\".goosefs.cluster.v1.PersistedReply\x12L\n" +
 	"\x06Loaded\x12!.goosefs.cluster.v1.LoadedRequest\x1a\x1f.goosefs.cluster.v1.LoadedReply\x12[\n" +
-	"\vWhereabouts\x12&.goosefs.cluster.v1.WhereaboutsRequest\x1a$.goosefs.cluster.v1.BlockWhereabouts2\x8f\x04\n" +
+	"\vWhereabouts\x12&.goosefs.cluster.v1.WhereaboutsRequest\x1a$.goosefs.cluster.v1.BlockWhereabouts2\xb0\x03\n" +
 	"\aCluster\x12N\n" +
 	"\x06Status\x12!.goosefs.cluster.v1.StatusRequest\x1a!.goosefs.cluster.v1.ClusterStatus\x12U\n" +
-	"\vListWorkers\x12&.goosefs.cluster.v1.ListWorkersRequest\x1a\x1e.goosefs.cluster.v1.WorkerList\x12]\n" +
-	"\rInvalidations\x12(.goosefs.cluster.v1.InvalidationsRequest\x1a .goosefs.cluster.v1.Invalidation0\x01\x12P\n" +
+	"\vListWorkers\x12&.goosefs.cluster.v1.ListWorkersRequest\x1a\x1e.goosefs.cluster.v1.WorkerList\x12P\n" +
 	"\aSources\x12\".goosefs.cluster.v1.SourcesRequest\x1a!.goosefs.cluster.v1.SourcesReport\x12[\n" +
 	"\vPersistence\x12&.goosefs.cluster.v1.PersistenceRequest\x1a$.goosefs.cluster.v1.PersistenceTries\x12O\n" +
 	"\bLoadTree\x12#.goosefs.cluster.v1.LoadTreeRequest\x1a\x1e.goosefs.cluster.v1.TreeLoaded2\xd0\x03\n" +
@@ -7839,7 +7709,7 @@ func file_cluster_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
+var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_cluster_cluster_proto_goTypes = []any{
 	(Peer_Standing)(0),               // 0: goosefs.cluster.v1.Peer.Standing
 	(PackRequest_Part)(0),            // 1: goosefs.cluster.v1.PackRequest.Part
@@ -7908,165 +7778,160 @@ var file_cluster_cluster_proto_goTypes = []any{
 	(*ListWorkersRequest)(nil),       // 64: goosefs.cluster.v1.ListWorkersRequest
 	(*WorkerList)(nil),               // 65: goosefs.cluster.v1.WorkerList
 	(*WorkerStatus)(nil),             // 66: goosefs.cluster.v1.WorkerStatus
-	(*InvalidationsRequest)(nil),     // 67: goosefs.cluster.v1.InvalidationsRequest
-	(*Invalidation)(nil),             // 68: goosefs.cluster.v1.Invalidation
-	(*StartLoadRequest)(nil),         // 69: goosefs.cluster.v1.StartLoadRequest
-	(*LoadSelection)(nil),            // 70: goosefs.cluster.v1.LoadSelection
-	(*StartCopyRequest)(nil),         // 71: goosefs.cluster.v1.StartCopyRequest
-	(*StartPersistRequest)(nil),      // 72: goosefs.cluster.v1.StartPersistRequest
-	(*GetJobRequest)(nil),            // 73: goosefs.cluster.v1.GetJobRequest
-	(*ListJobsRequest)(nil),          // 74: goosefs.cluster.v1.ListJobsRequest
-	(*JobList)(nil),                  // 75: goosefs.cluster.v1.JobList
-	(*CancelJobRequest)(nil),         // 76: goosefs.cluster.v1.CancelJobRequest
-	(*Job)(nil),                      // 77: goosefs.cluster.v1.Job
-	(*JobFailure)(nil),               // 78: goosefs.cluster.v1.JobFailure
-	(*JobTask)(nil),                  // 79: goosefs.cluster.v1.JobTask
-	(*RecoverRequest)(nil),           // 80: goosefs.cluster.v1.RecoverRequest
-	(*RecoveryPlan)(nil),             // 81: goosefs.cluster.v1.RecoveryPlan
-	(*DecommissionRequest)(nil),      // 82: goosefs.cluster.v1.DecommissionRequest
-	(*DecommissionReply)(nil),        // 83: goosefs.cluster.v1.DecommissionReply
-	(*QuorumChange)(nil),             // 84: goosefs.cluster.v1.QuorumChange
-	(*QuorumChanged)(nil),            // 85: goosefs.cluster.v1.QuorumChanged
-	(*CheckpointRequest)(nil),        // 86: goosefs.cluster.v1.CheckpointRequest
-	(*CheckpointDone)(nil),           // 87: goosefs.cluster.v1.CheckpointDone
-	(*BackupRequest)(nil),            // 88: goosefs.cluster.v1.BackupRequest
-	(*BackupDone)(nil),               // 89: goosefs.cluster.v1.BackupDone
-	(*BackupPart)(nil),               // 90: goosefs.cluster.v1.BackupPart
-	(*LostFilesRequest)(nil),         // 91: goosefs.cluster.v1.LostFilesRequest
-	(*LostFileList)(nil),             // 92: goosefs.cluster.v1.LostFileList
-	(*LostFile)(nil),                 // 93: goosefs.cluster.v1.LostFile
-	(*WorkerHealth_Disk)(nil),        // 94: goosefs.cluster.v1.WorkerHealth.Disk
-	(*WorkerHealth_Source)(nil),      // 95: goosefs.cluster.v1.WorkerHealth.Source
-	nil,                              // 96: goosefs.cluster.v1.FileSource.OptionsEntry
-	(*RecoveryPlan_Member)(nil),      // 97: goosefs.cluster.v1.RecoveryPlan.Member
+	(*StartLoadRequest)(nil),         // 67: goosefs.cluster.v1.StartLoadRequest
+	(*LoadSelection)(nil),            // 68: goosefs.cluster.v1.LoadSelection
+	(*StartCopyRequest)(nil),         // 69: goosefs.cluster.v1.StartCopyRequest
+	(*StartPersistRequest)(nil),      // 70: goosefs.cluster.v1.StartPersistRequest
+	(*GetJobRequest)(nil),            // 71: goosefs.cluster.v1.GetJobRequest
+	(*ListJobsRequest)(nil),          // 72: goosefs.cluster.v1.ListJobsRequest
+	(*JobList)(nil),                  // 73: goosefs.cluster.v1.JobList
+	(*CancelJobRequest)(nil),         // 74: goosefs.cluster.v1.CancelJobRequest
+	(*Job)(nil),                      // 75: goosefs.cluster.v1.Job
+	(*JobFailure)(nil),               // 76: goosefs.cluster.v1.JobFailure
+	(*JobTask)(nil),                  // 77: goosefs.cluster.v1.JobTask
+	(*RecoverRequest)(nil),           // 78: goosefs.cluster.v1.RecoverRequest
+	(*RecoveryPlan)(nil),             // 79: goosefs.cluster.v1.RecoveryPlan
+	(*DecommissionRequest)(nil),      // 80: goosefs.cluster.v1.DecommissionRequest
+	(*DecommissionReply)(nil),        // 81: goosefs.cluster.v1.DecommissionReply
+	(*QuorumChange)(nil),             // 82: goosefs.cluster.v1.QuorumChange
+	(*QuorumChanged)(nil),            // 83: goosefs.cluster.v1.QuorumChanged
+	(*CheckpointRequest)(nil),        // 84: goosefs.cluster.v1.CheckpointRequest
+	(*CheckpointDone)(nil),           // 85: goosefs.cluster.v1.CheckpointDone
+	(*BackupRequest)(nil),            // 86: goosefs.cluster.v1.BackupRequest
+	(*BackupDone)(nil),               // 87: goosefs.cluster.v1.BackupDone
+	(*BackupPart)(nil),               // 88: goosefs.cluster.v1.BackupPart
+	(*LostFilesRequest)(nil),         // 89: goosefs.cluster.v1.LostFilesRequest
+	(*LostFileList)(nil),             // 90: goosefs.cluster.v1.LostFileList
+	(*LostFile)(nil),                 // 91: goosefs.cluster.v1.LostFile
+	(*WorkerHealth_Disk)(nil),        // 92: goosefs.cluster.v1.WorkerHealth.Disk
+	(*WorkerHealth_Source)(nil),      // 93: goosefs.cluster.v1.WorkerHealth.Source
+	nil,                              // 94: goosefs.cluster.v1.FileSource.OptionsEntry
+	(*RecoveryPlan_Member)(nil),      // 95: goosefs.cluster.v1.RecoveryPlan.Member
 }
 var file_cluster_cluster_proto_depIdxs = []int32{
 	9,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
-	10, // 1: goosefs.cluster.v1.Peer.hashes:type_name -> goosefs.cluster.v1.StateHash
-	10, // 2: goosefs.cluster.v1.Peer.states:type_name -> goosefs.cluster.v1.StateHash
-	7,  // 3: goosefs.cluster.v1.Peer.recovery:type_name -> goosefs.cluster.v1.Recovery
-	8,  // 4: goosefs.cluster.v1.Peer.last:type_name -> goosefs.cluster.v1.Position
-	0,  // 5: goosefs.cluster.v1.Peer.standing:type_name -> goosefs.cluster.v1.Peer.Standing
-	8,  // 6: goosefs.cluster.v1.Recovery.last:type_name -> goosefs.cluster.v1.Position
-	5,  // 7: goosefs.cluster.v1.RaftBatch.route:type_name -> goosefs.cluster.v1.Route
-	5,  // 8: goosefs.cluster.v1.SnapshotChunk.route:type_name -> goosefs.cluster.v1.Route
-	18, // 9: goosefs.cluster.v1.WorkerReport.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	19, // 10: goosefs.cluster.v1.WorkerReport.changes:type_name -> goosefs.cluster.v1.BlockChange
-	20, // 11: goosefs.cluster.v1.WorkerReport.counters:type_name -> goosefs.cluster.v1.Counters
-	17, // 12: goosefs.cluster.v1.WorkerReport.departure:type_name -> goosefs.cluster.v1.Departure
-	30, // 13: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
-	16, // 14: goosefs.cluster.v1.WorkerReport.health:type_name -> goosefs.cluster.v1.WorkerHealth
-	15, // 15: goosefs.cluster.v1.WorkerReport.lists:type_name -> goosefs.cluster.v1.BlockList
-	94, // 16: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
-	95, // 17: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
-	24, // 18: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	23, // 19: goosefs.cluster.v1.Counters.shares:type_name -> goosefs.cluster.v1.ShareUsage
-	21, // 20: goosefs.cluster.v1.CacheShares.shares:type_name -> goosefs.cluster.v1.CacheShare
-	21, // 21: goosefs.cluster.v1.ShareUsage.share:type_name -> goosefs.cluster.v1.CacheShare
-	25, // 22: goosefs.cluster.v1.SourceRequests.directories:type_name -> goosefs.cluster.v1.DirectoryRequests
-	33, // 23: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
-	32, // 24: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
-	31, // 25: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
-	29, // 26: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
-	28, // 27: goosefs.cluster.v1.WorkerOrders.keys:type_name -> goosefs.cluster.v1.CapabilityKey
-	22, // 28: goosefs.cluster.v1.WorkerOrders.shares:type_name -> goosefs.cluster.v1.CacheShares
-	27, // 29: goosefs.cluster.v1.WorkerOrders.probe:type_name -> goosefs.cluster.v1.ProbeOrder
-	40, // 30: goosefs.cluster.v1.ProbeOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
-	40, // 31: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
-	45, // 32: goosefs.cluster.v1.UploadOrder.ranges:type_name -> goosefs.cluster.v1.PartRange
-	40, // 33: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
-	34, // 34: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
-	40, // 35: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
-	35, // 36: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
-	37, // 37: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
-	96, // 38: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
-	41, // 39: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
-	49, // 40: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
-	52, // 41: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
-	51, // 42: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
-	1,  // 43: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
-	24, // 44: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	58, // 45: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
-	63, // 46: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
-	66, // 47: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
-	18, // 48: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	20, // 49: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
-	17, // 50: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
-	16, // 51: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
-	70, // 52: goosefs.cluster.v1.StartLoadRequest.selection:type_name -> goosefs.cluster.v1.LoadSelection
-	77, // 53: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
-	78, // 54: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
-	79, // 55: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
-	2,  // 56: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
-	97, // 57: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
-	4,  // 58: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
-	93, // 59: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
-	49, // 60: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
-	3,  // 61: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
-	8,  // 62: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
-	11, // 63: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
-	13, // 64: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
-	6,  // 65: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
-	14, // 66: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
-	39, // 67: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
-	42, // 68: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
-	43, // 69: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
-	44, // 70: goosefs.cluster.v1.Workers.ConfirmPut:input_type -> goosefs.cluster.v1.ConfirmPutRequest
-	36, // 71: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
-	47, // 72: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
-	61, // 73: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
-	64, // 74: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
-	67, // 75: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
-	56, // 76: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
-	59, // 77: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
-	54, // 78: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
-	69, // 79: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
-	71, // 80: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
-	72, // 81: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
-	73, // 82: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
-	74, // 83: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
-	76, // 84: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
-	84, // 85: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
-	86, // 86: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
-	88, // 87: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
-	88, // 88: goosefs.cluster.v1.Admin.SendBackup:input_type -> goosefs.cluster.v1.BackupRequest
-	91, // 89: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
-	82, // 90: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
-	80, // 91: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
-	12, // 92: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
-	12, // 93: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
-	6,  // 94: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
-	26, // 95: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
-	40, // 96: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
-	40, // 97: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
-	46, // 98: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
-	46, // 99: goosefs.cluster.v1.Workers.ConfirmPut:output_type -> goosefs.cluster.v1.PersistedReply
-	38, // 100: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
-	48, // 101: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
-	62, // 102: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
-	65, // 103: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
-	68, // 104: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
-	57, // 105: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
-	60, // 106: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
-	55, // 107: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
-	77, // 108: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
-	77, // 109: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
-	77, // 110: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
-	77, // 111: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
-	75, // 112: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
-	77, // 113: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
-	85, // 114: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
-	87, // 115: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
-	89, // 116: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
-	90, // 117: goosefs.cluster.v1.Admin.SendBackup:output_type -> goosefs.cluster.v1.BackupPart
-	92, // 118: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
-	83, // 119: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
-	81, // 120: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
-	92, // [92:121] is the sub-list for method output_type
-	63, // [63:92] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	10, // 1: goosefs.cluster.v1.Peer.states:type_name -> goosefs.cluster.v1.StateHash
+	7,  // 2: goosefs.cluster.v1.Peer.recovery:type_name -> goosefs.cluster.v1.Recovery
+	8,  // 3: goosefs.cluster.v1.Peer.last:type_name -> goosefs.cluster.v1.Position
+	0,  // 4: goosefs.cluster.v1.Peer.standing:type_name -> goosefs.cluster.v1.Peer.Standing
+	8,  // 5: goosefs.cluster.v1.Recovery.last:type_name -> goosefs.cluster.v1.Position
+	5,  // 6: goosefs.cluster.v1.RaftBatch.route:type_name -> goosefs.cluster.v1.Route
+	5,  // 7: goosefs.cluster.v1.SnapshotChunk.route:type_name -> goosefs.cluster.v1.Route
+	18, // 8: goosefs.cluster.v1.WorkerReport.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	19, // 9: goosefs.cluster.v1.WorkerReport.changes:type_name -> goosefs.cluster.v1.BlockChange
+	20, // 10: goosefs.cluster.v1.WorkerReport.counters:type_name -> goosefs.cluster.v1.Counters
+	17, // 11: goosefs.cluster.v1.WorkerReport.departure:type_name -> goosefs.cluster.v1.Departure
+	30, // 12: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
+	16, // 13: goosefs.cluster.v1.WorkerReport.health:type_name -> goosefs.cluster.v1.WorkerHealth
+	15, // 14: goosefs.cluster.v1.WorkerReport.lists:type_name -> goosefs.cluster.v1.BlockList
+	92, // 15: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
+	93, // 16: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
+	24, // 17: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	23, // 18: goosefs.cluster.v1.Counters.shares:type_name -> goosefs.cluster.v1.ShareUsage
+	21, // 19: goosefs.cluster.v1.CacheShares.shares:type_name -> goosefs.cluster.v1.CacheShare
+	21, // 20: goosefs.cluster.v1.ShareUsage.share:type_name -> goosefs.cluster.v1.CacheShare
+	25, // 21: goosefs.cluster.v1.SourceRequests.directories:type_name -> goosefs.cluster.v1.DirectoryRequests
+	33, // 22: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
+	32, // 23: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
+	31, // 24: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
+	29, // 25: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
+	28, // 26: goosefs.cluster.v1.WorkerOrders.keys:type_name -> goosefs.cluster.v1.CapabilityKey
+	22, // 27: goosefs.cluster.v1.WorkerOrders.shares:type_name -> goosefs.cluster.v1.CacheShares
+	27, // 28: goosefs.cluster.v1.WorkerOrders.probe:type_name -> goosefs.cluster.v1.ProbeOrder
+	40, // 29: goosefs.cluster.v1.ProbeOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
+	40, // 30: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
+	45, // 31: goosefs.cluster.v1.UploadOrder.ranges:type_name -> goosefs.cluster.v1.PartRange
+	40, // 32: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
+	34, // 33: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
+	40, // 34: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
+	35, // 35: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
+	37, // 36: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
+	94, // 37: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
+	41, // 38: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
+	49, // 39: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
+	52, // 40: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
+	51, // 41: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
+	1,  // 42: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
+	24, // 43: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	58, // 44: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
+	63, // 45: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
+	66, // 46: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
+	18, // 47: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	20, // 48: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
+	17, // 49: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
+	16, // 50: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
+	68, // 51: goosefs.cluster.v1.StartLoadRequest.selection:type_name -> goosefs.cluster.v1.LoadSelection
+	75, // 52: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
+	76, // 53: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
+	77, // 54: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
+	2,  // 55: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
+	95, // 56: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
+	4,  // 57: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
+	91, // 58: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
+	49, // 59: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
+	3,  // 60: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
+	8,  // 61: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
+	11, // 62: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
+	13, // 63: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
+	6,  // 64: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
+	14, // 65: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
+	39, // 66: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
+	42, // 67: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
+	43, // 68: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
+	44, // 69: goosefs.cluster.v1.Workers.ConfirmPut:input_type -> goosefs.cluster.v1.ConfirmPutRequest
+	36, // 70: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
+	47, // 71: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
+	61, // 72: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
+	64, // 73: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
+	56, // 74: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
+	59, // 75: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
+	54, // 76: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
+	67, // 77: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
+	69, // 78: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
+	70, // 79: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
+	71, // 80: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
+	72, // 81: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
+	74, // 82: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
+	82, // 83: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
+	84, // 84: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
+	86, // 85: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
+	86, // 86: goosefs.cluster.v1.Admin.SendBackup:input_type -> goosefs.cluster.v1.BackupRequest
+	89, // 87: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
+	80, // 88: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
+	78, // 89: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
+	12, // 90: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
+	12, // 91: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
+	6,  // 92: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
+	26, // 93: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
+	40, // 94: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
+	40, // 95: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
+	46, // 96: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
+	46, // 97: goosefs.cluster.v1.Workers.ConfirmPut:output_type -> goosefs.cluster.v1.PersistedReply
+	38, // 98: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
+	48, // 99: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
+	62, // 100: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
+	65, // 101: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
+	57, // 102: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
+	60, // 103: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
+	55, // 104: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
+	75, // 105: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
+	75, // 106: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
+	75, // 107: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
+	75, // 108: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
+	73, // 109: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
+	75, // 110: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
+	83, // 111: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
+	85, // 112: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
+	87, // 113: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
+	88, // 114: goosefs.cluster.v1.Admin.SendBackup:output_type -> goosefs.cluster.v1.BackupPart
+	90, // 115: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
+	81, // 116: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
+	79, // 117: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
+	90, // [90:118] is the sub-list for method output_type
+	62, // [62:90] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_cluster_cluster_proto_init() }
@@ -8077,15 +7942,15 @@ func file_cluster_cluster_proto_init() {
 	file_cluster_cluster_proto_msgTypes[11].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[13].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[49].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[62].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[64].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[66].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_cluster_proto_rawDesc), len(file_cluster_cluster_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   93,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -543,12 +543,11 @@ var Workers_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Cluster_Status_FullMethodName        = "/goosefs.cluster.v1.Cluster/Status"
-	Cluster_ListWorkers_FullMethodName   = "/goosefs.cluster.v1.Cluster/ListWorkers"
-	Cluster_Invalidations_FullMethodName = "/goosefs.cluster.v1.Cluster/Invalidations"
-	Cluster_Sources_FullMethodName       = "/goosefs.cluster.v1.Cluster/Sources"
-	Cluster_Persistence_FullMethodName   = "/goosefs.cluster.v1.Cluster/Persistence"
-	Cluster_LoadTree_FullMethodName      = "/goosefs.cluster.v1.Cluster/LoadTree"
+	Cluster_Status_FullMethodName      = "/goosefs.cluster.v1.Cluster/Status"
+	Cluster_ListWorkers_FullMethodName = "/goosefs.cluster.v1.Cluster/ListWorkers"
+	Cluster_Sources_FullMethodName     = "/goosefs.cluster.v1.Cluster/Sources"
+	Cluster_Persistence_FullMethodName = "/goosefs.cluster.v1.Cluster/Persistence"
+	Cluster_LoadTree_FullMethodName    = "/goosefs.cluster.v1.Cluster/LoadTree"
 )
 
 // ClusterClient is the client API for Cluster service.
@@ -559,8 +558,6 @@ const (
 type ClusterClient interface {
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*ClusterStatus, error)
 	ListWorkers(ctx context.Context, in *ListWorkersRequest, opts ...grpc.CallOption) (*WorkerList, error)
-	// Invalidations tells a mount what it must forget, while the stream lasts. Leader only.
-	Invalidations(ctx context.Context, in *InvalidationsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Invalidation], error)
 	// Sources tells how the answering master has used the under file systems, and on the leader what they have yet to follow.
 	Sources(ctx context.Context, in *SourcesRequest, opts ...grpc.CallOption) (*SourcesReport, error)
 	// Persistence tells how the tries to persist a file went. Leader only.
@@ -597,25 +594,6 @@ func (c *clusterClient) ListWorkers(ctx context.Context, in *ListWorkersRequest,
 	}
 	return out, nil
 }
-
-func (c *clusterClient) Invalidations(ctx context.Context, in *InvalidationsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Invalidation], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[0], Cluster_Invalidations_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[InvalidationsRequest, Invalidation]{ClientStream: stream}
-	if err := x.ClientStream.SendMsg(in); err != nil {
-		return nil, err
-	}
-	if err := x.ClientStream.CloseSend(); err != nil {
-		return nil, err
-	}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Cluster_InvalidationsClient = grpc.ServerStreamingClient[Invalidation]
 
 func (c *clusterClient) Sources(ctx context.Context, in *SourcesRequest, opts ...grpc.CallOption) (*SourcesReport, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -655,8 +633,6 @@ func (c *clusterClient) LoadTree(ctx context.Context, in *LoadTreeRequest, opts 
 type ClusterServer interface {
 	Status(context.Context, *StatusRequest) (*ClusterStatus, error)
 	ListWorkers(context.Context, *ListWorkersRequest) (*WorkerList, error)
-	// Invalidations tells a mount what it must forget, while the stream lasts. Leader only.
-	Invalidations(*InvalidationsRequest, grpc.ServerStreamingServer[Invalidation]) error
 	// Sources tells how the answering master has used the under file systems, and on the leader what they have yet to follow.
 	Sources(context.Context, *SourcesRequest) (*SourcesReport, error)
 	// Persistence tells how the tries to persist a file went. Leader only.
@@ -679,9 +655,6 @@ func (UnimplementedClusterServer) Status(context.Context, *StatusRequest) (*Clus
 }
 func (UnimplementedClusterServer) ListWorkers(context.Context, *ListWorkersRequest) (*WorkerList, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListWorkers not implemented")
-}
-func (UnimplementedClusterServer) Invalidations(*InvalidationsRequest, grpc.ServerStreamingServer[Invalidation]) error {
-	return status.Error(codes.Unimplemented, "method Invalidations not implemented")
 }
 func (UnimplementedClusterServer) Sources(context.Context, *SourcesRequest) (*SourcesReport, error) {
 	return nil, status.Error(codes.Unimplemented, "method Sources not implemented")
@@ -748,17 +721,6 @@ func _Cluster_ListWorkers_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	return interceptor(ctx, in, info, handler)
 }
-
-func _Cluster_Invalidations_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(InvalidationsRequest)
-	if err := stream.RecvMsg(m); err != nil {
-		return err
-	}
-	return srv.(ClusterServer).Invalidations(m, &grpc.GenericServerStream[InvalidationsRequest, Invalidation]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Cluster_InvalidationsServer = grpc.ServerStreamingServer[Invalidation]
 
 func _Cluster_Sources_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SourcesRequest)
@@ -842,13 +804,7 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Cluster_LoadTree_Handler,
 		},
 	},
-	Streams: []grpc.StreamDesc{
-		{
-			StreamName:    "Invalidations",
-			Handler:       _Cluster_Invalidations_Handler,
-			ServerStreams: true,
-		},
-	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "cluster/cluster.proto",
 }
 

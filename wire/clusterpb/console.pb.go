@@ -364,7 +364,6 @@ func (*ListSessionsRequest) Descriptor() ([]byte, []int) {
 type SessionList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sessions      []*MountSession        `protobuf:"bytes,1,rep,name=sessions,proto3" json:"sessions,omitempty"` // by host and mount point
-	Older         int64                  `protobuf:"varint,2,opt,name=older,proto3" json:"older,omitempty"`      // mounts of versions without sessions, which tell nothing of themselves
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -406,17 +405,10 @@ func (x *SessionList) GetSessions() []*MountSession {
 	return nil
 }
 
-func (x *SessionList) GetOlder() int64 {
-	if x != nil {
-		return x.Older
-	}
-	return 0
-}
-
 type MountSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`   // as the mount names it, or else its address
-	Point         string                 `protobuf:"bytes,2,opt,name=point,proto3" json:"point,omitempty"` // this and the release are empty if the mount is too old to tell
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"` // as the mount names it, or else its address
+	Point         string                 `protobuf:"bytes,2,opt,name=point,proto3" json:"point,omitempty"`
 	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`
 	Connected     bool                   `protobuf:"varint,4,opt,name=connected,proto3" json:"connected,omitempty"` // false: its stream has ended, and the leader waits for it to come back
 	OpenFiles     int64                  `protobuf:"varint,5,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
@@ -540,10 +532,9 @@ const file_cluster_console_proto_rawDesc = "" +
 	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x16\n" +
 	"\x06cached\x18\x04 \x01(\x03R\x06cached\x12\x18\n" +
 	"\apartial\x18\x05 \x01(\bR\apartial\"\x15\n" +
-	"\x13ListSessionsRequest\"a\n" +
+	"\x13ListSessionsRequest\"Q\n" +
 	"\vSessionList\x12<\n" +
-	"\bsessions\x18\x01 \x03(\v2 .goosefs.cluster.v1.MountSessionR\bsessions\x12\x14\n" +
-	"\x05older\x18\x02 \x01(\x03R\x05older\"\xf5\x01\n" +
+	"\bsessions\x18\x01 \x03(\v2 .goosefs.cluster.v1.MountSessionR\bsessionsJ\x04\b\x02\x10\x03\"\xf5\x01\n" +
 	"\fMountSession\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
 	"\x05point\x18\x02 \x01(\tR\x05point\x12\x18\n" +

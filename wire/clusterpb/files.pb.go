@@ -88,7 +88,7 @@ type SessionReport struct {
 	Holds          bool                   `protobuf:"varint,10,opt,name=holds,proto3" json:"holds,omitempty"`            // in the first report: the mount holds changes back, and meets demands
 	Met            uint64                 `protobuf:"varint,11,opt,name=met,proto3" json:"met,omitempty"`                // not 0: the id of a demand that it has carried out
 	Declined       bool                   `protobuf:"varint,12,opt,name=declined,proto3" json:"declined,omitempty"`      // or has not, because it was timed
-	Declares       bool                   `protobuf:"varint,13,opt,name=declares,proto3" json:"declares,omitempty"`      // in the first report: the mount subscribes and registers. Otherwise everything concerns it
+	Declares       bool                   `protobuf:"varint,13,opt,name=declares,proto3" json:"declares,omitempty"`      // true in the first report, for leaders of release 0.7
 	Subscribe      []*Subscription        `protobuf:"bytes,14,rep,name=subscribe,proto3" json:"subscribe,omitempty"`     // the first report has all, as for writing
 	Writing        []int64                `protobuf:"varint,15,rep,packed,name=writing,proto3" json:"writing,omitempty"` // numbers of files for which it wants demands
 	StoppedWriting []int64                `protobuf:"varint,16,rep,packed,name=stopped_writing,json=stoppedWriting,proto3" json:"stopped_writing,omitempty"`
@@ -377,21 +377,23 @@ func (x *Confirmation) GetMissed() bool {
 }
 
 type SessionNotice struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`              // rises if there is something to acknowledge
-	Paths         []string               `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty"`                     // as in Invalidation
-	Files         []int64                `protobuf:"varint,3,rep,packed,name=files,proto3" json:"files,omitempty"`             // numbers of files and directories whose bytes, attributes or names changed
-	Doomed        []int64                `protobuf:"varint,4,rep,packed,name=doomed,proto3" json:"doomed,omitempty"`           // all that are about to be removed: nothing at or below them is opened until a notice lacks them
-	Renewal       uint64                 `protobuf:"varint,5,opt,name=renewal,proto3" json:"renewal,omitempty"`                // the last one that is granted
-	LeaseMs       int64                  `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // from when that was sent
-	Retains       bool                   `protobuf:"varint,7,opt,name=retains,proto3" json:"retains,omitempty"`                // the cluster keeps the bytes of open files
-	Demands       []*Demand              `protobuf:"bytes,8,rep,name=demands,proto3" json:"demands,omitempty"`
-	Confirms      bool                   `protobuf:"varint,9,opt,name=confirms,proto3" json:"confirms,omitempty"` // the leader answers requests. An older one sends everything to every mount
-	Confirmed     []*Confirmation        `protobuf:"bytes,10,rep,name=confirmed,proto3" json:"confirmed,omitempty"`
-	NameChanges   uint64                 `protobuf:"varint,11,opt,name=name_changes,json=nameChanges,proto3" json:"name_changes,omitempty"`      // how many the leader has pushed, to any mount
-	UnderWay      []*Demand              `protobuf:"bytes,12,rep,name=under_way,json=underWay,proto3" json:"under_way,omitempty"`                // of patches that began before the mount registered as a writer; they get no answer
-	EndedDrops    []uint64               `protobuf:"fixed64,13,rep,packed,name=ended_drops,json=endedDrops,proto3" json:"ended_drops,omitempty"` // ids of dropped writes that the mount is to forget
-	Recalled      []string               `protobuf:"bytes,14,rep,name=recalled,proto3" json:"recalled,omitempty"`                                // trees that the mount is to release, see Queues
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"` // rises if there is something to acknowledge
+	// Paths whose entry or attributes changed; a directory stands for its listing too. Of a directory that directly follows one of its
+	// entries, no other entry changed.
+	Paths         []string        `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty"`
+	Files         []int64         `protobuf:"varint,3,rep,packed,name=files,proto3" json:"files,omitempty"`             // numbers of files and directories whose bytes, attributes or names changed
+	Doomed        []int64         `protobuf:"varint,4,rep,packed,name=doomed,proto3" json:"doomed,omitempty"`           // all that are about to be removed: nothing at or below them is opened until a notice lacks them
+	Renewal       uint64          `protobuf:"varint,5,opt,name=renewal,proto3" json:"renewal,omitempty"`                // the last one that is granted
+	LeaseMs       int64           `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // from when that was sent
+	Retains       bool            `protobuf:"varint,7,opt,name=retains,proto3" json:"retains,omitempty"`                // always true, for mounts of release 0.7
+	Demands       []*Demand       `protobuf:"bytes,8,rep,name=demands,proto3" json:"demands,omitempty"`
+	Confirms      bool            `protobuf:"varint,9,opt,name=confirms,proto3" json:"confirms,omitempty"` // always true, for mounts of release 0.7
+	Confirmed     []*Confirmation `protobuf:"bytes,10,rep,name=confirmed,proto3" json:"confirmed,omitempty"`
+	NameChanges   uint64          `protobuf:"varint,11,opt,name=name_changes,json=nameChanges,proto3" json:"name_changes,omitempty"`      // how many the leader has pushed, to any mount
+	UnderWay      []*Demand       `protobuf:"bytes,12,rep,name=under_way,json=underWay,proto3" json:"under_way,omitempty"`                // of patches that began before the mount registered as a writer; they get no answer
+	EndedDrops    []uint64        `protobuf:"fixed64,13,rep,packed,name=ended_drops,json=endedDrops,proto3" json:"ended_drops,omitempty"` // ids of dropped writes that the mount is to forget
+	Recalled      []string        `protobuf:"bytes,14,rep,name=recalled,proto3" json:"recalled,omitempty"`                                // trees that the mount is to release, see Queues
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -528,7 +530,7 @@ func (x *SessionNotice) GetRecalled() []string {
 type Demand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	File          int64                  `protobuf:"varint,2,opt,name=file,proto3" json:"file,omitempty"`                         // its number; 0, from releases up to 0.6: the mount is to tell of all files that it has made
+	File          int64                  `protobuf:"varint,2,opt,name=file,proto3" json:"file,omitempty"`                         // its number
 	CutBelow      int64                  `protobuf:"varint,3,opt,name=cut_below,json=cutBelow,proto3" json:"cut_below,omitempty"` // changes are meant that shorten the file to less than this
 	Growth        bool                   `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                     // and those that make it longer, other than by appending
 	Emptied       int64                  `protobuf:"varint,5,opt,name=emptied,proto3" json:"emptied,omitempty"`                   // the revision at which it was last emptied

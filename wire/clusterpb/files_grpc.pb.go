@@ -34,7 +34,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Files is for mounts, which know files by their numbers. Leader only. UNIMPLEMENTED says that a master or worker is too old for a call.
+// Files is for mounts, which know files by their numbers. Leader only.
 type FilesClient interface {
 	// Session tells a mount what it must forget, and hears which files its programs have open. A change is answered when the other
 	// mounts that it concerns have acknowledged it, or their leases have ended.
@@ -162,7 +162,7 @@ func (c *filesClient) CopyStored(ctx context.Context, in *CopyStoredRequest, opt
 // All implementations must embed UnimplementedFilesServer
 // for forward compatibility.
 //
-// Files is for mounts, which know files by their numbers. Leader only. UNIMPLEMENTED says that a master or worker is too old for a call.
+// Files is for mounts, which know files by their numbers. Leader only.
 type FilesServer interface {
 	// Session tells a mount what it must forget, and hears which files its programs have open. A change is answered when the other
 	// mounts that it concerns have acknowledged it, or their leases have ended.

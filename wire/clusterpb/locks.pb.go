@@ -251,7 +251,7 @@ type SetLockReply struct {
 	File          []byte                 `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
 	Conflict      *FileLock              `protobuf:"bytes,2,opt,name=conflict,proto3" json:"conflict,omitempty"`  // somebody has this one: nothing was taken
 	Starting      bool                   `protobuf:"varint,3,opt,name=starting,proto3" json:"starting,omitempty"` // the leader does not know all locks yet: nothing was taken
-	Fence         string                 `protobuf:"bytes,4,opt,name=fence,proto3" json:"fence,omitempty"`        // when Invalidations has brought this as a path, it has brought all that changed before the lock was taken
+	Fence         string                 `protobuf:"bytes,4,opt,name=fence,proto3" json:"fence,omitempty"`        // when the session has brought this as a path, it has brought all that changed before the lock was taken
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -253,8 +253,8 @@ func (x *PathSettings) GetTtlSetter() *TtlSetter {
 	return nil
 }
 
-// TtlSetter is the user with whose rights files expire. An older master changes a time to live and keeps this message. So it counts only
-// while the time and the action are those that the user has set.
+// TtlSetter is the user with whose rights files expire. Earlier releases changed a time to live and kept this message. So it counts
+// only while the time and the action are those that the user has set.
 type TtlSetter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`

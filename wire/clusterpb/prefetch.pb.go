@@ -243,7 +243,7 @@ type ReadHint struct {
 	Kind          ReadHint_Kind          `protobuf:"varint,3,opt,name=kind,proto3,enum=goosefs.cluster.v1.ReadHint_Kind" json:"kind,omitempty"`
 	Position      int64                  `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
 	Ranges        []*ReadHint_Range      `protobuf:"bytes,5,rep,name=ranges,proto3" json:"ranges,omitempty"` // in order, at most 1024
-	Near          bool                   `protobuf:"varint,6,opt,name=near,proto3" json:"near,omitempty"`    // as in HandoutRequest
+	Near          bool                   `protobuf:"varint,6,opt,name=near,proto3" json:"near,omitempty"`    // the asker is on the worker's host: what is missing and another worker's comes from there
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

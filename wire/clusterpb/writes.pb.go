@@ -183,12 +183,9 @@ type PublishRequest struct {
 	Directory     int64                  `protobuf:"varint,12,opt,name=directory,proto3" json:"directory,omitempty"`                    // id of the directory of a new file, which may have been moved; 0: not known
 	Owner         string                 `protobuf:"bytes,13,opt,name=owner,proto3" json:"owner,omitempty"`                             // of a new file, with the group, if the caller is a superuser; empty: the caller
 	Group         string                 `protobuf:"bytes,14,opt,name=group,proto3" json:"group,omitempty"`
-	Quiet         bool                   `protobuf:"varint,15,opt,name=quiet,proto3" json:"quiet,omitempty"`                                        // no Invalidation to the calling client
-	Lease         uint64                 `protobuf:"varint,16,opt,name=lease,proto3" json:"lease,omitempty"`                                        // number of the NameLease that the caller has of the directory; 0: none
-	LeaseNamesMax int64                  `protobuf:"varint,17,opt,name=lease_names_max,json=leaseNamesMax,proto3" json:"lease_names_max,omitempty"` // a new lease is wanted if the directory has no more entries than this
-	Claim         string                 `protobuf:"bytes,18,opt,name=claim,proto3" json:"claim,omitempty"`                                         // id of the claim that the file was made under, maybe by an earlier process of the caller
-	ModifiedNanos int32                  `protobuf:"varint,19,opt,name=modified_nanos,json=modifiedNanos,proto3" json:"modified_nanos,omitempty"`   // beyond modified_ms
-	Withholding   uint32                 `protobuf:"varint,20,opt,name=withholding,proto3" json:"withholding,omitempty"`                            // see metastore.Withholding
+	Quiet         bool                   `protobuf:"varint,15,opt,name=quiet,proto3" json:"quiet,omitempty"`                                      // no notice to the calling client
+	ModifiedNanos int32                  `protobuf:"varint,19,opt,name=modified_nanos,json=modifiedNanos,proto3" json:"modified_nanos,omitempty"` // beyond modified_ms
+	Withholding   uint32                 `protobuf:"varint,20,opt,name=withholding,proto3" json:"withholding,omitempty"`                          // see metastore.Withholding
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -328,27 +325,6 @@ func (x *PublishRequest) GetQuiet() bool {
 	return false
 }
 
-func (x *PublishRequest) GetLease() uint64 {
-	if x != nil {
-		return x.Lease
-	}
-	return 0
-}
-
-func (x *PublishRequest) GetLeaseNamesMax() int64 {
-	if x != nil {
-		return x.LeaseNamesMax
-	}
-	return 0
-}
-
-func (x *PublishRequest) GetClaim() string {
-	if x != nil {
-		return x.Claim
-	}
-	return ""
-}
-
 func (x *PublishRequest) GetModifiedNanos() int32 {
 	if x != nil {
 		return x.ModifiedNanos
@@ -366,7 +342,6 @@ func (x *PublishRequest) GetWithholding() uint32 {
 type PublishedFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Info          *pb.FileInfo           `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"`
-	Lease         *NameLease             `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -408,274 +383,6 @@ func (x *PublishedFile) GetInfo() *pb.FileInfo {
 	return nil
 }
 
-func (x *PublishedFile) GetLease() *NameLease {
-	if x != nil {
-		return x.Lease
-	}
-	return nil
-}
-
-// NameLease says which names a directory has. Only masters up to release 0.6 give one.
-type NameLease struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                           // that of the request: no other client has added a name since that lease began
-	DurationMs    int64                  `protobuf:"varint,2,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"` // from when the request was sent
-	Names         []uint32               `protobuf:"fixed32,3,rep,packed,name=names,proto3" json:"names,omitempty"`                     // with a new number: the CRC-32 (IEEE) of each name
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *NameLease) Reset() {
-	*x = NameLease{}
-	mi := &file_cluster_writes_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *NameLease) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*NameLease) ProtoMessage() {}
-
-func (x *NameLease) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writes_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use NameLease.ProtoReflect.Descriptor instead.
-func (*NameLease) Descriptor() ([]byte, []int) {
-	return file_cluster_writes_proto_rawDescGZIP(), []int{4}
-}
-
-func (x *NameLease) GetNumber() uint64 {
-	if x != nil {
-		return x.Number
-	}
-	return 0
-}
-
-func (x *NameLease) GetDurationMs() int64 {
-	if x != nil {
-		return x.DurationMs
-	}
-	return 0
-}
-
-func (x *NameLease) GetNames() []uint32 {
-	if x != nil {
-		return x.Names
-	}
-	return nil
-}
-
-type ClaimRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`     // random, and never used again: whoever knows it can end the claim
-	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"` // of a directory that the caller owns
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ClaimRequest) Reset() {
-	*x = ClaimRequest{}
-	mi := &file_cluster_writes_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ClaimRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ClaimRequest) ProtoMessage() {}
-
-func (x *ClaimRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writes_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ClaimRequest.ProtoReflect.Descriptor instead.
-func (*ClaimRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_writes_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *ClaimRequest) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *ClaimRequest) GetPath() string {
-	if x != nil {
-		return x.Path
-	}
-	return ""
-}
-
-type ClaimID struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ClaimID) Reset() {
-	*x = ClaimID{}
-	mi := &file_cluster_writes_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ClaimID) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ClaimID) ProtoMessage() {}
-
-func (x *ClaimID) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writes_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ClaimID.ProtoReflect.Descriptor instead.
-func (*ClaimID) Descriptor() ([]byte, []int) {
-	return file_cluster_writes_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *ClaimID) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-type ClaimState struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	UsableMs      int64                  `protobuf:"varint,1,opt,name=usable_ms,json=usableMs,proto3" json:"usable_ms,omitempty"` // from when the request was sent; 0: refused, recalled or ended
-	Directories   []*ClaimedDirectory    `protobuf:"bytes,2,rep,name=directories,proto3" json:"directories,omitempty"`            // of a new claim: those of the tree whose names are all known
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ClaimState) Reset() {
-	*x = ClaimState{}
-	mi := &file_cluster_writes_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ClaimState) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ClaimState) ProtoMessage() {}
-
-func (x *ClaimState) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writes_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ClaimState.ProtoReflect.Descriptor instead.
-func (*ClaimState) Descriptor() ([]byte, []int) {
-	return file_cluster_writes_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *ClaimState) GetUsableMs() int64 {
-	if x != nil {
-		return x.UsableMs
-	}
-	return 0
-}
-
-func (x *ClaimState) GetDirectories() []*ClaimedDirectory {
-	if x != nil {
-		return x.Directories
-	}
-	return nil
-}
-
-type ClaimedDirectory struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	Names         []string               `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ClaimedDirectory) Reset() {
-	*x = ClaimedDirectory{}
-	mi := &file_cluster_writes_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ClaimedDirectory) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ClaimedDirectory) ProtoMessage() {}
-
-func (x *ClaimedDirectory) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writes_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ClaimedDirectory.ProtoReflect.Descriptor instead.
-func (*ClaimedDirectory) Descriptor() ([]byte, []int) {
-	return file_cluster_writes_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *ClaimedDirectory) GetPath() string {
-	if x != nil {
-		return x.Path
-	}
-	return ""
-}
-
-func (x *ClaimedDirectory) GetNames() []string {
-	if x != nil {
-		return x.Names
-	}
-	return nil
-}
-
 var File_cluster_writes_proto protoreflect.FileDescriptor
 
 const file_cluster_writes_proto_rawDesc = "" +
@@ -687,7 +394,7 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\n" +
 	"block_size\x18\x02 \x01(\x03R\tblockSize\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x03 \x01(\tR\tclusterId\"\x80\x05\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\"\xb2\x04\n" +
 	"\x0ePublishRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x0e\n" +
@@ -708,46 +415,22 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\tdirectory\x18\f \x01(\x03R\tdirectory\x12\x14\n" +
 	"\x05owner\x18\r \x01(\tR\x05owner\x12\x14\n" +
 	"\x05group\x18\x0e \x01(\tR\x05group\x12\x14\n" +
-	"\x05quiet\x18\x0f \x01(\bR\x05quiet\x12\x14\n" +
-	"\x05lease\x18\x10 \x01(\x04R\x05lease\x12&\n" +
-	"\x0flease_names_max\x18\x11 \x01(\x03R\rleaseNamesMax\x12\x14\n" +
-	"\x05claim\x18\x12 \x01(\tR\x05claim\x12%\n" +
+	"\x05quiet\x18\x0f \x01(\bR\x05quiet\x12%\n" +
 	"\x0emodified_nanos\x18\x13 \x01(\x05R\rmodifiedNanos\x12 \n" +
 	"\vwithholding\x18\x14 \x01(\rR\vwithholding\"0\n" +
 	"\x04Over\x12\v\n" +
 	"\aNOTHING\x10\x00\x12\f\n" +
 	"\bANY_FILE\x10\x01\x12\r\n" +
-	"\tTHIS_FILE\x10\x02\"\x84\x01\n" +
+	"\tTHIS_FILE\x10\x02J\x04\b\x10\x10\x13\"U\n" +
 	"\rPublishedFile\x12>\n" +
-	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info\x123\n" +
-	"\x05lease\x18\x02 \x01(\v2\x1d.goosefs.cluster.v1.NameLeaseR\x05lease\"Z\n" +
-	"\tNameLease\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1f\n" +
-	"\vduration_ms\x18\x02 \x01(\x03R\n" +
-	"durationMs\x12\x14\n" +
-	"\x05names\x18\x03 \x03(\aR\x05names\"2\n" +
-	"\fClaimRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04path\x18\x02 \x01(\tR\x04path\"\x19\n" +
-	"\aClaimID\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"q\n" +
-	"\n" +
-	"ClaimState\x12\x1b\n" +
-	"\tusable_ms\x18\x01 \x01(\x03R\busableMs\x12F\n" +
-	"\vdirectories\x18\x02 \x03(\v2$.goosefs.cluster.v1.ClaimedDirectoryR\vdirectories\"<\n" +
-	"\x10ClaimedDirectory\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
-	"\x05names\x18\x02 \x03(\tR\x05names2\xde\x05\n" +
+	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04infoJ\x04\b\x02\x10\x032\xfc\x03\n" +
 	"\x06Writes\x12N\n" +
 	"\aReserve\x12\".goosefs.cluster.v1.ReserveRequest\x1a\x1f.goosefs.cluster.v1.ReservedIDs\x12P\n" +
 	"\aPublish\x12\".goosefs.cluster.v1.PublishRequest\x1a!.goosefs.cluster.v1.PublishedFile\x12W\n" +
 	"\x0ePublishContent\x12\".goosefs.cluster.v1.PublishRequest\x1a!.goosefs.cluster.v1.PublishedFile\x12\x80\x01\n" +
 	"\rMakeDirectory\x129.com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest\x1a4.com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse\x12t\n" +
 	"\n" +
-	"RenameFile\x120.com.qcloud.cos.goosefs.grpc.file.RenamePRequest\x1a4.com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse\x12I\n" +
-	"\x05Claim\x12 .goosefs.cluster.v1.ClaimRequest\x1a\x1e.goosefs.cluster.v1.ClaimState\x12H\n" +
-	"\tHoldClaim\x12\x1b.goosefs.cluster.v1.ClaimID\x1a\x1e.goosefs.cluster.v1.ClaimState\x12K\n" +
-	"\fReleaseClaim\x12\x1b.goosefs.cluster.v1.ClaimID\x1a\x1e.goosefs.cluster.v1.ClaimStateB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"RenameFile\x120.com.qcloud.cos.goosefs.grpc.file.RenamePRequest\x1a4.com.qcloud.cos.goosefs.grpc.file.GetStatusPResponseB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_writes_proto_rawDescOnce sync.Once
@@ -762,49 +445,36 @@ func file_cluster_writes_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_writes_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_writes_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_cluster_writes_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_cluster_writes_proto_goTypes = []any{
 	(PublishRequest_Over)(0),           // 0: goosefs.cluster.v1.PublishRequest.Over
 	(*ReserveRequest)(nil),             // 1: goosefs.cluster.v1.ReserveRequest
 	(*ReservedIDs)(nil),                // 2: goosefs.cluster.v1.ReservedIDs
 	(*PublishRequest)(nil),             // 3: goosefs.cluster.v1.PublishRequest
 	(*PublishedFile)(nil),              // 4: goosefs.cluster.v1.PublishedFile
-	(*NameLease)(nil),                  // 5: goosefs.cluster.v1.NameLease
-	(*ClaimRequest)(nil),               // 6: goosefs.cluster.v1.ClaimRequest
-	(*ClaimID)(nil),                    // 7: goosefs.cluster.v1.ClaimID
-	(*ClaimState)(nil),                 // 8: goosefs.cluster.v1.ClaimState
-	(*ClaimedDirectory)(nil),           // 9: goosefs.cluster.v1.ClaimedDirectory
-	(*pb.FileInfo)(nil),                // 10: com.qcloud.cos.goosefs.grpc.file.FileInfo
-	(*pb.CreateDirectoryPRequest)(nil), // 11: com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest
-	(*pb.RenamePRequest)(nil),          // 12: com.qcloud.cos.goosefs.grpc.file.RenamePRequest
-	(*pb.GetStatusPResponse)(nil),      // 13: com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	(*pb.FileInfo)(nil),                // 5: com.qcloud.cos.goosefs.grpc.file.FileInfo
+	(*pb.CreateDirectoryPRequest)(nil), // 6: com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest
+	(*pb.RenamePRequest)(nil),          // 7: com.qcloud.cos.goosefs.grpc.file.RenamePRequest
+	(*pb.GetStatusPResponse)(nil),      // 8: com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
 }
 var file_cluster_writes_proto_depIdxs = []int32{
-	0,  // 0: goosefs.cluster.v1.PublishRequest.over:type_name -> goosefs.cluster.v1.PublishRequest.Over
-	10, // 1: goosefs.cluster.v1.PublishedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	5,  // 2: goosefs.cluster.v1.PublishedFile.lease:type_name -> goosefs.cluster.v1.NameLease
-	9,  // 3: goosefs.cluster.v1.ClaimState.directories:type_name -> goosefs.cluster.v1.ClaimedDirectory
-	1,  // 4: goosefs.cluster.v1.Writes.Reserve:input_type -> goosefs.cluster.v1.ReserveRequest
-	3,  // 5: goosefs.cluster.v1.Writes.Publish:input_type -> goosefs.cluster.v1.PublishRequest
-	3,  // 6: goosefs.cluster.v1.Writes.PublishContent:input_type -> goosefs.cluster.v1.PublishRequest
-	11, // 7: goosefs.cluster.v1.Writes.MakeDirectory:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest
-	12, // 8: goosefs.cluster.v1.Writes.RenameFile:input_type -> com.qcloud.cos.goosefs.grpc.file.RenamePRequest
-	6,  // 9: goosefs.cluster.v1.Writes.Claim:input_type -> goosefs.cluster.v1.ClaimRequest
-	7,  // 10: goosefs.cluster.v1.Writes.HoldClaim:input_type -> goosefs.cluster.v1.ClaimID
-	7,  // 11: goosefs.cluster.v1.Writes.ReleaseClaim:input_type -> goosefs.cluster.v1.ClaimID
-	2,  // 12: goosefs.cluster.v1.Writes.Reserve:output_type -> goosefs.cluster.v1.ReservedIDs
-	4,  // 13: goosefs.cluster.v1.Writes.Publish:output_type -> goosefs.cluster.v1.PublishedFile
-	4,  // 14: goosefs.cluster.v1.Writes.PublishContent:output_type -> goosefs.cluster.v1.PublishedFile
-	13, // 15: goosefs.cluster.v1.Writes.MakeDirectory:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
-	13, // 16: goosefs.cluster.v1.Writes.RenameFile:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
-	8,  // 17: goosefs.cluster.v1.Writes.Claim:output_type -> goosefs.cluster.v1.ClaimState
-	8,  // 18: goosefs.cluster.v1.Writes.HoldClaim:output_type -> goosefs.cluster.v1.ClaimState
-	8,  // 19: goosefs.cluster.v1.Writes.ReleaseClaim:output_type -> goosefs.cluster.v1.ClaimState
-	12, // [12:20] is the sub-list for method output_type
-	4,  // [4:12] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	0, // 0: goosefs.cluster.v1.PublishRequest.over:type_name -> goosefs.cluster.v1.PublishRequest.Over
+	5, // 1: goosefs.cluster.v1.PublishedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	1, // 2: goosefs.cluster.v1.Writes.Reserve:input_type -> goosefs.cluster.v1.ReserveRequest
+	3, // 3: goosefs.cluster.v1.Writes.Publish:input_type -> goosefs.cluster.v1.PublishRequest
+	3, // 4: goosefs.cluster.v1.Writes.PublishContent:input_type -> goosefs.cluster.v1.PublishRequest
+	6, // 5: goosefs.cluster.v1.Writes.MakeDirectory:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest
+	7, // 6: goosefs.cluster.v1.Writes.RenameFile:input_type -> com.qcloud.cos.goosefs.grpc.file.RenamePRequest
+	2, // 7: goosefs.cluster.v1.Writes.Reserve:output_type -> goosefs.cluster.v1.ReservedIDs
+	4, // 8: goosefs.cluster.v1.Writes.Publish:output_type -> goosefs.cluster.v1.PublishedFile
+	4, // 9: goosefs.cluster.v1.Writes.PublishContent:output_type -> goosefs.cluster.v1.PublishedFile
+	8, // 10: goosefs.cluster.v1.Writes.MakeDirectory:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	8, // 11: goosefs.cluster.v1.Writes.RenameFile:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	7, // [7:12] is the sub-list for method output_type
+	2, // [2:7] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_cluster_writes_proto_init() }
@@ -818,7 +488,7 @@ func file_cluster_writes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_writes_proto_rawDesc), len(file_cluster_writes_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,9 +25,6 @@ const (
 	Writes_PublishContent_FullMethodName = "/goosefs.cluster.v1.Writes/PublishContent"
 	Writes_MakeDirectory_FullMethodName  = "/goosefs.cluster.v1.Writes/MakeDirectory"
 	Writes_RenameFile_FullMethodName     = "/goosefs.cluster.v1.Writes/RenameFile"
-	Writes_Claim_FullMethodName          = "/goosefs.cluster.v1.Writes/Claim"
-	Writes_HoldClaim_FullMethodName      = "/goosefs.cluster.v1.Writes/HoldClaim"
-	Writes_ReleaseClaim_FullMethodName   = "/goosefs.cluster.v1.Writes/ReleaseClaim"
 )
 
 // WritesClient is the client API for Writes service.
@@ -40,16 +37,12 @@ type WritesClient interface {
 	Reserve(ctx context.Context, in *ReserveRequest, opts ...grpc.CallOption) (*ReservedIDs, error)
 	// Publish gives a path a written file, in place of the one that is there, if any: whoever looks sees one or the other, whole.
 	Publish(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishedFile, error)
-	// PublishContent is Publish with content, which older masters would overlook. UNIMPLEMENTED: write the file to workers.
+	// PublishContent is Publish with content. UNIMPLEMENTED: write the file to workers.
 	PublishContent(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishedFile, error)
 	// MakeDirectory is CreateDirectory that answers with the directory, or with nothing if that is gone again.
 	MakeDirectory(ctx context.Context, in *pb.CreateDirectoryPRequest, opts ...grpc.CallOption) (*pb.GetStatusPResponse, error)
 	// RenameFile is Rename of what is not a directory. It answers with what has the new name, or with nothing if that is gone again.
 	RenameFile(ctx context.Context, in *pb.RenamePRequest, opts ...grpc.CallOption) (*pb.GetStatusPResponse, error)
-	// Claim is always refused. Mounts up to release 0.6 call it and the next two, and then ask for each new name. Queues has replaced them.
-	Claim(ctx context.Context, in *ClaimRequest, opts ...grpc.CallOption) (*ClaimState, error)
-	HoldClaim(ctx context.Context, in *ClaimID, opts ...grpc.CallOption) (*ClaimState, error)
-	ReleaseClaim(ctx context.Context, in *ClaimID, opts ...grpc.CallOption) (*ClaimState, error)
 }
 
 type writesClient struct {
@@ -110,36 +103,6 @@ func (c *writesClient) RenameFile(ctx context.Context, in *pb.RenamePRequest, op
 	return out, nil
 }
 
-func (c *writesClient) Claim(ctx context.Context, in *ClaimRequest, opts ...grpc.CallOption) (*ClaimState, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ClaimState)
-	err := c.cc.Invoke(ctx, Writes_Claim_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *writesClient) HoldClaim(ctx context.Context, in *ClaimID, opts ...grpc.CallOption) (*ClaimState, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ClaimState)
-	err := c.cc.Invoke(ctx, Writes_HoldClaim_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *writesClient) ReleaseClaim(ctx context.Context, in *ClaimID, opts ...grpc.CallOption) (*ClaimState, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ClaimState)
-	err := c.cc.Invoke(ctx, Writes_ReleaseClaim_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // WritesServer is the server API for Writes service.
 // All implementations must embed UnimplementedWritesServer
 // for forward compatibility.
@@ -150,16 +113,12 @@ type WritesServer interface {
 	Reserve(context.Context, *ReserveRequest) (*ReservedIDs, error)
 	// Publish gives a path a written file, in place of the one that is there, if any: whoever looks sees one or the other, whole.
 	Publish(context.Context, *PublishRequest) (*PublishedFile, error)
-	// PublishContent is Publish with content, which older masters would overlook. UNIMPLEMENTED: write the file to workers.
+	// PublishContent is Publish with content. UNIMPLEMENTED: write the file to workers.
 	PublishContent(context.Context, *PublishRequest) (*PublishedFile, error)
 	// MakeDirectory is CreateDirectory that answers with the directory, or with nothing if that is gone again.
 	MakeDirectory(context.Context, *pb.CreateDirectoryPRequest) (*pb.GetStatusPResponse, error)
 	// RenameFile is Rename of what is not a directory. It answers with what has the new name, or with nothing if that is gone again.
 	RenameFile(context.Context, *pb.RenamePRequest) (*pb.GetStatusPResponse, error)
-	// Claim is always refused. Mounts up to release 0.6 call it and the next two, and then ask for each new name. Queues has replaced them.
-	Claim(context.Context, *ClaimRequest) (*ClaimState, error)
-	HoldClaim(context.Context, *ClaimID) (*ClaimState, error)
-	ReleaseClaim(context.Context, *ClaimID) (*ClaimState, error)
 	mustEmbedUnimplementedWritesServer()
 }
 
@@ -184,15 +143,6 @@ func (UnimplementedWritesServer) MakeDirectory(context.Context, *pb.CreateDirect
 }
 func (UnimplementedWritesServer) RenameFile(context.Context, *pb.RenamePRequest) (*pb.GetStatusPResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RenameFile not implemented")
-}
-func (UnimplementedWritesServer) Claim(context.Context, *ClaimRequest) (*ClaimState, error) {
-	return nil, status.Error(codes.Unimplemented, "method Claim not implemented")
-}
-func (UnimplementedWritesServer) HoldClaim(context.Context, *ClaimID) (*ClaimState, error) {
-	return nil, status.Error(codes.Unimplemented, "method HoldClaim not implemented")
-}
-func (UnimplementedWritesServer) ReleaseClaim(context.Context, *ClaimID) (*ClaimState, error) {
-	return nil, status.Error(codes.Unimplemented, "method ReleaseClaim not implemented")
 }
 func (UnimplementedWritesServer) mustEmbedUnimplementedWritesServer() {}
 func (UnimplementedWritesServer) testEmbeddedByValue()                {}
@@ -305,60 +255,6 @@ func _Writes_RenameFile_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Writes_Claim_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ClaimRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(WritesServer).Claim(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Writes_Claim_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(WritesServer).Claim(ctx, req.(*ClaimRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _Writes_HoldClaim_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ClaimID)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(WritesServer).HoldClaim(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Writes_HoldClaim_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(WritesServer).HoldClaim(ctx, req.(*ClaimID))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _Writes_ReleaseClaim_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ClaimID)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(WritesServer).ReleaseClaim(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Writes_ReleaseClaim_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(WritesServer).ReleaseClaim(ctx, req.(*ClaimID))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Writes_ServiceDesc is the grpc.ServiceDesc for Writes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -385,18 +281,6 @@ var Writes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RenameFile",
 			Handler:    _Writes_RenameFile_Handler,
-		},
-		{
-			MethodName: "Claim",
-			Handler:    _Writes_Claim_Handler,
-		},
-		{
-			MethodName: "HoldClaim",
-			Handler:    _Writes_HoldClaim_Handler,
-		},
-		{
-			MethodName: "ReleaseClaim",
-			Handler:    _Writes_ReleaseClaim_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

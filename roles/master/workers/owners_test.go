@@ -13,7 +13,7 @@ func (c *crew) on(node string, ids ...int64) {
 	for _, id := range ids {
 		c.says(id, false)
 		c.Report(c.sessions[id], &clusterpb.WorkerReport{
-			WorkerId: id, Host: fmt.Sprintf("w%d", id), RpcPort: 9203, Node: node, Tiers: []*clusterpb.TierUsage{{Alias: "SSD", Quota: 100}},
+			WorkerId: id, Host: fmt.Sprintf("w%d", id), RpcPort: 9203, Node: node, Tiers: []*clusterpb.TierUsage{{Alias: "SSD", Quota: 100, High: 1, Room: new(int64(100))}},
 		}, c.now)
 	}
 }

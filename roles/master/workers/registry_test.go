@@ -41,7 +41,7 @@ func (c *crew) tell(id int64, reset bool, obeyed uint64, blocks ...int64) []int6
 	}
 	in := &clusterpb.WorkerReport{
 		WorkerId: id, Host: fmt.Sprintf("w%d", id), RpcPort: 9203, Reset_: reset, Obeyed: obeyed,
-		Tiers: []*clusterpb.TierUsage{{Alias: "SSD", Quota: 100, Used: 10}},
+		Tiers: []*clusterpb.TierUsage{{Alias: "SSD", Quota: 100, Used: 10, High: 1, Room: new(int64(100))}},
 	}
 	for i := 0; i < len(blocks); i += 2 {
 		in.Changes = append(in.Changes, &clusterpb.BlockChange{BlockId: blocks[i], Bytes: blocks[i+1]})

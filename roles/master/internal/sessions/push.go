@@ -11,7 +11,7 @@ import (
 
 // Change is what mounts must drop from their caches.
 type Change struct {
-	Paths []string // as in [clusterpb.Invalidation]
+	Paths []string // as in [clusterpb.SessionNotice]
 	Files []int64  // numbers
 
 	Changed []string // the clean paths that have changed, with all below them. They choose the mounts, and are not sent

@@ -49,7 +49,7 @@ func (s *Service) FindOmitted(ctx context.Context, req *clusterpb.FindOmittedReq
 		}
 		return err
 	})
-	if err != nil { // not with the store's errno: ENOTSUP would mean that this master lacks the call
+	if err != nil {
 		return nil, errorf(top.Path, syscall.EIO, "%v", err)
 	}
 	return &clusterpb.OmittedFiles{Existed: existed, Expiry: expiry}, nil

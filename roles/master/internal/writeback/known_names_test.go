@@ -70,12 +70,14 @@ func (s lateStand) removeAll(path string) {
 	s.change(path, func(h metastore.Header) Command { return metastore.Delete{Header: h, Path: path, Recursive: true} })
 }
 
-// wantStored lets the log run, and compares the bucket's keys with a list that spaces separate.
+func isMark(key string) bool { return strings.Contains(key, ".goosefs-attrs-") }
+
+// wantStored lets the log run, and compares the bucket's keys, apart from the marks of attributes, with a list that spaces separate.
 func (s lateStand) wantStored(want string) {
 	s.tb.Helper()
 	time.Sleep(time.Minute)
 	changes, _ := s.store.Backlog(1)
-	if got := s.leader.bucket.Keys(); changes != 0 || !slices.Equal(got, strings.Fields(want)) {
+	if got := slices.DeleteFunc(s.leader.bucket.Keys(), isMark); changes != 0 || !slices.Equal(got, strings.Fields(want)) {
 		s.tb.Fatalf("%d changes are pending, and the bucket has %q; want %s", changes, got, want)
 	}
 }

@@ -34,8 +34,8 @@ final class LocalBlock implements AutoCloseable {
     this.lease = lease;
     this.told = told;
     path = Paths.get(told.getPath());
-    if (!told.hasInode() || told.getBlockSize() != block.end - block.start) {
-      throw new IOException("the worker is of an older version, or has a block of another length");
+    if (told.getBlockSize() != block.end - block.start) {
+      throw new IOException("the worker has a block of another length");
     }
     if (!isSameFile(status())) {
       throw new IOException(path + " is another file here than for the worker");

@@ -63,7 +63,7 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 	if errnoOf(err) != syscall.ENOENT {
 		return n.m.failed("lookup", at, err)
 	}
-	if now := n.path(); now != path.Dir(at) && now != "" { // it has been moved meanwhile, and the masters are too old to say so
+	if now := n.path(); now != path.Dir(at) && now != "" { // it has been moved meanwhile
 		return n.lookup(ctx, name, out)
 	}
 	if !n.awaitsAdoption(name) {

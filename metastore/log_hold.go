@@ -30,8 +30,8 @@ func (e *HeldError) Error() string {
 
 func (e *HeldError) Unwrap() error { return syscall.EBUSY }
 
-// Plan is what the UFS has to do before a [CreateDirectory], [Rename], [Delete] or [CompleteFile] is applied; nil if nothing. It is
-// for a leader whose log is not open.
+// Plan is what the UFS has to do before a [CreateDirectory], [Rename], [Delete] or [CompleteFile] is applied; nil if nothing. Its error
+// is that of the command.
 func (s *Store) Plan(c any) (r *Record, err error) {
 	err = s.read(func(t *tree) error {
 		if p, ok := c.(planner); ok {

@@ -196,7 +196,7 @@ func (s store) Open(ctx context.Context, name string, v ufs.Version, off, n int6
 	})
 }
 
-// The calls below are those of masters whose log is not open.
+// The write-back log makes the calls below only for what has no version to compare.
 
 func (s store) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
 	to, err := answer(ctx, s, asks(toWrite, name, "create %s", name), func(ctx context.Context) (ufs.Writer, error) { return s.inner.Create(ctx, name, mode) })

@@ -32,7 +32,7 @@ func (s *Service) readStored(ctx context.Context, dir metastore.Resolution, name
 	return of, items, err
 }
 
-// findList looks for a list where it is stored now, and where earlier releases stored it. A job that mirrors or removes the tree deletes
+// findList looks for a list where it is stored now, and at [frozen.OldListPath]. A job that mirrors or removes the tree deletes
 // the list too, so one that the bucket has only as an old version counts.
 func findList(ctx context.Context, u ufs.UFS, dir metastore.Resolution, name string) (list string, info ufs.Info, err error) {
 	places := []string{frozen.ListName(name), frozen.OldListPath(name)}

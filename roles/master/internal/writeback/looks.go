@@ -208,12 +208,6 @@ func (ls *looks) awaitFinish(ctx context.Context, seq uint64) error {
 	return nil
 }
 
-// committed tells the looks of an outcome afterwards. The caller has held the whole gate since before the commit, so no tell has overlapped.
-func (ls *looks) committed(o outcome) {
-	f, _ := ls.publish([]outcome{o})
-	ls.finish(f, f.outcomes)
-}
-
 func awaitClosed(ctx context.Context, c <-chan struct{}) error {
 	select {
 	case <-c:

@@ -112,7 +112,6 @@ func TestSettlingWaitsOnlyForTellsThatOverlap(t *testing.T) {
 			s := newStand(t, mem.New())
 			s.must(s.ProposeReserved(s.ctx, metastore.AddMount{Path: "/other", UFS: "mem://other"}))
 			s.publish("/f", "x", false)
-			synctest.Wait() // until nobody opens the log any more, which takes the whole gate
 			pending := func() bool {
 				time.Sleep(2 * quietWait)
 				changes, _ := s.store.Backlog(s.store.MountAt("/").ID)

@@ -43,6 +43,7 @@ func (m *Master) describe(p *clusterpb.Peer, open bool) {
 	p.Format = metastore.Format
 	m.tellKeys(p)
 	m.tellAudit(p)
+	p.Problems = append(p.Problems, m.releases.problems()...)
 	if !open {
 		if backupToRestore(m.options) != "" {
 			p.Refused = m.self.Journal + " has a backup to restore"

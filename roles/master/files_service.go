@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"goosefs/metastore"
@@ -34,8 +35,8 @@ func (s *filesService) Session(stream grpc.BidiStreamingServer[clusterpb.Session
 	defer end()
 	defer context.AfterFunc(t.Ctx, end)()
 	conn := filteredConn{stream, visibleChanges{ctx, s.core.Rights, s.core.Store}}
-	client := wire.ClientOf(ctx)
-	if err := t.Keeper.Table.Serve(ctx, client, gatedSession{conn, s.releases, client}); status.Code(err) == codes.PermissionDenied {
+	from, _ := peer.FromContext(ctx)
+	if err := t.Keeper.Table.Serve(ctx, wire.ClientOf(ctx), gatedSession{conn, s.releases, from}); status.Code(err) == codes.PermissionDenied {
 		return err
 	}
 	return s.core.NotLeader() // whatever else has ended it, the mount looks for the leader again

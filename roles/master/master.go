@@ -167,7 +167,7 @@ func (m *Master) serveClients() error {
 	}}
 	server := wire.NewServer(m.log, slices.Concat(
 		m.calls.ServerOptions(), m.audited(gate.ServerOptions()), guard.ServerOptions(), m.limiter.ServerOptions(),
-		[]grpc.ServerOption{m.releases.serverOption()}, m.expected.serverOptions(m.core.Store), recalling(m.core), m.core.Rights.ServerOptions(), explainingMoves(m.core),
+		m.releases.serverOptions(), m.expected.serverOptions(m.core.Store), recalling(m.core), m.core.Rights.ServerOptions(), explainingMoves(m.core),
 	)...)
 	gate.Register(server)
 	services := m.limiter.Registrar(server, gate)

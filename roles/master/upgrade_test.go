@@ -3,6 +3,7 @@ package master_test
 import (
 	"bytes"
 	"context"
+	"io"
 	"log/slog"
 	"strings"
 	"syscall"
@@ -15,11 +16,12 @@ import (
 	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 )
 
-const tooOld = "which is too old: only 0.7 runs beside this release. Stop all processes of the cluster, and upgrade them together"
+const tooOld = "which is too old: only 0.7 runs beside this release. Upgrade it. An older cluster is upgraded with all processes stopped"
 
 func logTo(out *program.Output) func(*master.Options) {
 	return func(o *master.Options) { o.Log = slog.New(slog.NewTextHandler(out, nil)) }
@@ -86,7 +88,7 @@ func TestOldMemberKeepsTheJournalUnconverted(t *testing.T) {
 		q.start(i, func(o *master.Options) { unconverted(o); logTo(&log)(o) }, 0, 1, 2)
 	}
 	wait.Until(t, "the leader refuses the old member", func() bool {
-		return strings.Contains(log.String(), `cannot convert the journal; will retry" err="master q2:9202 runs goosefs 0.6.0-dev, `+tooOld)
+		return strings.Contains(log.String(), `cannot convert the journal; will retry" err="The master q2:9202 runs goosefs 0.6.0-dev, `+tooOld)
 	})
 	for i := range 2 {
 		if format, _ := q.running[i].JournalState(); format != 14 {
@@ -147,7 +149,7 @@ func TestOldWorkerIsRefused(t *testing.T) {
 		}
 	}
 	must(t, report(1, "previous"))
-	const refusal = "worker old:9203 runs goosefs before 0.7, " + tooOld
+	const refusal = "The worker old:9203 runs goosefs before 0.7, " + tooOld
 	for range 2 {
 		if err := report(2, "old"); err == nil || !strings.Contains(err.Error(), refusal) {
 			t.Errorf("the old worker is told: %v", err)
@@ -156,8 +158,10 @@ func TestOldWorkerIsRefused(t *testing.T) {
 	if n := strings.Count(log.String(), refusal); n != 1 {
 		t.Errorf("the refusal is logged %d times", n)
 	}
+	q.awaitProblem(f, refusal, 0)
 }
 
+// No file can be opened in such a mount, but those that are open can still be published.
 func TestOldMountIsRefused(t *testing.T) {
 	t.Parallel()
 	q := newQuorum(t)
@@ -172,10 +176,19 @@ func TestOldMountIsRefused(t *testing.T) {
 		must(t, err)
 		must(t, stream.Send(&clusterpb.SessionReport{Session: uint64(i + 1), Renewal: 1, Host: "h", Point: "/mnt", Release: c.release}))
 		_, session := stream.Recv()
-		_, change := clusterpb.NewWritesClient(conn).Reserve(ctx, &clusterpb.ReserveRequest{})
-		for _, err := range []error{session, change} {
+		_, err = clusterpb.NewWritesClient(conn).Reserve(ctx, &clusterpb.ReserveRequest{})
+		must(t, err)
+		files := pb.NewFileSystemMasterClientServiceClient(conn)
+		_, lookup := files.GetStatus(ctx, &pb.GetStatusPRequest{Path: new("/")})
+		pages, err := files.ListStatus(ctx, &pb.ListStatusPRequest{Path: new("/")})
+		must(t, err)
+		_, listing := pages.Recv()
+		if listing == io.EOF {
+			listing = nil
+		}
+		for _, err := range []error{session, lookup, listing} {
 			if c.refused {
-				want(t, wire.FromStatus("call", "/", err), syscall.EACCES, "the mount h:/mnt runs goosefs "+c.release+", "+tooOld)
+				want(t, wire.FromStatus("call", "/", err), syscall.EACCES, `The mount "h:/mnt" runs goosefs `+c.release+", "+tooOld)
 			} else {
 				must(t, err)
 			}

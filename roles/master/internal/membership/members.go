@@ -185,7 +185,11 @@ func (q *Quorum) Problems() (lines []string) {
 			say("Master %s is out of service: %s. Stop it, run goosefs fsadmin journal rejoin there, and start it again.", member.Address, how)
 			continue
 		}
-		lines = append(lines, met[member.ID].GetProblems()...)
+		for _, problem := range met[member.ID].GetProblems() {
+			if !slices.Contains(lines, problem) { // several masters refuse the same process
+				lines = append(lines, problem)
+			}
+		}
 		switch p := met[member.ID]; {
 		case p == nil && strangers[member.Address] != nil: // said below
 		case p == nil:

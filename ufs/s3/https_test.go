@@ -145,7 +145,11 @@ func useAll(t *testing.T, u *object.UFS) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if info, err = u.MoveFile(ctx, ufs.Object{Name: name, Version: info.Version}, ufs.Object{Name: name + " moved"}); err != nil {
+		original := ufs.Object{Name: name, Version: info.Version}
+		if info, err = u.MoveFile(ctx, original, ufs.Object{Name: name + " moved"}); err != nil {
+			t.Fatal(err)
+		}
+		if err := u.RemoveFiles(ctx, []ufs.Object{original})[0]; err != nil {
 			t.Fatal(err)
 		}
 		if got, err := ufstest.Read(ctx, u, name+" moved", info.Version, 10, info.Size-10); err != nil || !bytes.Equal(got, data[10:]) {

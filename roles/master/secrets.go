@@ -53,6 +53,9 @@ func lockedMounts(co *core.Core) (all []*sealing.LockedError) {
 	return all
 }
 
+// keysWait is how long the leader of a new cluster waits for the other members to tell their keys.
+const keysWait = 10 * time.Second
+
 // prepareSecrets comes before a leader serves. It is false if another master leads instead. A new cluster begins sealed, so that it has
 // nothing to purge.
 func prepareSecrets(ctx context.Context, co *core.Core) bool {
@@ -60,6 +63,11 @@ func prepareSecrets(ctx context.Context, co *core.Core) bool {
 		return false
 	}
 	if co.Keys.Configured() && !rootReady(co) {
+		for began := time.Now(); !sealing.AllHeard(co.KeyHolders()) && time.Since(began) < keysWait; {
+			if !sleep.For(ctx, co.Options.Heartbeat) {
+				return false
+			}
+		}
 		_ = sealStored(ctx, co) // keepSecrets tries again
 	}
 	for _, locked := range lockedMounts(co) {

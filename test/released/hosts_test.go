@@ -117,12 +117,14 @@ func TestQueuedMount(t *testing.T) {
 			h.remove("one/*/metastore")
 		}
 		point := filepath.Join(h.home, "one-mount")
+		var stop func()
 		h.mount(point, func() {
 			cmd := h.command("mount", "-f", "s3://one/", point, "-o", "rw", "--cache", filepath.Join(h.home, "one"), "--size", "64M",
 				"-Dgoosefs.master.names.unused.timeout=0")
 			cmd.Env = append(cmd.Env, storeEnv(hostsStore)...)
-			h.background("mount", cmd)
+			stop = h.background("mount", cmd)
 		})
+		defer stop() // before the store: see mountSource
 		h.compareQueued(point, "one.txt", "one-queue.txt")
 		h.awaitBucket(h.startStore("one"), "one.txt", "one-queue.txt")
 	})

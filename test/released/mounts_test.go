@@ -36,7 +36,8 @@ func TestMountedState(t *testing.T) {
 		cluster := filepath.Join(r.home, "cluster-mount")
 		var stopMount func()
 		p.mount(cluster, func() { stopMount = r.start("fuse", "-o", "rw,xattr", cluster) })
-		single := p.mountSource("one", "s3://one/", "-o", "rw")
+		single, stopSingle := p.mountSource("one", "s3://one/", "-o", "rw")
+		defer stopSingle()
 		files := r.sums("cluster.txt")
 		compare := func(bkt, one string) error {
 			return errors.Join(compareTree(bkt, files), compareTree(one, r.sums("one.txt")))
@@ -100,16 +101,17 @@ func TestMountedBackup(t *testing.T) {
 	})
 }
 
-// mountSource runs goosefs mount with a folder below home, and returns the mount point.
-func (r *release) mountSource(folder, source string, flags ...string) (point string) {
+// mountSource runs goosefs mount with a folder below home, and returns the mount point. A mount that writes must stop before its store,
+// even if that was started later: it fails if it ends before it has confirmed the last change.
+func (r *release) mountSource(folder, source string, flags ...string) (point string, stop func()) {
 	r.t.Helper()
 	point = filepath.Join(r.home, folder+"-mount")
 	r.mount(point, func() {
 		cmd := r.command(append([]string{"mount", "-f", source, point, "--cache", filepath.Join(r.home, folder), "--size", "64M"}, flags...)...)
 		cmd.Env = append(cmd.Env, storeEnv(s3Address)...)
-		r.background("mount", cmd)
+		stop = r.background("mount", cmd)
 	})
-	return point
+	return point, stop
 }
 
 // mount makes a mount point, calls start, and returns when something is mounted there.

@@ -128,14 +128,16 @@ func (p pending) checkEviction() {
 // compareSnapshots reads the snapshots through the cluster's mount, and what the buckets hold through mounts without any state.
 func (p pending) compareSnapshots(cluster string) {
 	p.t.Helper()
+	list, _ := p.mountSource("list", "s3://ver/train", "--snapshot", "v1")
 	if err := errors.Join(
 		compareTree(filepath.Join(cluster, ".snapshots/pinned"), p.sums("pinned.txt")),
 		compareTree(filepath.Join(cluster, ".snapshots/v1"), p.sums("v1.txt")),
-		compareTree(p.mountSource("list", "s3://ver/train", "--snapshot", "v1"), p.sums("v1.txt")),
+		compareTree(list, p.sums("v1.txt")),
 	); err != nil {
 		p.t.Error(err)
 	}
-	p.compareAttributes(p.mountSource("fresh", "s3://bkt/", "-o", "xattr"))
+	fresh, _ := p.mountSource("fresh", "s3://bkt/", "-o", "xattr")
+	p.compareAttributes(fresh)
 }
 
 // checkExpiry starts masters that enforce the time to live. That has the rights of ann, who set it: bob's file must stay.

@@ -31,7 +31,8 @@ func TestUnclosedState(t *testing.T) {
 		r.startHosts([]int{2, 3})
 		cluster := filepath.Join(r.home, "cluster-mount")
 		r.mount(cluster, func() { r.startHost("fuse", "fuse", "-o", "rw,xattr", cluster) })
-		single := r.as("").mountSource("one", "s3://one/", "-o", "rw")
+		single, stopSingle := r.as("").mountSource("one", "s3://one/", "-o", "rw")
+		defer stopSingle()
 		files := r.sums("cluster.txt")
 		compare := func(bkt, one string) error {
 			return errors.Join(compareTree(bkt, files), compareTree(one, r.sums("one.txt")))

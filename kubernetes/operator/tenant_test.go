@@ -11,6 +11,7 @@ import (
 
 	goosefs "goosefs/client"
 	"goosefs/kubernetes/internal/apiservertest"
+	"goosefs/kubernetes/internal/rollout"
 	"goosefs/kubernetes/plan"
 	"goosefs/wire"
 
@@ -236,6 +237,7 @@ func (n *tenant) makeMembers() {
 			pod := &corev1.Pod{ObjectMeta: n.at(plan.PodName(&set, i))}
 			if !n.has(pod) {
 				pod.Labels, pod.OwnerReferences = set.Spec.Template.Labels, own
+				pod.Annotations = map[string]string{rollout.SpecAnnotation: set.Spec.Template.Annotations[rollout.SpecAnnotation]}
 				pod.Spec.Containers = []corev1.Container{{Name: "c", Image: "goosefs"}}
 				n.must(n.admin.Create(ctx, pod))
 			} else if len(pod.OwnerReferences) == 0 && plan.MadeBySet(pod, &set) {

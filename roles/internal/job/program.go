@@ -48,7 +48,9 @@ type process struct {
 	stopReaping func()
 }
 
-func (plan Program) start() (*process, error) {
+// start calls reportGroup if the program leads a group. Until then its children would outlive a killed task, so the call waits for no
+// other thread.
+func (plan Program) start(reportGroup func(id int)) (*process, error) {
 	hasTerminal, _ := terminal()
 	cmd := exec.Command(plan.Args[0], plan.Args[1:]...)
 	if errors.Is(cmd.Err, exec.ErrDot) { // the user's PATH counts, as in a shell
@@ -63,6 +65,10 @@ func (plan Program) start() (*process, error) {
 	go func() {
 		runtime.LockOSThread() // Pdeathsig comes when the thread ends that has started the process
 		err := cmd.Start()
+		if err == nil && !hasTerminal {
+			p.group = cmd.Process.Pid
+			reportGroup(p.group)
+		}
 		if started <- err; err == nil {
 			cmd.Wait()
 			p.exited <- resultOf(cmd.ProcessState)
@@ -71,9 +77,7 @@ func (plan Program) start() (*process, error) {
 	if err := <-started; err != nil {
 		return nil, err
 	}
-	if p.Process = cmd.Process; !hasTerminal {
-		p.group = p.Pid
-	}
+	p.Process = cmd.Process
 	if plan.Writes != nil {
 		p.stopReaping = reapOrphans(p.Pid)
 	}

@@ -109,12 +109,11 @@ func (r *run) execute(offer Offer) Result {
 	if plan.Ended != nil {
 		defer plan.Ended()
 	}
-	p, err := plan.start()
+	p, err := plan.start(func(group int) { r.report(func(of *progress) { of.Group = group }) })
 	if err != nil {
 		return Result{Code: startFailure(err), Err: err}
 	}
 	defer p.stopReaping()
-	r.report(func(of *progress) { of.Group = p.group })
 	result := r.follow(p)
 	if r.stopping {
 		p.terminateGroup() // its children would keep files open, and the time is short

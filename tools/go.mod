@@ -1,6 +1,6 @@
 module goosefs/tools
 
-go 1.26.7
+go 1.27.0
 
 tool (
 	golang.org/x/perf/cmd/benchstat

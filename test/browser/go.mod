@@ -1,7 +1,7 @@
 // The console is tested in a browser. The library that drives it stays out of goosefs.
 module goosefs/test/browser
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/chromedp/cdproto v0.159.0

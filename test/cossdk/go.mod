@@ -1,7 +1,7 @@
 // The COS test server is held to what Tencent's own client asks of it. The client stays out of goosefs.
 module goosefs/test/cossdk
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/tencentyun/cos-go-sdk-v5 v0.7.75

@@ -37,7 +37,7 @@ func TestCallsForAVisitor(t *testing.T) {
 	visitor := Identity{User: "ann", By: "ann", Proof: ByKernel, Peer: "ann", UID: 1001, Limited: true}
 	for caller, want := range map[Identity]Identity{ // zero: refused
 		{User: "svc", By: "svc", Proof: ByCertificate, Role: Master}: {User: "ann", By: "svc", Proof: ByKernel, Peer: "ann", UID: 1001, Limited: true},
-		{User: "svc", By: "svc"}:                                     {User: "ann", By: "svc", Limited: true},
+		{User: "svc", By: "svc"}: {User: "ann", By: "svc", Limited: true},
 		{User: "svc", By: "svc", Proof: ByCertificate, Role: Worker}: {},
 		{User: "bob", By: "bob", Limited: true}:                      {},
 	} {

@@ -1,7 +1,7 @@
 // The suite that CSI drivers are to pass has a module of its own: nothing else needs its libraries.
 module goosefs/kubernetes/test/sanity
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/container-storage-interface/spec v1.13.0

@@ -44,10 +44,10 @@ func TestPagesOfVersions(t *testing.T) {
 func TestLifecycleRules(t *testing.T) {
 	const noncurrent = "<NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays></NoncurrentVersionExpiration>"
 	for rule, want := range map[string]string{
-		"<Status>Enabled</Status><Filter><And><Prefix>d/</Prefix><Tag/></And></Filter><New/>" + noncurrent:                                                        "[{d/ 7}]",
-		"<Status>Enabled</Status><Prefix>d/</Prefix>" + noncurrent:                                                                                                "[{d/ 7}]",
-		"<Status>Disabled</Status>" + noncurrent:                                                                                                                  "[]",
-		"<Status>Enabled</Status><Expiration><Days>1</Days></Expiration>":                                                                                         "[]",
+		"<Status>Enabled</Status><Filter><And><Prefix>d/</Prefix><Tag/></And></Filter><New/>" + noncurrent: "[{d/ 7}]",
+		"<Status>Enabled</Status><Prefix>d/</Prefix>" + noncurrent:                                         "[{d/ 7}]",
+		"<Status>Disabled</Status>" + noncurrent:                                                           "[]",
+		"<Status>Enabled</Status><Expiration><Days>1</Days></Expiration>":                                  "[]",
 		"<Action><Delete/></Action><Condition><DaysSinceNoncurrentTime>3</DaysSinceNoncurrentTime><MatchesPrefix><Prefix>d/</Prefix></MatchesPrefix></Condition>": "[{d/ 3}]",
 		"<Action><Delete/></Action><Condition><NumberOfNewerVersions>2</NumberOfNewerVersions></Condition>":                                                       "[{ 0}]",
 		"<Action><Delete/></Action><Condition><Age>9</Age><IsLive>true</IsLive></Condition>":                                                                      "[]",

@@ -4,7 +4,7 @@ module goosefs/test/cossdk
 go 1.27.0
 
 require (
-	github.com/tencentyun/cos-go-sdk-v5 v0.7.75
+	github.com/tencentyun/cos-go-sdk-v5 v0.7.78
 	goosefs v0.0.0
 )
 

@@ -11,9 +11,10 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The same sources give the same jar. -->
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
+    <!-- The jar is loaded by the JVMs of existing Hadoop and Spark clusters. -->
     <maven.compiler.release>8</maven.compiler.release>
     <grpc.version>1.85.1</grpc.version>
-    <protobuf.version>3.25.9</protobuf.version>
+    <protobuf.version>4.36.2</protobuf.version>
     <shaded>com.qcloud.cos.goosefs.shaded</shaded>
     <output>${project.basedir}/../../bin/jar</output>
   </properties>
@@ -32,7 +33,7 @@
     <dependency>
       <groupId>com.google.guava</groupId>
       <artifactId>guava</artifactId>
-      <version>33.6.0-android</version> <!-- as gRPC has it -->
+      <version>33.8.0-android</version> <!-- the flavor that gRPC uses -->
     </dependency>
     <dependency>
       <groupId>com.google.protobuf</groupId>
@@ -42,7 +43,7 @@
     <dependency>
       <groupId>org.apache.hadoop</groupId>
       <artifactId>hadoop-client-api</artifactId>
-      <version>3.4.1</version>
+      <version>3.4.3</version> <!-- the last line for Java 8 -->
       <scope>provided</scope>
       <exclusions>
         <exclusion>
@@ -64,11 +65,32 @@
     <finalName>goosefs-hadoop</finalName>
     <plugins>
       <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.7.0</version>
+        <executions>
+          <execution>
+            <goals>
+              <goal>enforce</goal>
+            </goals>
+          </execution>
+        </executions>
+        <configuration>
+          <rules>
+            <requireJavaVersion>
+              <version>25</version>
+            </requireJavaVersion>
+            <requireMavenVersion>
+              <version>3.10</version>
+            </requireMavenVersion>
+          </rules>
+        </configuration>
+      </plugin>
+      <plugin>
         <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
-        <version>3.10.3</version>
+        <version>5.1.12</version>
         <configuration>
-          <protocVersion>${protobuf.version}</protocVersion>
+          <protoc>${protobuf.version}</protoc>
           <liteOnly>true</liteOnly>
           <embedSourcesInClassOutputs>false</embedSourcesInClassOutputs>
           <ignoreProjectDependencies>true</ignoreProjectDependencies>
@@ -94,15 +116,15 @@
       </plugin>
       <plugin>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.13.0</version>
+        <version>3.16.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.2</version>
+        <version>3.6.1</version>
         <executions>
           <execution>
             <id>default-test</id>
@@ -112,11 +134,11 @@
       </plugin>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>
-        <version>3.4.2</version>
+        <version>3.5.1</version>
       </plugin>
       <plugin>
         <artifactId>maven-shade-plugin</artifactId>
-        <version>3.6.0</version>
+        <version>3.6.2</version>
         <executions>
           <execution>
             <phase>package</phase>

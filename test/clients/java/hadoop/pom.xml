@@ -1,5 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What tools/hadoop downloads for the tests in this folder: Hadoop's client and its contract tests. -->
+<!-- What tools/hadoop downloads for the tests in this folder: Hadoop's client and its contract tests, of the last line for Java 8.
+     The tests with Spark cover the latest line. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>goosefs</groupId>
@@ -9,7 +10,7 @@
     <dependency>
       <groupId>org.apache.hadoop</groupId>
       <artifactId>hadoop-common</artifactId>
-      <version>3.4.1</version>
+      <version>3.4.3</version>
       <exclusions>
         <exclusion><groupId>com.github.pjfanning</groupId><artifactId>*</artifactId></exclusion>
         <exclusion><groupId>com.sun.jersey</groupId><artifactId>*</artifactId></exclusion>
@@ -25,7 +26,7 @@
     <dependency>
       <groupId>org.apache.hadoop</groupId>
       <artifactId>hadoop-common</artifactId>
-      <version>3.4.1</version>
+      <version>3.4.3</version>
       <classifier>tests</classifier>
       <exclusions>
         <exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion>

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What tools/hadoop downloads for the programs in this folder: Spark SQL, which brings Hadoop 3.3.4. -->
+<!-- What tools/hadoop downloads for the programs in this folder: Spark SQL, which brings Hadoop 3.5. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>goosefs</groupId>
@@ -8,8 +8,8 @@
   <dependencies>
     <dependency>
       <groupId>org.apache.spark</groupId>
-      <artifactId>spark-sql_2.12</artifactId>
-      <version>3.5.10</version>
+      <artifactId>spark-sql_2.13</artifactId>
+      <version>4.3.0</version>
       <exclusions>
         <exclusion><groupId>org.rocksdb</groupId><artifactId>*</artifactId></exclusion>
         <exclusion><groupId>org.apache.curator</groupId><artifactId>*</artifactId></exclusion>

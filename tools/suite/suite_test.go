@@ -35,7 +35,7 @@ func project(t *testing.T) {
 	writeFiles(t, map[string]string{
 		"Makefile":  makefile,
 		"lacks":     "#!/bin/sh\n[ $1 != cluster ] || echo it needs root\n",
-		"go.mod":    "module m\ngo 1.26\n",
+		"go.mod":    "module m\ngo 1.27\n",
 		"none/p.go": "package p\n",
 		"good/p_test.go": head + `
 func TestPasses(t *testing.T) { t.Log("chatter") }
@@ -153,7 +153,7 @@ func TestSkippedTestsRunLater(t *testing.T) {
 `
 	writeFiles(t, map[string]string{
 		"Makefile":   strings.Replace(makefile, "./good ./none", "./one ./two; cd sub && go test $(TESTFLAGS) -short .", 1),
-		"sub/go.mod": "module m/sub\ngo 1.26\n",
+		"sub/go.mod": "module m/sub\ngo 1.27\n",
 		"one/p_test.go": head + long + `func TestA(t *testing.T) { long(t) }
 func TestAB(t *testing.T) {}
 func TestB(t *testing.T) { t.Run("quick", func(*testing.T) {}); t.Run("a (slow) one|/two", long) }`,

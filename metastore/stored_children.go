@@ -40,6 +40,7 @@ func (c *storedChildren) appendPage(t *tree, limit int) (read int) {
 	if read > 0 {
 		p := childPage{data: page}
 		if len(c.pages) >= packFrom {
+			//lint:ignore SA1019 Its successor, MinLZ, limits a block to 8 MiB, and a page has no limit in bytes.
 			p = childPage{data: s2.EncodeBetter(nil, page), size: len(page)}
 		}
 		p.data = slices.Clone(p.data) // without the room behind it

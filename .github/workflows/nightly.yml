@@ -25,9 +25,11 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+      - uses: ./.github/actions/java
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - run: micromamba create -y -p /opt/runtimes -c conda-forge python=3.15 nodejs=26 && echo /opt/runtimes/bin >>"$GITHUB_PATH"
       - run: git config --global --add safe.directory '*'
       - run: .ci/run --all
       - uses: actions/upload-artifact@v4

@@ -21,7 +21,8 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
-      - run: sudo apt-get update -qq && sudo apt-get install -y -qq debian-archive-keyring fuse3 maven skopeo
+      - uses: ./.github/actions/java
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq debian-archive-keyring fuse3 skopeo
       - run: make check test
       - run: make release VERSION="${GITHUB_REF_NAME#v}"
       - name: Publish the image and the packages

@@ -118,6 +118,7 @@ func run(o plan.Options, probes, preferences string) error {
 			return err
 		}
 	}
+	//lint:ignore SA1019 Its successor needs events.k8s.io/v1, which Kubernetes 1.18 lacks.
 	p := &operator.Operator{Client: m.GetClient(), Fresh: m.GetAPIReader(), Events: m.GetEventRecorderFor("goosefs-operator"), Options: o}
 	if err := errors.Join(p.Start(m), p.ServePreferences(m, o.Namespace, host, hook.Port)); err != nil {
 		return err

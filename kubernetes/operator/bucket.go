@@ -198,7 +198,7 @@ func (b buckets) copyKeys(ctx context.Context, volume *corev1.PersistentVolume, 
 			Namespace: b.namespace(), Name: keysOf(dataset.GetName()), Annotations: map[string]string{volumeNote: volume.Name},
 			OwnerReferences: []metav1.OwnerReference{{APIVersion: dataset.GetAPIVersion(), Kind: dataset.GetKind(), Name: dataset.GetName(), UID: dataset.GetUID()}},
 		},
-	}, client.Apply, client.FieldOwner(bucketOwner), client.ForceOwnership)
+	}, applyPatch{}, client.FieldOwner(bucketOwner), client.ForceOwnership)
 }
 
 // applyForBucket applies a Dataset or a runtime, unless one of that name is not the volume's. Fields that people have added stay.
@@ -213,7 +213,7 @@ func (b buckets) applyForBucket(ctx context.Context, volume *corev1.PersistentVo
 	case !there.GetDeletionTimestamp().IsZero():
 		return refusal(fmt.Sprintf("waits until the earlier %s %s in namespace %s is gone", there.GetKind(), there.GetName(), there.GetNamespace()))
 	}
-	return b.Patch(ctx, wanted, client.Apply, client.FieldOwner(bucketOwner), client.ForceOwnership)
+	return b.Patch(ctx, wanted, applyPatch{}, client.FieldOwner(bucketOwner), client.ForceOwnership)
 }
 
 // retire removes the objects that were made for a volume, except those named current, and reports whether any are left. The Dataset and its

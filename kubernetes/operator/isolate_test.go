@@ -49,7 +49,7 @@ func lateIsolation(t *testing.T, i *installation) {
 	objects, err := n.cluster().Processes()
 	n.must(err)
 	for _, o := range objects {
-		n.must(n.admin.Patch(t.Context(), o, client.Apply, client.FieldOwner(owner)))
+		n.must(n.admin.Patch(t.Context(), o, applyPatch{}, client.FieldOwner(owner)))
 	}
 	fresh := n.Fresh
 	n.Fresh = interceptor.NewClient(i.operator, interceptor.Funcs{

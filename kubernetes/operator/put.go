@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
@@ -108,6 +110,13 @@ func (o *Operator) put(ctx context.Context, runtime client.Object, object plan.O
 	return false, refusedBy(object, err)
 }
 
+// applyPatch is a server-side apply of a whole object. Client.Apply takes only apply configurations, and plans consist of typed objects.
+type applyPatch struct{}
+
+func (applyPatch) Type() types.PatchType { return types.ApplyPatchType }
+
+func (applyPatch) Data(object client.Object) ([]byte, error) { return json.Marshal(object) }
+
 // apply writes over there, or creates if that is nil. It fails if another object has taken the name meanwhile.
 func (o *Operator) apply(ctx context.Context, there, wanted client.Object, options ...client.PatchOption) error {
 	if there == nil {
@@ -116,7 +125,7 @@ func (o *Operator) apply(ctx context.Context, there, wanted client.Object, optio
 		wanted.SetUID(there.GetUID())
 		options = append(options, client.ForceOwnership)
 	}
-	err := o.Patch(ctx, wanted, client.Apply, append(options, client.FieldOwner(owner))...)
+	err := o.Patch(ctx, wanted, applyPatch{}, append(options, client.FieldOwner(owner))...)
 	if there == nil && err != nil && strings.Contains(err.Error(), "resourceVersion should not be set") { // a Service, on old servers such as 1.18
 		wanted.SetResourceVersion("")
 		return o.Create(ctx, wanted, &client.CreateOptions{FieldManager: owner, DryRun: new(client.PatchOptions).ApplyOptions(options).DryRun})

@@ -255,7 +255,7 @@ func quietRounds(t *testing.T, i *installation) {
 	var applied []string
 	n.Client = interceptor.NewClient(i.operator, interceptor.Funcs{
 		Patch: func(ctx context.Context, c client.WithWatch, o client.Object, p client.Patch, options ...client.PatchOption) error {
-			if p == client.Apply {
+			if p == (applyPatch{}) {
 				applied = append(applied, named(o))
 			}
 			return c.Patch(ctx, o, p, options...)
@@ -462,7 +462,7 @@ func earlierRuntime(t *testing.T, i *installation) {
 	n.must(err)
 	volume, claim := c.Volume()
 	for _, o := range append(objects, volume, claim) {
-		n.must(n.admin.Patch(t.Context(), o, client.Apply, client.FieldOwner(owner)))
+		n.must(n.admin.Patch(t.Context(), o, applyPatch{}, client.FieldOwner(owner)))
 	}
 	n.runs()
 	if now := n.claim("d"); now.UID != claim.UID || n.has(volumeNamed(plan.UniqueVolumeName(n.namespace, n.name))) {

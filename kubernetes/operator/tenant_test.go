@@ -101,7 +101,7 @@ func (n *tenant) write(text string) *unstructured.Unstructured {
 	u := &unstructured.Unstructured{}
 	n.must(yaml.Unmarshal([]byte(text), u))
 	u.SetNamespace(n.namespace)
-	n.must(n.admin.Patch(n.t.Context(), u, client.Apply, client.FieldOwner("user"), client.ForceOwnership))
+	n.must(n.admin.Patch(n.t.Context(), u, applyPatch{}, client.FieldOwner("user"), client.ForceOwnership))
 	return u
 }
 

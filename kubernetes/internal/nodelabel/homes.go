@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/selection"
@@ -154,9 +155,9 @@ func NoHomes(pod *corev1.PodSpec, index int) labels.Selector {
 	return labels.SelectorFromSet(pod.NodeSelector).Add(*noHome)
 }
 
-// Admits reports whether a pod tolerates the taints of a node.
+// Admits reports whether a pod tolerates the taints of a node. The operators Lt and Gt count: an API server that lacks them refuses the pod.
 func Admits(node *corev1.Node, pod *corev1.PodSpec) bool {
 	return !slices.ContainsFunc(node.Spec.Taints, func(taint corev1.Taint) bool {
-		return !slices.ContainsFunc(pod.Tolerations, func(t corev1.Toleration) bool { return t.ToleratesTaint(&taint) })
+		return !slices.ContainsFunc(pod.Tolerations, func(t corev1.Toleration) bool { return t.ToleratesTaint(logr.Discard(), &taint, true) })
 	})
 }

@@ -69,6 +69,9 @@ func (u *UFS) explain(ctx context.Context, op, name string, err error) error {
 
 // reason gives an error its errno.
 func (u *UFS) reason(err error) error {
+	if !isAnswer(err) {
+		return u.unreachable(err)
+	}
 	var remote hdfs.Error
 	if errors.As(err, &remote) {
 		text, _, _ := strings.Cut(remote.Message(), "\n")
@@ -79,10 +82,11 @@ func (u *UFS) reason(err error) error {
 		reason.Text = "the name node says: " + text
 		return &reason
 	}
-	if !isAnswer(err) {
-		return u.unreachable(err)
-	}
 	switch {
+	case errors.Is(err, hdfs.ErrErasureCoded):
+		return &ufs.Reason{Errno: syscall.ENOTSUP, Text: "erasure coding is not supported; use a folder with replication"}
+	case errors.Is(err, syscall.ENOTDIR):
+		return syscall.ENOTDIR
 	case errors.Is(err, syscall.ENOTEMPTY): // which is an fs.ErrExist, too
 		return syscall.ENOTEMPTY
 	case errors.Is(err, fs.ErrNotExist):
@@ -127,18 +131,22 @@ func (u *UFS) who() string {
 	return u.config.user
 }
 
-// isAnswer reports whether an error was said by a name node, or by us, rather than by the network.
+// isAnswer reports whether an error was said by a name node, or by us, rather than by the network. A standby's refusal is no answer:
+// the library returns it only when it has found no active name node, and the session then rejects calls for some seconds.
 func isAnswer(err error) bool {
 	var remote hdfs.Error
-	var ours *ufs.Reason
-	if errors.As(err, &remote) || errors.As(err, &ours) {
+	if errors.As(err, &remote) {
+		return class(remote) != "StandbyException"
+	}
+	if _, ours := errors.AsType[*ufs.Reason](err); ours {
 		return true
 	}
 	var network *net.OpError
 	if errors.As(err, &network) {
 		return false
 	}
-	for _, answer := range []error{fs.ErrNotExist, fs.ErrPermission, fs.ErrExist, fs.ErrInvalid, syscall.ENOTEMPTY, hdfs.ErrReplicating} {
+	for _, answer := range []error{fs.ErrNotExist, fs.ErrPermission, fs.ErrExist, fs.ErrInvalid, syscall.ENOTEMPTY, syscall.ENOTDIR,
+		hdfs.ErrReplicating, hdfs.ErrErasureCoded} {
 		if errors.Is(err, answer) {
 			return true
 		}

@@ -259,6 +259,31 @@ func TestErasureCoded(t *testing.T) {
 	must(t, err)
 	_, err = u.Open(t.Context(), "coded/f", info.Version, 0, 0)
 	ufstest.WantErrno(t, err, syscall.ENOTSUP)
+	_, err = ufstest.Collect(t.Context(), u, "coded/f")
+	ufstest.WantErrno(t, err, syscall.ENOTDIR)
+	_, err = u.Create(t.Context(), "coded/g", 0o644)
+	ufstest.WantErrno(t, err, syscall.ENOTSUP)
+}
+
+// Files of an encryption zone are listed, but neither read nor written.
+func TestEncryptionZone(t *testing.T) {
+	c := start(t, "pair=false", "hadoop.security.key.provider.path=jceks://file"+t.TempDir()+"/keys.jks")
+	path, given := c.folder(t)
+	u := mount(t, "hdfs://localhost:"+c.do(t, "port", "0")+path, given)
+	c.do(t, "mkdir", path+"/zone")
+	c.do(t, "zone", path+"/zone")
+	c.put(t, path+"/zone/f", []byte("secret"))
+	impatient(u)
+	info, err := u.Stat(t.Context(), "zone/f")
+	must(t, err)
+	_, err = u.Open(t.Context(), "zone/f", info.Version, 0, info.Size)
+	ufstest.WantErrno(t, err, syscall.ENOTSUP)
+	if _, err = u.Create(t.Context(), "zone/g", 0o644); err == nil {
+		t.Error("a file was begun in the zone")
+	}
+	if all, err := ufstest.Collect(t.Context(), u, "zone"); err != nil || len(all) != 1 {
+		t.Errorf("the zone has %v, %v", all, err)
+	}
 }
 
 func TestSweep(t *testing.T) {

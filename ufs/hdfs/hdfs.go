@@ -9,8 +9,8 @@
 // connections (see pool). A read or a write keeps one to itself until it ends. The
 // name node that answered last is tried first; a standby one sends us to the next.
 //
-// Files that are encrypted by a key server, or erasure-coded, are listed, and reading
-// them is ENOTSUP: the bytes on the data nodes are not those of the file.
+// Files that are encrypted by a key server, or erasure-coded, are listed, but neither
+// read nor written: the bytes on the data nodes are not those of the file.
 package hdfs
 
 import (

@@ -2,6 +2,7 @@ package hdfs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -77,11 +78,17 @@ func (s store) write(ctx context.Context, hidden string, content []byte) (ufs.In
 	if err := finish(ctx, file); err != nil {
 		return ufs.Info{}, err
 	}
-	info, err := s.u.look(s.c, hidden)
-	if err == nil && info.Size != int64(len(content)) {
-		err = errLength()
+	found, err := s.c.Stat(s.u.path(hidden))
+	if err != nil {
+		return ufs.Info{}, err
 	}
-	return info, err
+	if err := unencrypted(found); err != nil { // it could not be read back
+		return ufs.Info{}, cmp.Or(s.remove(hidden), err)
+	}
+	if found.Size() != int64(len(content)) {
+		return ufs.Info{}, errLength()
+	}
+	return describe(ufs.Base(hidden), found)
 }
 
 // place gives a hidden file the attributes and the name of a draft.
@@ -111,8 +118,8 @@ func (s store) holds(name string, found *ufs.Info, content []byte) (bool, error)
 	if found.Dir || found.Size != int64(len(content)) {
 		return false, nil
 	}
-	file, err := s.c.Open(s.u.path(name))
-	if s.errno(err) == syscall.EACCES {
+	file, err := s.u.open(s.c, name)
+	if errno := s.errno(err); errno == syscall.EACCES || errno == syscall.ENOTSUP {
 		return false, nil
 	} else if err != nil {
 		return false, err

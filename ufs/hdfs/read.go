@@ -1,6 +1,7 @@
 package hdfs
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"io/fs"
@@ -23,7 +24,7 @@ func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64
 	}
 	r := &section{ctx: ctx, u: u, name: name, version: v}
 	r.session, err = u.hold(ctx, op, name, func(c *hdfs.Client) error {
-		file, err := c.Open(u.path(name))
+		file, err := u.open(c, name)
 		if err != nil {
 			return err
 		}
@@ -57,23 +58,38 @@ func (u *UFS) hold(ctx context.Context, op, name string, f func(*hdfs.Client) er
 	return held, err
 }
 
-// readable checks that a file is the version asked for, has the range, and is stored as it is.
+// open opens a file or folder. It returns ENOTSUP for a file that is encrypted or erasure-coded.
+func (u *UFS) open(c *hdfs.Client, name string) (*hdfs.FileReader, error) {
+	file, err := c.Open(u.path(name))
+	if err == nil {
+		return file, unencrypted(file.Stat())
+	}
+	if !isAnswer(err) { // the library asks a key server about an encrypted file, and its errors there have no type
+		if found, failed := c.Stat(u.path(name)); failed == nil {
+			err = cmp.Or(unencrypted(found), err)
+		}
+	}
+	return nil, err
+}
+
+// unencrypted returns ENOTSUP for a file in an encryption zone.
+func unencrypted(found fs.FileInfo) error {
+	if found.Sys().(*hdfs.FileStatus).GetFileEncryptionInfo() != nil {
+		return &ufs.Reason{Errno: syscall.ENOTSUP, Text: "encryption zones are not supported; use a folder outside the zone"}
+	}
+	return nil
+}
+
+// readable checks that a file is the version asked for and has the range.
 func readable(found fs.FileInfo, v ufs.Version, off, n int64) error {
 	if found.IsDir() {
 		return &ufs.Reason{Errno: syscall.EISDIR}
 	}
-	status := found.Sys().(*hdfs.FileStatus)
-	if versionOf(status) != v {
+	if versionOf(found.Sys().(*hdfs.FileStatus)) != v {
 		return changed()
 	}
 	if err := ufs.CheckRange(found.Size(), off, n); err != nil {
 		return &ufs.Reason{Errno: syscall.EINVAL}
-	}
-	switch {
-	case status.GetFileEncryptionInfo() != nil:
-		return &ufs.Reason{Errno: syscall.ENOTSUP, Text: "the file is in an encryption zone; copy it out of it to read it here"}
-	case status.GetEcPolicy() != nil:
-		return &ufs.Reason{Errno: syscall.ENOTSUP, Text: "the file is erasure-coded; copy it to a folder with replication to read it here"}
 	}
 	return nil
 }

@@ -74,7 +74,8 @@ func (u *UFS) List(ctx context.Context, name string) iter.Seq2[ufs.Info, error] 
 		}
 		var dir *hdfs.FileReader
 		s, err := u.hold(ctx, "list", name, func(c *hdfs.Client) error {
-			if dir, err = c.Open(u.path(name)); err == nil && !dir.Stat().IsDir() {
+			dir, err = u.open(c, name)
+			if err == nil && !dir.Stat().IsDir() || (store{u, c}).errno(err) == syscall.ENOTSUP {
 				err = &ufs.Reason{Errno: syscall.ENOTDIR}
 			}
 			return err

@@ -132,7 +132,7 @@ func (c *wire) SetDeadline(time.Time) error { return nil }
 
 // dataWire is a connection to a data node. It asks the data node to flush each block
 // to its disk before it answers that the block is whole (Hadoop's hsync), which the
-// library cannot ask for. It does so in the last packet of a block. Where data is
+// library does not ask for by itself. It does so in the last packet of a block. Where data is
 // encrypted on its way this cannot be done; there the data nodes' own property
 // dfs.datanode.synconclose does it.
 type dataWire struct {
@@ -161,7 +161,8 @@ func startsBlock(p []byte) bool {
 	return n > 0 && length == uint64(len(p)-3-n)
 }
 
-// withSync sets syncBlock in the header of a packet that is the last of its block; other packets stay as they are.
+// withSync sets syncBlock in the header of a packet that is the last of its block; other packets stay as they are. It appends
+// the field: of two values, the last counts.
 //
 //	4 bytes  length of the rest, without the header
 //	2 bytes  length of the header

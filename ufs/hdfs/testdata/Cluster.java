@@ -12,6 +12,7 @@ import java.util.Collections;
 import java.util.Enumeration;
 import java.util.Map;
 import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.crypto.key.KeyProvider;
 import org.apache.hadoop.fs.FSDataInputStream;
 import org.apache.hadoop.fs.FSDataOutputStream;
 import org.apache.hadoop.fs.FileStatus;
@@ -196,6 +197,14 @@ public class Cluster {
       case "policy":
         owner.enableErasureCodingPolicy(words[2]);
         owner.setErasureCodingPolicy(path, words[2]);
+        return "";
+      case "zone": // an encryption zone, whose key the cluster's provider keeps
+        KeyProvider keys = cluster.getNamesystem().getProvider();
+        String key = path.getParent().getName().toLowerCase() + "-" + path.getName();
+        keys.createKey(key, new KeyProvider.Options(conf));
+        keys.flush();
+        owner.getClient().setKeyProvider(keys);
+        owner.createEncryptionZone(path, key);
         return "";
       case "safemode":
         owner.setSafeMode(words[1].equals("enter") ? SafeModeAction.SAFEMODE_ENTER : SafeModeAction.SAFEMODE_LEAVE);

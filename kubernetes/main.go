@@ -25,6 +25,7 @@ import (
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/features"
 	"k8s.io/client-go/rest"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/cache"
@@ -90,6 +91,7 @@ func run(o plan.Options, probes, preferences string) error {
 	}
 	host, _, _ := net.SplitHostPort(preferences)
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewTextHandler(os.Stderr, nil)))
+	features.ReplaceFeatureGates(downlevel.Gates{Gates: features.FeatureGates()})
 	config, err := ctrl.GetConfig()
 	if err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Package downlevel lets server-side apply work with API servers that are older than the objects. Such a server ignores unknown
-// fields in every other request, but refuses an apply that has one.
+// Package downlevel lets the operator work with API servers that are older than its libraries. Such a server ignores unknown
+// fields in every other request, but refuses a server-side apply that has one.
 package downlevel
 
 import (

@@ -71,6 +71,7 @@ public class Tables {
     FileSystem fs = folder.getFileSystem(new Configuration());
     fs.mkdirs(folder);
     SparkConf conf = new SparkConf().set("spark.eventLog.enabled", "true").set("spark.eventLog.dir", folder.toString())
+        .set("spark.eventLog.rolling.enabled", "false").set("spark.eventLog.compress", "false")
         .set("spark.ui.enabled", "false").set("spark.driver.host", "127.0.0.1");
     try (JavaSparkContext spark = new JavaSparkContext("local", "events", conf)) {
       spark.parallelize(Arrays.asList(1, 2)).count();

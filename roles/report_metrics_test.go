@@ -222,9 +222,10 @@ func (c *ledger) damage() {
 	if changed != 1 {
 		c.t.Fatalf("changed %d files", changed)
 	}
-	c.StartWorker(0)
-	c.StartWorker(1)
-	c.WaitForWorkers(2)
+	c.StartWorker(0) // alone: until the master knows its blocks, another worker could serve the read
+	c.WaitForWorkers(1)
 	c.read("/damaged", mib)
 	c.expect("damaged", map[string]string{"Cluster.ChunksDamaged": "1"})
+	c.StartWorker(1)
+	c.WaitForWorkers(2)
 }

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/history"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
@@ -316,5 +319,48 @@ func testLoadIsSeenAtOnce(t *testing.T) {
 		if info, err = f.Stat(t.Context(), "/"+name, client.StatOptions{}); err != nil || info.Percent != 100 {
 			t.Errorf("%d %% of it are cached, %v", info.Percent, err)
 		}
+	}
+}
+
+// A client that is given a cluster's id changes nothing in another cluster, and learns that at once, whichever master it asks first.
+func TestClusterID(t *testing.T) { synctest.Test(t, testClusterID) }
+
+func testClusterID(t *testing.T) {
+	c, _ := start(t, rolestest.Options{Simulated: true})
+	ctx := t.Context()
+	id, err := c.Client().ClusterID(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	clientOf := func(id string, first int) *client.FS {
+		o := c.ClientConfig(client.Config{ClusterID: id, Login: c.Login("")})
+		o.Masters = slices.Concat(o.Masters[first:], o.Masters[:first])
+		f, err := client.New(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { f.Close() })
+		return f
+	}
+	for first := range c.Masters {
+		for name, call := range map[string]func(*client.FS) error{
+			"mkdir":   func(f *client.FS) error { return f.Mkdir(ctx, "/made", client.MkdirOptions{}) },
+			"stat":    func(f *client.FS) error { _, err := f.Stat(ctx, "/", client.StatOptions{}); return err },
+			"cluster": func(f *client.FS) error { _, err := f.Cluster(ctx); return err },
+			"leader":  func(f *client.FS) error { _, err := f.Leader(ctx); return err },
+		} {
+			err := call(clientOf("another", first))
+			if want := "its id is " + id + ", not another"; !errors.Is(err, syscall.ENOKEY) || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s, master %d first: %v", name, first, err)
+			}
+		}
+	}
+
+	own := clientOf(id, 0)
+	if err := own.Mkdir(ctx, "/made", client.MkdirOptions{}); err != nil {
+		t.Errorf("with the cluster's own id: %v", err)
+	}
+	if _, err := own.Stat(history.Pin(ctx, history.Of(id, 7)), "/made", client.StatOptions{}); !errors.Is(err, history.ErrEnded) {
+		t.Errorf("a call for another epoch of that cluster: %v", err)
 	}
 }

@@ -30,6 +30,10 @@ type Config struct {
 	Login   auth.Login // what masters and workers are told of who calls; nothing by default
 	Worker  bool       // this is a worker's own client: servers do not count its calls against the limits of its user's programs
 
+	// ClusterID is the cluster that Masters must belong to. A call that reaches another one has no effect, and fails with ENOKEY, as when
+	// a server fails to authenticate. Any cluster will do by default.
+	ClusterID string
+
 	// Cluster returns the id of the cluster that a worker belongs to. Servers of another cluster refuse its calls. nil by default.
 	Cluster func() string
 

@@ -35,6 +35,12 @@ func (f *FS) History(ctx context.Context) (history.Name, error) {
 	})
 }
 
+// ClusterID returns the value for [Config.ClusterID] that names this cluster. It waits for a leader.
+func (f *FS) ClusterID(ctx context.Context) (string, error) {
+	name, err := f.History(ctx)
+	return name.Cluster(), err
+}
+
 // unbound returns the client that owns the connections.
 func (f *FS) unbound() *FS {
 	if f.binding != nil {

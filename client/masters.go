@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/history"
 	"goosefs/internal/history/roster"
 	"goosefs/internal/limits"
 	"goosefs/wire"
@@ -70,7 +71,11 @@ func (m *masters) conn(addr string) (*grpc.ClientConn, error) {
 		return c, nil
 	}
 	// What comes of a listing waits in memory until it is read.
-	c, err := m.cfg.dial(addr, grpc.WithInitialWindowSize(masterWindow), grpc.WithInitialConnWindowSize(4*masterWindow))
+	options := []grpc.DialOption{grpc.WithInitialWindowSize(masterWindow), grpc.WithInitialConnWindowSize(4 * masterWindow)}
+	if id := m.cfg.ClusterID; id != "" {
+		options = append(options, history.PinAll(func() string { return id })...)
+	}
+	c, err := m.cfg.dial(addr, options...)
 	if err == nil {
 		m.mu.conns[addr] = c
 	}
@@ -231,7 +236,7 @@ func callMaster[T any](ctx context.Context, m *masters, addr string, call func(c
 		reply, err = call(ctx, conn)
 		return err
 	})
-	return reply, err
+	return reply, cmp.Or(m.cfg.otherCluster(addr, err), err)
 }
 
 // tryNextMaster says whether another master should be asked: err came from a standby, or from no master at all.

@@ -6,7 +6,21 @@ import (
 	"goosefs/internal/history"
 	"goosefs/internal/history/roster"
 	"goosefs/wire"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
+
+// otherCluster returns the error for a call that the leader at addr has refused because it does not belong to [Config.ClusterID], and nil
+// for any other outcome. No other master is asked after that error.
+func (c *Config) otherCluster(addr string, err error) error {
+	server, refused := history.Refused(err)
+	if !refused || c.ClusterID == "" || server.Cluster() == c.ClusterID {
+		return nil
+	}
+	return status.Errorf(codes.Unauthenticated, "another cluster answers at %s: its id is %s, not %s; stop it and start the configured one, or use its own configuration",
+		addr, server.Cluster(), c.ClusterID)
+}
 
 // ownCluster returns the cluster that a mount's or a worker's client is tied to, and "" for other clients.
 func (f *FS) ownCluster() string {

@@ -17,6 +17,16 @@ func (c *Conf) NamesCluster() bool {
 		func(name string) bool { return c.Set(name) && !c.IsDetected(name) })
 }
 
+// ClusterID returns the id of the cluster that the configured masters must belong to, or "" if any will do. The id describes the
+// addresses beside it, so it does not apply to addresses from a place that takes precedence.
+func (c *Conf) ClusterID() string {
+	const name = "goosefs.master.cluster.id"
+	if id, masters := c.set[name], c.set[rpcAddresses]; masters.source != id.source && masters.order > id.order {
+		return ""
+	}
+	return c.String(name)
+}
+
 // checkMasterPorts refuses a master whose journal is on its port for clients or browsers. Other roles use only the hosts of the journal.
 func (c *Conf) checkMasterPorts() error {
 	const hostname = "goosefs.master.hostname"

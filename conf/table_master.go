@@ -13,6 +13,8 @@ func masterAddresses() []Property {
 		{Name: "goosefs.master.web.port", Type: Port, Default: "9201", Scope: Master, Meaning: "The port where a master serves its console, metrics and health checks by HTTP. 0: it serves none."},
 		{Name: "goosefs.master.rpc.addresses", Type: Addresses,
 			Meaning: "All masters as host:port,host:port. Not set: the hosts of goosefs.master.embedded.journal.addresses with goosefs.master.rpc.port, or else goosefs.master.hostname."},
+		{Name: "goosefs.master.cluster.id", Scope: Client,
+			Meaning: "Not in GooseFS. The id of the cluster at goosefs.master.rpc.addresses. Commands refuse the masters of any other. It does not apply if those addresses are overridden, as by --masters. goosefs up sets it for its clients."},
 		{Name: "goosefs.master.bind.host", Aliases: []string{"goosefs.master.rpc.bind.host"}, Scope: Master,
 			Meaning: "The address a master listens on. Not set: the address of goosefs.master.hostname, so an unconfigured master listens on loopback only. If that is a name with nothing but a loopback address, as Debian gives its own host: every address. 0.0.0.0 means every address."},
 		{Name: "goosefs.master.web.bind.host", Scope: Master, Default: "${goosefs.master.bind.host}",

@@ -20,7 +20,7 @@ import (
 //	load [role=R] [conf=DIR]   input: -D options, one a line; output: what went wrong
 //	reload role=R conf=DIR     the same by a running process; output: what changed, and what needs a restart
 //	get           input: names; output: values and sources
-//	masters, source, tiers, hosts   what is derived
+//	masters, source, cluster, tiers, hosts   what is derived
 //	prefix P      what is set below a prefix
 //
 // go test ./conf -run TestLoad -rewrite writes the outputs anew; commit only what you understand.
@@ -120,6 +120,8 @@ func query(d *datadriven.TestData, c *Conf) string {
 		fmt.Fprintf(&b, "rpc %v\njournal %v\n", c.MasterAddresses(), c.JournalAddresses())
 	case "source":
 		fmt.Fprintln(&b, c.MastersSource())
+	case "cluster":
+		fmt.Fprintf(&b, "%q\n", c.ClusterID())
 	case "hosts":
 		m := c.HostTable()
 		for _, k := range sortedKeys(m) {

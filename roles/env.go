@@ -131,6 +131,7 @@ func (e Env) Open(c *cli.Context) (*client.FS, error) {
 	if err := certs.Renew(c.Context, o.Network, o.Masters); err != nil {
 		fmt.Fprintln(c.App.ErrWriter, "warning: cannot renew the certificate:", err)
 	}
+	o.ClusterID = cfg.ClusterID() // only here: mounts and proxies follow a cluster that replaces theirs
 	o.RetryFor = min(o.RetryFor, commandTimeout)
 	o.RefusedFor = min(o.RetryFor, refusedTimeout)
 	return client.New(o)

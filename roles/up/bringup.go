@@ -19,6 +19,9 @@ func (u *session) bringUp(ctx context.Context) error {
 	if err := u.pods.await(ctx, startLimit); err != nil {
 		return err
 	}
+	if err := u.pinClients(ctx); err != nil {
+		return err
+	}
 	u.pods.start(u.plan.of(RoleWorker))
 	u.pods.start(u.plan.of(RoleFuse))
 	u.pods.start(u.plan.of(RoleProxy))
@@ -36,6 +39,16 @@ func (u *session) bringUp(ctx context.Context) error {
 		return err
 	}
 	return u.showTables(ctx)
+}
+
+// pinClients adds the cluster's id to the properties for clients. While the cluster is stopped, another one may take its addresses.
+func (u *session) pinClients(ctx context.Context) error {
+	id, err := u.masters.ClusterID(ctx)
+	if err != nil {
+		return fmt.Errorf("ask for the cluster's id: %w", err)
+	}
+	u.plan.Client["goosefs.master.cluster.id"] = id
+	return u.writeClientFile()
 }
 
 // introduce says what is going to be run, and what was decided differently from the manifest.

@@ -21,6 +21,7 @@ import (
 type cluster interface {
 	Cluster(ctx context.Context) (client.Cluster, error)
 	ClusterOf(ctx context.Context, master string) (client.Cluster, error)
+	ClusterID(ctx context.Context) (string, error)
 	Workers(ctx context.Context) ([]client.Worker, error)
 	Mkdir(ctx context.Context, path string, o client.MkdirOptions) error
 	Mounts(ctx context.Context) ([]client.MountPoint, error)

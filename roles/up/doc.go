@@ -6,8 +6,9 @@
 // same binary, waits until it answers, restarts it when it dies, counts that, and stops all of them in order.
 //
 // Every pod has its own loopback address, so that each master can listen on the same port, as on hosts of their own.
-// The addresses are x.y.z.n of one /24 of 127.0.0.0/8, chosen by a hash of the folder: two clusters in two folders do
-// not meet. Names are resolved by the host table in each pod's properties, not by DNS.
+// The addresses are x.y.z.n of one /24 of 127.0.0.0/8, chosen by a hash of the folder among those where nothing listens.
+// A stopped cluster holds no addresses, so commands know it by its id. Names are resolved by the host table in each pod's
+// properties, not by DNS.
 //
 // All files are below one folder, ./.goosefs by default:
 //

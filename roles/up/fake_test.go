@@ -202,6 +202,8 @@ func quick(o supervisorOptions) supervisorOptions {
 	return o
 }
 
+const fakeClusterID = "00000000000000aa"
+
 // fakeCluster are masters in memory, whose one source is a folder.
 type fakeCluster struct {
 	masters []string
@@ -229,6 +231,8 @@ func (f *fakeCluster) Cluster(context.Context) (client.Cluster, error) {
 func (f *fakeCluster) ClusterOf(ctx context.Context, master string) (client.Cluster, error) {
 	return f.Cluster(ctx)
 }
+
+func (f *fakeCluster) ClusterID(context.Context) (string, error) { return fakeClusterID, nil }
 
 func (f *fakeCluster) Workers(context.Context) ([]client.Worker, error) {
 	var workers []client.Worker

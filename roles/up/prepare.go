@@ -255,7 +255,15 @@ func (u *session) writeFiles() error {
 	if volatile(u.layout.Dir) {
 		u.warn("%s is in memory: a restart of this machine deletes the namespace and the cache; choose another folder with --dir", short(u.layout.Dir))
 	}
-	path := filepath.Join(u.layout.conf(), "goosefs-site.properties")
+	if u.previous != nil {
+		return nil // the clients' file has the cluster's id, and stays until the masters answer
+	}
+	return u.writeClientFile()
+}
+
+// writeClientFile writes the properties for clients.
+func (u *session) writeClientFile() error {
+	path := filepath.Join(u.layout.conf(), conf.SiteFile)
 	return writeFile(path, conf.FormatProperties(u.plan.Client, "Written by `goosefs up` for clients; changes are lost."), 0o644)
 }
 

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/conf"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 )
@@ -69,6 +70,31 @@ func TestQuickStart(t *testing.T) {
 	clients, err := os.ReadFile(filepath.Join(dir, "conf", "goosefs-site.properties"))
 	if err != nil || !strings.Contains(string(clients), "goosefs.master.rpc.addresses=hbase-master-0:26000,hbase-master-1:26000,hbase-master-2:26000\n") {
 		t.Errorf("clients' properties:\n%s%v", clients, err)
+	}
+}
+
+// silentCluster are masters that fall silent once their pods are ready.
+type silentCluster struct{ *fakeCluster }
+
+func (silentCluster) ClusterID(context.Context) (string, error) { return "", syscall.ETIMEDOUT }
+
+// The clients' properties have the cluster's id, also after a later start has failed.
+func TestClientsKnowTheClusterByItsID(t *testing.T) {
+	dir := t.TempDir()
+	o := fakeOptions(dir, &program.Output{})
+	o.Once, o.Read = true, 0
+	for _, want := range []error{nil, syscall.ETIMEDOUT} {
+		if err := run(context.Background(), o); !errors.Is(err, want) {
+			t.Fatalf("got %v, want %v", err, want)
+		}
+		c, _, err := conf.Load(conf.Input{ConfDir: filepath.Join(dir, "conf"), Env: func(string) string { return "" }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if id := c.ClusterID(); id != fakeClusterID {
+			t.Errorf("after a start that ended with %v, the id is %q", want, id)
+		}
+		o.seams.dial = func([]string, map[string]string) (cluster, error) { return silentCluster{&fakeCluster{}}, nil }
 	}
 }
 

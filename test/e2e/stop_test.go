@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -73,6 +74,31 @@ func TestStop(t *testing.T) {
 		return errnoOf(err) == syscall.ENOTCONN
 	})
 	c.restartWarm(tr, web)
+}
+
+// A stopped cluster's folder is moved away, and a new cluster in its place gets the same addresses. The commands of the first one do not
+// reach the second.
+func TestAddressesOfAStoppedClusterAreTaken(t *testing.T) {
+	need.Long(t, "runs whole clusters")
+	c := newCluster(t, "file://"+publicDir(t), append(ownTiers(publicDir(t)), "replicas: 3", "replicas: 1")...)
+	c.startCold()
+	c.stop()
+	moved := c.dir + ".old"
+	must(t, os.Rename(c.dir, moved))
+	c.write("runtime.yaml", append(ownTiers(publicDir(t)), "replicas: 3\n  tiered", "replicas: 1\n  tiered"))
+	c.startCold()
+	c.goosefs("fs", "mkdir", "/kept")
+
+	stale := filepath.Join(moved, "conf")
+	for _, command := range []string{"fs rm -R /kept", "fs ls /", "fs masterInfo", "fsadmin report"} {
+		r := c.tryWith(stale, strings.Fields(command)...)
+		if r.code != 255 || r.stdout != "" || !strings.Contains(r.stderr, "another cluster answers at hbase-master-") {
+			t.Errorf("goosefs %s: exit code %d\n%s%s", command, r.code, r.stdout, r.stderr)
+		}
+	}
+	if r := c.tryWith(stale, "fs", "test", "-d", "/kept", "--masters", "hbase-master-0:26000"); r.code != 0 {
+		t.Errorf("with masters named on the command line: exit code %d\n%s", r.code, r.stderr)
+	}
 }
 
 // restartWarm runs `up` again and reads everything, of which nothing may come from the source.

@@ -114,7 +114,9 @@ func TestMistakesWithCluster(t *testing.T) {
 	root := publicDir(t)
 	tr := newTree(t, root, 1<<20, "file", "folder/other")
 	nobody := strconv.Itoa(freePort(t)) // others may run a cluster at the port that is the default
-	c := newCluster(t, "file://"+root, append(ownTiers(publicDir(t)), "replicas: 3", "replicas: 1")...)
+	port := strconv.Itoa(freePort(t))   // stays reserved, so that no other cluster answers there when this one has stopped
+	c := newCluster(t, "file://"+root, append(ownTiers(publicDir(t)), "replicas: 3", "replicas: 1",
+		"\nspec:\n", "\nspec:\n  properties:\n    goosefs.master.rpc.port: '"+port+"'\n")...)
 	for _, m := range []mistake{
 		{"get without a cluster", []string{"get", "pod", "--dir", c.dir}, 1, `error: .*` + regexp.QuoteMeta(filepath.Base(c.dir)) + `.*goosefs up.*`},
 		{"down without a cluster", []string{"down", "--dir", c.dir}, 1, `error: .*` + regexp.QuoteMeta(filepath.Base(c.dir)) + `.*`},
@@ -147,8 +149,8 @@ func TestMistakesWithCluster(t *testing.T) {
 
 	c.stop()
 	for _, m := range []mistake{
-		{"ls", []string{"fs", "ls", "/"}, 255, `.*hbase-master-0:26000.*connection refused.*`},
-		{"report", []string{"fsadmin", "report"}, 255, `.*hbase-master-0:26000.*connection refused.*`},
+		{"ls", []string{"fs", "ls", "/"}, 255, `.*hbase-master-0:` + port + `.*connection refused.*`},
+		{"report", []string{"fsadmin", "report"}, 255, `.*hbase-master-0:` + port + `.*connection refused.*`},
 		{"get", []string{"get", "pod", "--dir", c.dir}, 1, `error: .*stopped.*goosefs up.*`},
 	} {
 		t.Run("when the masters are gone/"+m.name, func(t *testing.T) {

@@ -22,12 +22,13 @@ func TestLeaderKilledNothingAckedIsLost(t *testing.T) {
 				c.propose(leader, cmd)
 				acked = append(acked, cmd)
 			}
-			killed := leader.cfg.ID
+			killed, term := leader.cfg.ID, leader.Status().Term
 			before := time.Now()
 			c.kill(killed)
-			c.leader()
-			if took := time.Since(before); took > 3*time.Second { // the bubble's clock, not the machine's
-				t.Errorf("%v without a leader", took)
+			// Raft draws its timeouts at random. Equal ones may split the vote, which costs a term and another timeout of up to 2 s.
+			splits := c.leader().Status().Term - term - 1
+			if took := time.Since(before); took > 3*time.Second+time.Duration(splits)*2*time.Second { // the bubble's clock, not the machine's
+				t.Errorf("%v without a leader, after %d split votes", took, splits)
 			}
 			c.open(killed)
 			c.leader()

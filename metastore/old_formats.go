@@ -2,7 +2,8 @@ package metastore
 
 // Journals that earlier releases have stored are replayed as they were first applied: a master that was killed has entries after its
 // checkpoint. So some commands have another effect before a [RaiseFormat], which all members apply at the same place in the log, and
-// before [OpenLog]. A leader proposes both before it serves, so no new command takes these branches.
+// before [OpenLog]. A leader proposes both before it serves, so no new command takes these branches, except those of format 17: a journal
+// stays at 16 while a master of release 0.7 is a member.
 //
 // The formats and what each has added:
 //
@@ -22,6 +23,7 @@ package metastore
 //	14 withheld files, followed links, CopyStored
 //	15 early uploads that follow their files; RetireID; BeginUpload.Mount
 //	16 ApplyList, grants
+//	17 the times of directories follow their names
 const (
 	firstFormat        = 2  // of a state before any [RaiseFormat]
 	changeTimeFormat   = 7  // commands set [Inode.ChangeTime]

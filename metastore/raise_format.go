@@ -8,7 +8,7 @@ import (
 )
 
 // Format is the newest format of commands and records that this program reads and writes. old_formats.go lists them all.
-const Format = 16
+const Format = 17
 
 // RaiseFormat says that all members know a format, and that commands of it may follow. From then on a program that does
 // not know the format refuses the log, the database, and its images.

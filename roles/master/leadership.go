@@ -67,6 +67,7 @@ func (m *Master) runLeader(t *core.Term) {
 	}
 	m.updatePermissions()
 	m.core.MarkReady(t)
+	m.wg.Go(func() { finishUpgrade(t.Ctx, m.core, m.options.Release) })
 	m.wg.Go(func() { repeatOrders(t.Ctx, m.core, &m.orphans) })
 	m.wg.Go(func() { forgetNames(m.core, t) })
 	m.wg.Go(func() { copyKeeper{m.core, m.jobs}.keepCopies(t) })

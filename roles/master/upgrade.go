@@ -2,25 +2,29 @@ package master
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/raftlog"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/sleep"
+	"goosefs/wire/clusterpb"
 )
 
 // Format is the newest format of journal and namespace that this program knows.
 const Format = metastore.Format
 
 // A cluster is upgraded host by host from the previous release only. So every leader can raise the journal to the format of that release
-// before it serves, and no other code of the master asks for a format. A command of a later format may be proposed only after a second
-// [metastore.RaiseFormat], once all members report that format in [clusterpb.Peer].
+// before it serves. It raises the journal to [Format] once all members report that in [clusterpb.Peer], and from then on no master can go
+// back. A command or field of that format may be proposed only when [metastore.Store.Format] has reached it.
 const (
 	previousRelease = "0.7"
 	previousFormat  = 16
 )
 
-// convertJournal brings a new journal, or one that an earlier release has stored, to the form that the rest of the master knows: the
+// convertJournal brings a new journal, or one that an earlier release has stored, to the form that the rest of the master knows: at least the
 // format of the previous release, with the write-back log open. It returns false if the leadership ended first.
 func convertJournal(co *core.Core, t *core.Term, releases *releaseGate, program string) bool {
 	for logged := ""; ; {
@@ -44,22 +48,66 @@ func convertJournal(co *core.Core, t *core.Term, releases *releaseGate, program 
 // raiseFormat leaves the journal unchanged while a member runs that could not read it afterwards. That member gets the lead, so the
 // cluster goes on serving, and this master can be downgraded again.
 func raiseFormat(ctx context.Context, co *core.Core, releases *releaseGate, program string) error {
-	if co.Store.Format() >= previousFormat {
-		return nil
+	if co.Store.Format() >= previousFormat && len(co.Raft.Members()) > 1 {
+		return nil // a silent member must not delay the new leader: finishUpgrade does the rest
 	}
-	for _, p := range co.Quorum.MeetMembers(ctx) {
+	met := co.Quorum.MeetMembers(ctx)
+	for _, p := range met {
 		if refusal := releases.checkMaster(p); refusal != nil {
 			_ = co.Raft.TransferLeadership(ctx, p.GetMemberId()) // the next attempt repeats it
 			return refusal
 		}
 	}
-	raise := metastore.RaiseFormat{Header: co.Header(), Format: previousFormat, Program: program}
+	if err := raiseToCommonFormat(ctx, co, met, program); co.Store.Format() < previousFormat {
+		return err
+	}
+	return nil // a master with a full disk still serves reads
+}
+
+// finishUpgrade raises the journal to [Format] as soon as all members read it.
+func finishUpgrade(ctx context.Context, co *core.Core, program string) {
+	for co.Store.Format() < Format {
+		_ = raiseToCommonFormat(ctx, co, co.Quorum.MeetMembers(ctx), program) // the next round repeats it
+		if co.Store.Format() < Format && !sleep.For(ctx, time.Second) {
+			return
+		}
+	}
+}
+
+// commonFormat is the newest format that all members read. met are those that have just answered. A silent one may run the previous release.
+func commonFormat(self uint64, members []raftlog.Member, met []*clusterpb.Peer) int {
+	for _, m := range members {
+		reads := func(p *clusterpb.Peer) bool { return p.GetMemberId() == m.ID && p.GetFormat() >= Format }
+		if m.ID != self && !slices.ContainsFunc(met, reads) {
+			return previousFormat
+		}
+	}
+	return Format
+}
+
+func raiseToCommonFormat(ctx context.Context, co *core.Core, met []*clusterpb.Peer, program string) error {
+	format := commonFormat(co.Identity.ID, co.Raft.Members(), met)
+	if co.Store.Format() >= format {
+		return nil
+	}
+	raise := metastore.RaiseFormat{Header: co.Header(), Format: format, Program: program}
 	answer, err := co.Raft.ProposeBarrier(ctx, raise.Encode())
 	if refused, is := answer.(error); is {
 		return refused
 	}
 	if err == nil {
-		co.Log.Info("raised the journal's format", "format", previousFormat)
+		co.Log.Info("raised the journal's format", "format", format)
 	}
 	return err
+}
+
+// admitMaster refuses a master that is too old for this release, or for the format that the journal has been raised to.
+func (m *Master) admitMaster(p *clusterpb.Peer) error {
+	if err := m.releases.checkMaster(p); err != nil {
+		return err
+	}
+	if format := m.core.Store.Format(); format > previousFormat && int(p.GetFormat()) < format {
+		return fmt.Errorf("%s runs goosefs %s, which cannot read this cluster's journal of format %d: upgrade it", p.GetJournalAddress(), p.GetRelease(), format)
+	}
+	return nil
 }

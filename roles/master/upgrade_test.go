@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -49,26 +50,27 @@ func TestNewClusterBeginsAtThePresentFormat(t *testing.T) {
 	}
 }
 
-// oldMaster is a member that runs release 0.6.
+// oldMaster is a member that runs an earlier release.
 type oldMaster struct {
 	clusterpb.UnimplementedRaftServer
-	member uint64
+	member  uint64
+	format  uint32
+	release string
+	met     *atomic.Int64
 }
 
 func (m oldMaster) Meet(_ context.Context, other *clusterpb.Peer) (*clusterpb.Peer, error) {
-	return &clusterpb.Peer{ClusterId: other.GetClusterId(), MemberId: m.member, JournalAddress: journal(2), Format: 14, Release: "0.6.0-dev"}, nil
+	m.met.Add(1)
+	return &clusterpb.Peer{ClusterId: other.GetClusterId(), MemberId: m.member, JournalAddress: journal(2), Format: m.format, Release: m.release}, nil
 }
 
-// The journal is not converted while a member runs that could not read it afterwards. A member that is down does not delay it.
-func TestOldMemberKeepsTheJournalUnconverted(t *testing.T) {
-	t.Parallel()
-	q := newQuorum(t)
-	var log program.Output
+// leaveJournalAt stops three masters whose journal has an earlier format. It returns the third member, and the option to start them with.
+func (q *quorum) leaveJournalAt(format int, release string) (oldMaster, func(*master.Options)) {
 	const pretendsOld = "the release that stored the journal"
 	unconverted := func(o *master.Options) {
 		o.Distort = func(command []byte) []byte {
 			if bytes.Contains(command, []byte(pretendsOld)) {
-				return metastore.RaiseFormat{Format: 14}.Encode()
+				return metastore.RaiseFormat{Format: format}.Encode()
 			}
 			return command
 		}
@@ -78,11 +80,19 @@ func TestOldMemberKeepsTheJournalUnconverted(t *testing.T) {
 	}
 	f := q.client(0, 1, 2)
 	q.awaitVoters(f, 0, 1, 2)
-	old := oldMaster{member: q.memberID(f, 2)}
+	old := oldMaster{member: q.memberID(f, 2), format: uint32(format), release: release, met: new(atomic.Int64)}
 	for i := range 3 {
 		q.stop(i)
 	}
+	return old, unconverted
+}
 
+// The journal is not converted while a member runs that could not read it afterwards. A member that is down does not delay it.
+func TestOldMemberKeepsTheJournalUnconverted(t *testing.T) {
+	t.Parallel()
+	q := newQuorum(t)
+	var log program.Output
+	old, unconverted := q.leaveJournalAt(14, "0.6.0-dev")
 	stopOld := q.serve(host(2), journal(2), func(s *grpc.Server) { clusterpb.RegisterRaftServer(s, old) })
 	for i := range 2 {
 		q.start(i, func(o *master.Options) { unconverted(o); logTo(&log)(o) }, 0, 1, 2)
@@ -96,10 +106,47 @@ func TestOldMemberKeepsTheJournalUnconverted(t *testing.T) {
 		}
 	}
 	stopOld()
-	must(t, f.Mkdir(t.Context(), "/d", client.MkdirOptions{}))
-	wait.Until(t, "the journal is converted", func() bool {
+	must(t, q.client(0, 1).Mkdir(t.Context(), "/d", client.MkdirOptions{}))
+	q.awaitFormat(16)
+}
+
+func (q *quorum) awaitFormat(want int) {
+	q.t.Helper()
+	wait.Until(q.t, "the journal is converted", func() bool {
 		format, _ := q.running[0].JournalState()
-		return format == metastore.Format
+		return format == want
+	})
+}
+
+// The journal keeps the format of the previous release while a member runs that release, or is down. Afterwards that release cannot join.
+func TestLastMasterRaisesTheFormat(t *testing.T) {
+	t.Parallel()
+	q := newQuorum(t)
+	old, unconverted := q.leaveJournalAt(16, "0.7.0-dev")
+	stopOld := q.serve(host(2), journal(2), func(s *grpc.Server) { clusterpb.RegisterRaftServer(s, old) })
+	for i := range 2 {
+		q.start(i, unconverted, 0, 1, 2)
+	}
+	f := q.client(0, 1)
+	must(t, f.Mkdir(t.Context(), "/beside", client.MkdirOptions{}))
+	before := old.met.Load()
+	wait.Until(t, "the leader has asked the old member", func() bool { return old.met.Load() > before+3 })
+	stopOld()
+	q.elect(f, 1)
+	q.elect(f, 0)
+	must(t, f.Mkdir(t.Context(), "/without", client.MkdirOptions{}))
+	if format, _ := q.running[0].JournalState(); format != 16 {
+		t.Fatalf("the format is %d before the last master is upgraded", format)
+	}
+	q.start(2, unconverted, 0, 1, 2)
+	q.awaitFormat(metastore.Format)
+
+	conn, err := wire.Dial(q.net.Host(host(2)), journal(0))
+	must(t, err)
+	defer conn.Close()
+	wait.Until(t, "the previous release is refused", func() bool {
+		answer, _ := clusterpb.NewRaftClient(conn).Meet(t.Context(), &clusterpb.Peer{MemberId: 7, JournalAddress: journal(2), Format: 16, Release: "0.7.0-dev"})
+		return strings.Contains(answer.GetRefused(), "0.7.0-dev, which cannot read this cluster's journal of format 17")
 	})
 }
 

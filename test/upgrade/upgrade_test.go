@@ -73,8 +73,8 @@ func writeDataset(t *testing.T, folder string) map[string][]byte {
 	return dataset
 }
 
-// TestUpgrade upgrades a cluster host by host, and then its mount. No call of any program may fail. A host can go back to the release, and
-// its master can lead then.
+// TestUpgrade upgrades a cluster host by host, and then its mount. No call of any program may fail. Until the last master is upgraded, a host can
+// go back to the release, and its master can lead then. Afterwards only workers can go back.
 func TestUpgrade(t *testing.T) {
 	old, now := programs(t)
 	web := t.TempDir()
@@ -98,6 +98,7 @@ func TestUpgrade(t *testing.T) {
 
 	for _, version := range []string{now, old} {
 		c.replace(version, "h1")
+		c.elect(version, "h1")
 		l.goOn()
 	}
 	for _, h := range c.hosts {
@@ -114,11 +115,13 @@ func TestUpgrade(t *testing.T) {
 		t.Error(err)
 	}
 	c.stop("master", "h2")
-	c.start(old, "master", "h2")
-	c.elect(old, "h2")
-	l.goOn()
-	c.stop("master", "h2")
+	refused := c.launch(old, "master", "h2")
+	if !refused.ExitsWithin(patience) || !strings.Contains(refused.Out.String(), "has format 17") {
+		t.Fatalf("the released master on a raised journal:\n%s", refused.Out.Tail(30))
+	}
 	c.start(now, "master", "h2")
+	c.stop("worker", "h2")
+	c.start(old, "worker", "h2")
 	c.healthy()
 	c.elect(now, "h2")
 	l.goOn()

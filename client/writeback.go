@@ -135,10 +135,10 @@ func (f *FS) CheckWrites(ctx context.Context, path string) (refusal string, err 
 	return first.Reason, nil
 }
 
-// CheckWrite returns EACCES if the masters would refuse a write of a file, because its under file system does. doubted is false if that one is not
-// known to refuse any write.
+// CheckWrite returns EACCES if the masters would refuse a write of a file, because its under file system does, and EROFS if it needs one
+// and is in none. doubted is false if that one is not known to refuse any write.
 func (f *FS) CheckWrite(ctx context.Context, path string) (doubted bool, err error) {
-	reply, err := clusterpb.NewWritebackClient(f.toLeader("open", path)).CheckWrites(ctx, &clusterpb.CheckWritesRequest{Path: path, File: true})
+	reply, err := clusterpb.NewWritebackClient(f.toLeader("open", path)).CheckWrites(f.changing(ctx), &clusterpb.CheckWritesRequest{Path: path, File: true})
 	if len(reply.GetRefusals()) > 0 {
 		err = &fs.PathError{Op: "open", Path: path, Err: fmt.Errorf("the under file system refuses writes: %s: %w", reply.Refusals[0].Reason, syscall.EACCES)}
 	}

@@ -57,7 +57,7 @@ func masterState() []Property {
 		{Name: "goosefs.master.mount.table.expected", Type: List, Scope: Master, Live: true,
 			Meaning: "Not in GooseFS. Paths at which sources are going to be attached, percent-encoded. After a master's start, calls about such a path and listings above it wait until it has been a mount, or leaves this list. The operator sets it."},
 		{Name: "goosefs.master.mount.table.root.ufs", Scope: Master,
-			Meaning: "The under file system that is mounted at /. A missing local folder is created. Not set: no under file system holds /, and files written there, outside of every mount, are only cached. It takes effect while / is empty and has no under file system."},
+			Meaning: "The under file system that is mounted at /. A missing local folder is created. Not set: no under file system holds /, and only MUST_CACHE files can be written outside of every mount. It takes effect while / is empty and has no under file system."},
 		{Name: "goosefs.master.mount.table.root.readonly", Type: Bool, Default: "false", Scope: Master, Meaning: "Whether / is read-only."},
 		{Name: "goosefs.master.mount.table.root.shared", Type: Bool, Default: "false", Scope: Master,
 			Meaning: "Whether every user can read the files of the root mount."},

@@ -10,7 +10,8 @@ import (
 func claim(t *testing.T, n node) {
 	n.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: Dataset, metadata: {name: lab}, spec: {accessModes: [ReadWriteMany],
   mounts: [{mountPoint: "http://source.default.svc.cluster.local/apache/", name: data}]}}`)
-	n.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: lab}, spec: {replicas: 1}}`)
+	n.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: lab}, spec: {replicas: 1,
+  properties: {goosefs.user.file.writetype.default: MUST_CACHE}}}`) // /homes is in no source
 	n.apply(`{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: homes}, provisioner: csi.goosefs.io, allowVolumeExpansion: true,
   parameters: {dataset: lab, namespace: default, path: /homes}}`)
 	n.apply(`{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: home}, spec: {storageClassName: homes, accessModes: [ReadWriteMany],

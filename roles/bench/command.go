@@ -31,7 +31,7 @@ func Command(d Deps) *cli.Command {
 		Name:        "bench",
 		Usage:       "measure a cluster, or files in a folder",
 		UsageText:   "goosefs bench namespace [options]\ngoosefs bench files DIR [options]\ngoosefs bench train DIR [options]",
-		Description: "Examples:\n  goosefs bench namespace --files 100000\n  goosefs bench files /mnt/goosefs/bench\n  goosefs bench train /mnt/data/images",
+		Description: "Examples:\n  goosefs bench namespace --files 100000\n  goosefs bench files /mnt/goosefs/data\n  goosefs bench train /mnt/data/images",
 		Subcommands: []*cli.Command{namespaceCommand(d), filesCommand(d), trainCommand(d)},
 	}
 }

@@ -39,7 +39,7 @@ func trainCommand(d Deps) *cli.Command {
 			"Examples:\n" +
 			"  goosefs bench train /mnt/data/images\n" +
 			"  goosefs bench train --lay /srv/source/unet3d --model unet3d --size 200GiB\n" +
-			"  goosefs bench train /mnt/goosefs/unet3d --model unet3d --accelerators 2",
+			"  goosefs bench train /mnt/goosefs/data/unet3d --model unet3d --accelerators 2",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "model", Value: "retinanet", Usage: "retinanet reads files of 315 KiB, unet3d files of about 140 MiB"},
 			&cli.IntFlag{Name: "accelerators", Usage: "try only this number", DefaultText: "find the most"},

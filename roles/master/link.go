@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"path"
 
@@ -25,11 +26,11 @@ func (s *filesService) Link(ctx context.Context, req *clusterpb.LinkRequest) (*c
 	kind := s.core.WriteType(ctx, path.Dir(p), pb.WritePType_MUST_CACHE)
 	c := metastore.Link{
 		Header: s.core.Header(), Number: f.FileNumber(), Revision: req.GetRevision(), Path: p, ID: b.GetId(), Content: b.GetContent(),
-		BlockSize: core.RoundBlockSize(0, s.core.Options.BlockSize), Persist: core.Persists(kind) && s.core.Store.MountAt(p).ID != 0 && !wire.IsSpecial(f.Symlink),
+		BlockSize: core.RoundBlockSize(0, s.core.Options.BlockSize), Persist: core.Persists(kind) && !wire.IsSpecial(f.Symlink),
 	}
 	copy(c.OpID[:], req.GetOperation())
 	if c.Persist {
-		if err := s.core.CheckName("link", p, false); err != nil {
+		if err := cmp.Or(s.core.CheckHasSource("link", p, kind), s.core.CheckName("link", p, false)); err != nil {
 			return nil, err
 		}
 	}

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -80,14 +81,14 @@ func (s *filesService) patchOf(ctx context.Context, req *clusterpb.PatchRequest,
 		Header: s.core.Header(), Number: f.FileNumber(), ID: b.GetId(), Size: b.GetSize(), Content: b.GetContent(),
 		BlockSize: core.RoundBlockSize(0, s.core.Options.BlockSize), Base: req.GetBase(), Cut: req.Cut, WasEmpty: req.GetWasEmpty(), Least: req.GetLeast(),
 		Writes: extent.SpansOf(req.GetWrites()), Exact: req.GetExact(), Same: req.GetSame(), Rewrite: req.GetRewrite(), Replaces: req.GetReplaces(),
-		ModTime: req.GetModifiedMs(), ModNanos: nanosOf(req.GetModifiedNanos()), Persist: core.Persists(kind) && s.core.Store.MountAt(f.Path).ID != 0,
+		ModTime: req.GetModifiedMs(), ModNanos: nanosOf(req.GetModifiedNanos()), Persist: core.Persists(kind),
 	}
 	copy(c.OpID[:], req.GetOperation())
 	c.Withholding = core.Withholding(req.GetWithholding(), kind)
 	if !s.core.Store.Reserved(c.ID) { // it is repeated, and the metastore has the answer
 		return c, nil
 	}
-	if err := s.core.CheckBytes(f.Path, b, c.Persist); err != nil {
+	if err := cmp.Or(s.core.CheckHasSource("write", f.Path, kind), s.core.CheckBytes(f.Path, b, c.Persist)); err != nil {
 		return c, err
 	}
 	kept := f.Length

@@ -33,13 +33,13 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 		return nil, err
 	}
 	p, err := s.placeOf(ctx, req)
-	if err == nil {
-		err = s.core.CheckChosenType(ctx, "publish", p)
-	}
 	if err != nil {
 		return nil, err
 	}
 	kind := s.core.WriteType(ctx, path.Dir(p), cmp.Or(pb.WritePType(req.GetWriteType()), pb.WritePType_MUST_CACHE))
+	if err := s.core.CheckHasSource("publish", p, kind); err != nil {
+		return nil, err
+	}
 	n, err := s.newVersion(ctx, t.Writeback, req, p, kind)
 	if err != nil {
 		return nil, err
@@ -126,7 +126,7 @@ func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishReq
 	c := metastore.PublishFile{
 		Header: s.core.HeaderOf(ctx, nil), Path: p, ID: req.GetId(), Replaces: req.GetReplaces(), Length: req.GetLength(),
 		BlockSize: core.RoundBlockSize(0, s.core.Options.BlockSize), Mode: req.GetMode(), ModTime: req.GetModifiedMs(),
-		Persist: core.Persists(kind) && s.core.Store.MountAt(p).ID != 0, Content: req.GetContent(),
+		Persist: core.Persists(kind), Content: req.GetContent(),
 	}
 	copy(c.OpID[:], req.GetOperation())
 	c.Withholding = core.Withholding(req.GetWithholding(), kind)

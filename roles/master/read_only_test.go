@@ -32,6 +32,7 @@ func wantUnchangeable(t *testing.T, f *client.FS, at string) {
 		"remove":           f.Remove(ctx, at+"/f", client.RemoveOptions{}),
 		"remove a tree":    f.Remove(ctx, at+"/d", client.RemoveOptions{Recursive: true}),
 		"rename":           f.Rename(ctx, at+"/f", at+"/g"),
+		"move out":         f.Rename(ctx, at+"/f", "/outside"),
 		"mkdir":            f.Mkdir(ctx, at+"/e/e", client.MkdirOptions{Recursive: true, AllowExists: true}),
 		"create":           second(f.Create(ctx, at+"/e/g", client.CreateOptions{Recursive: true})),
 		"symlink":          f.Symlink(ctx, "f", at+"/l", client.SymlinkOptions{}),
@@ -52,7 +53,6 @@ func wantUnchangeable(t *testing.T, f *client.FS, at string) {
 			t.Errorf("%s in %s: %v", name, at, err)
 		}
 	}
-	want(t, f.Rename(ctx, at+"/f", "/outside"), syscall.EXDEV, "")
 }
 
 func dataset(t *testing.T) ufs.UFS {

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"syscall"
@@ -76,7 +77,7 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 			return err
 		}
 		if src.Inode != nil {
-			if err := s.core.CheckName("rename", c.Dst, src.Inode.Dir); err != nil {
+			if err := cmp.Or(s.checkStaysStored(ctx, src, dst.Path), s.core.CheckName("rename", c.Dst, src.Inode.Dir)); err != nil {
 				return err
 			}
 		}
@@ -96,6 +97,15 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
 	return err
+}
+
+// checkStaysStored refuses to take what is stored, or pending, out of all sources. At EXDEV mv would begin to copy, and first remove
+// what is in its way.
+func (s *fileService) checkStaysStored(ctx context.Context, src metastore.Resolution, to string) error {
+	if src.Mount.ID == 0 || src.Inode.MountID != 0 || src.Inode.Persistence == metastore.NotPersisted {
+		return nil
+	}
+	return s.core.CheckHasSource("rename", to, s.core.WriteType(ctx, path.Dir(to), pb.WritePType_CACHE_THROUGH))
 }
 
 // followAgain has the namespace follow a link after its rename, whichever name it has now.

@@ -12,7 +12,7 @@ import (
 )
 
 // The root of the namespace. It is a mount like others if goosefs.master.mount.table.root.ufs is set, or was when the cluster
-// began. Otherwise it belongs to no mount, and what is written there is only cached.
+// began. Otherwise it belongs to no mount, and takes only files that are written for the cache ([core.Core.CheckHasSource]).
 
 // rootReady says whether the cluster has its root. [Master.prepareRoot] gives it its times.
 func rootReady(co *core.Core) bool {

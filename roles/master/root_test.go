@@ -1,8 +1,6 @@
 package master_test
 
 import (
-	"errors"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -10,7 +8,7 @@ import (
 	"goosefs/roles/rolestest"
 )
 
-// Without an under file system, / needs no folder of any host: every leader lists it, and files in it are kept by the cache.
+// Without an under file system, / needs no folder of any host: every leader lists it, and the cache keeps what was written for it.
 func TestRootWithoutUnderFileSystem(t *testing.T) {
 	c := rolestest.Start(t, rolestest.Options{NoRoot: true, Workers: 1})
 	f := c.Client()
@@ -24,17 +22,9 @@ func TestRootWithoutUnderFileSystem(t *testing.T) {
 		}
 		return w.Close()
 	}
-	must(t, write("/result", client.CreateOptions{Default: client.CacheThrough}))
-	must(t, write("/dir/result", client.CreateOptions{Default: client.AsyncThrough, Recursive: true}))
-	for _, kind := range []client.WriteType{client.CacheThrough, client.Through, client.AsyncThrough} {
-		err := write("/through", client.CreateOptions{Type: kind})
-		if !errors.Is(err, syscall.EINVAL) || !strings.Contains(err.Error(), "goosefs.master.mount.table.root.ufs") {
-			t.Errorf("a file that is written with %s where no under file system is: %v", kind, err)
-		}
-	}
-	if err := f.Persist(t.Context(), "/result"); !errors.Is(err, syscall.EINVAL) {
-		t.Errorf("persist: %v", err)
-	}
+	must(t, write("/result", client.CreateOptions{Type: client.MustCache}))
+	must(t, write("/dir/result", client.CreateOptions{Default: client.MustCache, Recursive: true}))
+	want(t, f.Persist(t.Context(), "/result"), syscall.EINVAL, "distributedMv")
 	must(t, f.Mount(t.Context(), "/data", t.TempDir(), client.MountOptions{}))
 	must(t, write("/data/result", client.CreateOptions{Default: client.CacheThrough}))
 	if i := stat(t, f, "/data/result"); i.Persistence != "PERSISTED" {
@@ -56,7 +46,7 @@ func TestRootConfiguredLater(t *testing.T) {
 		c := rolestest.Start(t, rolestest.Options{NoRoot: true, Masters: 1, Workers: 1})
 		f := c.Client()
 		if written {
-			must(t, f.Touch(t.Context(), "/result"))
+			must(t, f.Mkdir(t.Context(), "/result", client.MkdirOptions{}))
 		}
 		c.StopMaster(0)
 		c.Root = t.TempDir()

@@ -3,6 +3,7 @@ package master
 import (
 	"cmp"
 	"context"
+	"path"
 	"syscall"
 
 	"goosefs/metastore"
@@ -10,6 +11,7 @@ import (
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
 )
 
 // writebackService tells of the write-back log, and takes decisions about it.
@@ -79,6 +81,11 @@ func (s *writebackService) CheckWrites(ctx context.Context, req *clusterpb.Check
 	}
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
+	}
+	if req.GetFile() {
+		if err := s.core.CheckHasSource("open", p, s.core.WriteType(ctx, path.Dir(p), pb.WritePType_MUST_CACHE)); err != nil {
+			return nil, err
+		}
 	}
 	reply := &clusterpb.CheckWritesReply{}
 	if s.core.Options.ReadOnly { // not even an upload is begun

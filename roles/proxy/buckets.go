@@ -98,9 +98,6 @@ func (q *request) createBucket() error {
 		return mistaken
 	case isAbsent(err):
 		err = q.fs.Mkdir(q.ctx, q.path(), client.MkdirOptions{AllowExists: true})
-		if made, failed := q.statBucket(q.bucket); err == nil && failed == nil && made.UFSPath == "" {
-			q.proxy.log.Warn("a new bucket has no source, so only the cache will hold its objects; goosefs fs mount makes a bucket of a source", "bucket", q.bucket, "user", q.user)
-		}
 	case err == nil && (!info.Dir || info.Owner != q.user):
 		return s3err.BucketAlreadyExists.Errorf("%s exists, and belongs to %s.", q.path(), info.Owner)
 	}

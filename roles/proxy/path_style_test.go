@@ -4,15 +4,11 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"log/slog"
 	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 
 	"goosefs/roles/proxy/internal/s3err"
 	"goosefs/roles/rolestest"
-	"goosefs/wire/auth"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 )
@@ -56,22 +52,5 @@ func TestOwnNames(t *testing.T) {
 		if got := fmt.Sprint(o.addressingOf(host)); got != want {
 			t.Errorf("%s: %s, want %s", host, got, want)
 		}
-	}
-}
-
-func TestBucketWithoutSourceIsLogged(t *testing.T) {
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	logged := func(o *Options) { o.Client.Log = slog.New(slog.NewTextHandler(log, nil)) }
-	s := start(t, rolestest.Options{}, logged)
-	s.do("PUT /stored", "").ok()
-	s.cluster = rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, NoRoot: true, Auth: auth.Options{Scheme: auth.SIMPLE}})
-	s.fs = s.cluster.Client()
-	s.another(logged).as(s.key.User).do("PUT /cached", "").ok()
-	if text, _ := os.ReadFile(log.Name()); !strings.Contains(string(text), "bucket=cached") || strings.Contains(string(text), "bucket=stored") {
-		t.Errorf("the log has %s", text)
 	}
 }

@@ -37,15 +37,21 @@ func TestUnfinishedUploadFillsTheCache(t *testing.T) {
 	s.do("DELETE "+u.target, "").ok()
 }
 
-func TestChosenWriteTypeNeedsASource(t *testing.T) {
+// A bucket outside all sources takes objects only from a proxy that is to keep them in the cache.
+func TestObjectsNeedASource(t *testing.T) {
 	s := start(t, rolestest.Options{})
 	s.cluster = rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, NoRoot: true, Auth: auth.Options{Scheme: auth.SIMPLE}})
 	s.fs = s.cluster.Client()
 	s = s.another().as(s.key.User)
 	s.do("PUT /cached", "").ok()
-	s.do("PUT /cached/k", "x").ok()
-	through := s.another(func(o *Options) { o.Client.Writes = client.CacheThrough })
-	through.do("PUT /cached/k", "y").fails(s3err.InvalidArgument)
-	through.do("POST /cached/k?uploads", "").fails(s3err.InvalidArgument)
+	s.another(func(o *Options) { o.Writes = client.MustCache }).do("PUT /cached/k", "x").ok()
+	for _, refusing := range []*stand{s, s.another(func(o *Options) { o.Client.Writes = client.CacheThrough })} {
+		refusing.do("PUT /cached/k", "y").fails(s3err.AccessDenied)
+		refusing.do("PUT /cached/deep/k", "y").fails(s3err.AccessDenied)
+		refusing.do("PUT /cached/copy", "", "X-Amz-Copy-Source", "/cached/k").fails(s3err.AccessDenied)
+		refusing.do("POST /cached/k?uploads", "").fails(s3err.AccessDenied)
+	}
 	s.do("GET /cached/k", "").is(200, "x")
+	s.do("DELETE /cached/k", "").ok()
+	s.do("DELETE /cached", "").ok()
 }

@@ -156,6 +156,12 @@ func TestHadoopAndS3(t *testing.T) {
 	}
 }
 
+// Files outside all sources: java/hadoop/Sourceless.java.
+func TestHadoopSourceless(t *testing.T) {
+	c := start(t, 1, 1, "goosefs.master.mount.table.root.ufs=")
+	c.junit(t, "Sourceless", "-Dtest.uri=gfs://"+c.addresses(c.ports.master))
+}
+
 // Certificates and permissions: java/hadoop/Secured.java.
 func TestHadoopSecured(t *testing.T) {
 	keys := t.TempDir()

@@ -233,9 +233,10 @@ func TestJoin(t *testing.T) {
 	s.eventually("m1", "goosefs fsadmin doctor")
 
 	// Leave
-	s.run("h1", "seq 300000 > /mnt/goosefs/cache-only")
+	s.run("m1", "goosefs fs mkdir /scratch; goosefs fsadmin pathConf add --property goosefs.user.file.writetype.default=MUST_CACHE /scratch")
+	s.run("h1", "seq 300000 > /mnt/goosefs/scratch/cache-only")
 	s.says("h1", "goosefs leave; ls /mnt/disk1/blocks/*/* >/dev/null; ! ls /etc/systemd/system/goosefs* 2>/dev/null", "has left")
-	s.run("m1", "seq 300000 | cmp - /mnt/goosefs/cache-only; rm /mnt/goosefs/cache-only")
+	s.run("m1", "seq 300000 | cmp - /mnt/goosefs/scratch/cache-only; rm -r /mnt/goosefs/scratch")
 	s.run("m1", "systemctl stop goosefs-master")
 	s.eventually("m2", "goosefs fsadmin journal quorum info -domain MASTER | grep UNAVAILABLE")
 	s.refuses("m4", "goosefs leave", "no majority")
@@ -255,7 +256,7 @@ func TestJoinAfterForeground(t *testing.T) {
 		s.run(host, "for line in '"+strings.Join(lines[:3], "' '")+"'; do systemd-run -q $line; done")
 	}
 	s.eventually("m1", lines[3]+"; goosefs fsadmin report | grep 'Live Workers: 3'; goosefs fsadmin doctor masters")
-	s.run("m1", mountBucket+"/data s3://bucket/; goosefs fs copyFromLocal /root/file /cache-only")
+	s.run("m1", mountBucket+"/data s3://bucket/; goosefs fs copyFromLocal -Dgoosefs.user.file.writetype.default=MUST_CACHE /root/file /cache-only")
 	s.run("m1", makeToken)
 	s.giveToken(s.run("m1", "cat /root/token"), "m2", "m3", "h1")
 	s.refuses("h1", join, "on its masters first")

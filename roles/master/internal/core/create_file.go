@@ -26,11 +26,14 @@ func (co *Core) CreateFile(ctx context.Context, create metastore.CreateFile, o *
 	if err != nil {
 		return nil, err
 	}
-	create.Withheld = o.GetWriteType() == pb.WritePType_UNSPECIFIED_WRITE_TYPE && !co.ReadOnly(r.Mount) && r.Mount.ID != 0 &&
-		Persists(co.unchosenType(r.Path))
-	persists := Persists(o.GetWriteType()) || create.Withheld
+	kind := o.GetWriteType()
+	if kind == pb.WritePType_UNSPECIFIED_WRITE_TYPE && !co.ReadOnly(r.Mount) {
+		kind = co.unchosenType(r.Path)
+		create.Withheld = Persists(kind)
+	}
+	persists := Persists(kind)
 	if persists {
-		if err := cmp.Or(checkPersistable("create", r), co.CheckName("create", r.Path, false)); err != nil {
+		if err := cmp.Or(co.CheckHasSource("create", r.Path, kind), co.CheckName("create", r.Path, false)); err != nil {
 			return nil, err
 		}
 	}

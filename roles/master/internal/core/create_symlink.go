@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"syscall"
@@ -33,10 +34,14 @@ func (co *Core) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPRequest
 	if err != nil {
 		return nil, err
 	}
-	kind := co.WriteType(ctx, path.Dir(r.Path), pb.WritePType_CACHE_THROUGH)
+	otherwise := pb.WritePType_CACHE_THROUGH
+	if r.Mount.ID == 0 { // only here does the request's own type count
+		otherwise = cmp.Or(o.GetWriteType(), otherwise)
+	}
+	kind := co.WriteType(ctx, path.Dir(r.Path), otherwise)
 	persists := Persists(kind) && !wire.IsSpecial(create.Target)
 	if persists {
-		if err := co.CheckName("symlink", r.Path, false); err != nil {
+		if err := cmp.Or(co.CheckHasSource("symlink", r.Path, kind), co.CheckName("symlink", r.Path, false)); err != nil {
 			return nil, err
 		}
 	}

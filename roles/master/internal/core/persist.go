@@ -48,10 +48,10 @@ func Persistable(r metastore.Resolution) error {
 		return &metastore.Error{Text: "Cannot persist " + r.Path + ": it is being written", Err: fserr.Path("persist", r.Path, syscall.EBUSY)}
 	case r.Mount.ReadOnly:
 		return &metastore.Error{Text: "Cannot persist " + r.Path + ": it is under a readonly mount point " + r.Mount.Path, Err: fserr.Path("persist", r.Path, syscall.EROFS)}
-	case r.Inode.Persistence == metastore.Persisted:
-		return nil
+	case r.Mount.ID == 0:
+		return fserr.New("persist", r.Path, syscall.EINVAL, "%s cannot be persisted: it is outside all sources; move it into one with goosefs fs distributedMv", r.Path)
 	}
-	return checkPersistable("persist", r)
+	return nil
 }
 
 // Persist returns when the under file system has the file at a path.
@@ -67,17 +67,6 @@ func (co *Core) Persist(ctx context.Context, p string) error {
 		return err
 	}
 	return co.Rights.Conceal(ctx, co.WithLog(func(log *writeback.Log) error { return log.AwaitFile(ctx, r.Inode.ID) }))
-}
-
-// checkPersistable refuses to persist what is in no mount. r is the path, op what is done to it.
-func checkPersistable(op string, r metastore.Resolution) error {
-	if r.Mount.ID != 0 {
-		return nil
-	}
-	return &metastore.Error{
-		Text: r.Path + " cannot be persisted: no under file system is mounted there. Write below a mount (goosefs fs mount), or with the write type MUST_CACHE, or set goosefs.master.mount.table.root.ufs while / is empty",
-		Err:  fserr.Path(op, r.Path, syscall.EINVAL),
-	}
 }
 
 // Persists says whether a write type puts the file into the under file system, at once or later.

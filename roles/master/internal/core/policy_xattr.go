@@ -6,7 +6,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/wire/pb"
 )
 
 // InnerReadType is the attribute by which the directories of a namespace tell its read policy; their write policy is told by
@@ -24,9 +23,6 @@ func shownXattr(n *metastore.Inode, mount metastore.Mount) map[string][]byte {
 		}
 	}
 	write, read := mount.Policy.Write.String(), mount.Policy.Read.String()
-	if mount.ID == 0 {
-		write = pb.WritePType_MUST_CACHE.String() // no under file system could take the file
-	}
 	if !n.Dir || write == "" && read == "" {
 		return own
 	}

@@ -96,15 +96,6 @@ func (co *Core) WriteType(ctx context.Context, dir string, otherwise pb.WritePTy
 	return co.WriteTypeIn(dir, cmp.Or(wish.Default, otherwise))
 }
 
-// CheckChosenType refuses a new file outside of all mounts if the caller has chosen a write type that needs an under file system. A
-// default gives way to that of the directory, which is MUST_CACHE there.
-func (co *Core) CheckChosenType(ctx context.Context, op, p string) error {
-	if !Persists(wire.WriteWishOf(ctx).Chosen) {
-		return nil
-	}
-	return checkPersistable(op, metastore.Resolution{Path: p, Mount: co.Store.MountAt(p)})
-}
-
 // WaitsForStore says whether a change of the name p is to happen in the under file system before it is answered.
 func (co *Core) WaitsForStore(ctx context.Context, p string) bool {
 	return co.WriteType(ctx, path.Dir(path.Clean(p)), pb.WritePType_CACHE_THROUGH) != pb.WritePType_ASYNC_THROUGH

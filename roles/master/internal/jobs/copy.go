@@ -74,11 +74,14 @@ func (t copyTask) mayTake(ctx context.Context, f foundFile) error {
 
 // writeType is where the bytes of a copy go: the same as of a file that the user writes there.
 func (t copyTask) writeType(at string) pb.WritePType {
-	o := t.job.Options
+	return copyWriteType(t.Core, t.job.Options, path.Dir(at))
+}
+
+func copyWriteType(co *core.Core, o metastore.JobOptions, dir string) pb.WritePType {
 	if o.Write != metastore.NoWritePolicy {
 		return pb.WritePType(o.Write)
 	}
-	return t.WriteTypeIn(path.Dir(at), cmp.Or(pb.WritePType(o.DefaultWrite), pb.WritePType_MUST_CACHE))
+	return co.WriteTypeIn(dir, cmp.Or(pb.WritePType(o.DefaultWrite), pb.WritePType_MUST_CACHE))
 }
 
 // copyOf is the complete copy of a file; nil: there is none.
@@ -318,7 +321,7 @@ func (t copyTask) makeDirectories(ctx context.Context, p string, mode uint32, ki
 
 // makeSymlink does the same for a symbolic link.
 func (t copyTask) makeSymlink(ctx context.Context, p, target string) error {
-	req := &pb.CreateSymlinkPRequest{Link: &p, Options: &pb.CreateSymlinkPOptions{Target: &target, CreateParent: new(true)}}
+	req := &pb.CreateSymlinkPRequest{Link: &p, Options: &pb.CreateSymlinkPOptions{Target: &target, CreateParent: new(true), WriteType: t.writeType(p).Enum()}}
 	if err := t.Rights.Allow(ctx, req); err != nil {
 		return err
 	}

@@ -44,6 +44,13 @@ func (s *Service) StartCopy(ctx context.Context, req *clusterpb.StartCopyRequest
 	if err == nil {
 		err = s.canCopy(from, to, req.GetMove())
 	}
+	if err == nil {
+		dir := to.Path
+		if !from.Inode.Dir {
+			dir = path.Dir(dir)
+		}
+		err = s.CheckHasSource("copy", to.Path, copyWriteType(s.Core, start.Options, dir))
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func (s *Service) stat(ctx context.Context, p string, age metasync.MaxAge) (meta
 
 // checkPath refuses an invalid path, and one that lacks the source which the caller's write type needs.
 func (s *Service) checkPath(ctx context.Context, p string) error {
-	return cmp.Or(core.Nameable("put", p), s.core.CheckChosenType(ctx, "put", path.Clean(p)))
+	return cmp.Or(core.Nameable("put", p), s.core.CheckHasSource("put", path.Clean(p), s.writeType(ctx, path.Clean(p))))
 }
 
 // bucket reports whether the source of a mount is a bucket, and if so calls read, which may be nil.

@@ -52,7 +52,7 @@ func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirector
 // makeDirectory makes a directory that is an object. A bucket gets its marker, and none for its parents.
 func (s *Service) makeDirectory(ctx context.Context, c metastore.PutObject) error {
 	storing := s.writeType(ctx, c.Path)
-	c.Persist = core.Persists(storing) && s.core.Store.MountAt(c.Path).ID != 0
+	c.Persist = core.Persists(storing)
 	touched := []string{c.Path}
 	if !s.core.Applied(c.OpID) {
 		r, err := s.lookUpName(ctx, c.Path, metasync.CachedOnly, false)

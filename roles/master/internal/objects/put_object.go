@@ -75,7 +75,7 @@ func (s *Service) putOf(ctx context.Context, req *clusterpb.PutObjectRequest) me
 	return metastore.PutObject{
 		Header: core.WithOperation(s.core.HeaderOf(ctx, nil), req.GetOperation()), Path: p, Mode: req.GetMode(),
 		ID: b.GetId(), Length: b.GetSize(), Content: b.GetContent(), BlockSize: s.blockSize,
-		Upload: req.GetUpload(), Parts: req.GetParts(), Persist: core.Persists(s.writeType(ctx, p)) && s.core.Store.MountAt(p).ID != 0,
+		Upload: req.GetUpload(), Parts: req.GetParts(), Persist: core.Persists(s.writeType(ctx, p)),
 		Implies: true,
 	}
 }
@@ -199,7 +199,7 @@ func (s *Service) lookUpName(ctx context.Context, p string, age metasync.MaxAge,
 		return r, err
 	}
 	for _, made := range r.Missing() {
-		if err := s.checkPath(ctx, made); err != nil {
+		if err := core.Nameable("put", made); err != nil {
 			return r, err
 		}
 	}

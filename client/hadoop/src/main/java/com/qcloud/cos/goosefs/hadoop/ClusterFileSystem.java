@@ -37,6 +37,7 @@ import org.apache.hadoop.fs.PathFilter;
 import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
 import org.apache.hadoop.fs.RemoteIterator;
 import org.apache.hadoop.fs.permission.FsPermission;
+import org.apache.hadoop.security.AccessControlException;
 import org.apache.hadoop.util.Progressable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -280,19 +281,24 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
     return at.substring(0, Math.max(1, at.lastIndexOf('/')));
   }
 
-  /** Refuses a file that asks for an under file system where none is mounted. The directory is null if it does not exist yet. */
-  private void checkStore(Path path, String above, FileInfo directory) throws IOException {
-    if (!client.settings.asksForStore) {
-      return;
-    }
+  /**
+   * The write type of a file in a directory, which is null if it does not exist yet. It refuses a file that no source would store, of which
+   * the masters would hear only at its close.
+   */
+  private WritePType writeTypeOf(Path path, String above, FileInfo directory) throws IOException {
     while (directory == null && !above.equals("/")) {
       above = parentOf(above);
       directory = client.namespace.stat(above);
     }
-    if (directory != null && directory.getMountId() == 0) {
-      throw new IOException(makeQualified(path) + " cannot be written " + client.settings.writeType + ": no under file system is mounted there. "
-          + "Write below a mount (goosefs fs mount), or with the write type MUST_CACHE");
+    if (directory == null) {
+      throw notFound(makeQualified(path).getParent());
     }
+    WritePType type = client.namespace.writeTypeIn(directory);
+    if (directory.getFolder() && directory.getMountId() == 0 && !Namespace.isCacheOnly(type)) {
+      throw new AccessControlException(makeQualified(path) + " is outside all sources, so nothing would store it: write into a source, which "
+          + "goosefs fs mount lists, or set goosefs.user.file.writetype.default=MUST_CACHE for files that may be lost");
+    }
+    return type;
   }
 
   private FSDataOutputStream create(Path path, FsPermission permission, boolean overwrite, boolean makeParents) throws IOException {
@@ -303,7 +309,7 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
       }
       String above = parentOf(at);
       FileInfo parent = client.namespace.stat(above);
-      checkStore(path, above, parent);
+      writeTypeOf(path, above, parent); // before any directory is made
       if (parent == null && makeParents) {
         client.namespace.mkdirs(above, mode(FsPermission.getDirDefault()) | 0300);
         parent = client.namespace.stat(above);
@@ -358,7 +364,7 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
   }
 
   private WritePType writeTypeOf(Path path, String at) throws IOException {
-    return client.namespace.writeTypeIn(existing(path, parentOf(at)));
+    return writeTypeOf(path, parentOf(at), existing(path, parentOf(at)));
   }
 
   @Override

@@ -45,8 +45,6 @@ final class Settings {
   final TlsMode tlsMode;
   final Path tlsFolder;
   final WritePType writeType;
-  /** The write type is set, and is one that needs an under file system. */
-  final boolean asksForStore;
   final ReadPType readType;
   final int durableCopies;
   final int durableCopiesMin;
@@ -86,7 +84,6 @@ final class Settings {
     tlsFolder = Paths.get(text("goosefs.security.tls.folder", text("goosefs.work.dir", text("goosefs.home", hostFolder)) + "/tls"));
     writeType = choice("goosefs.user.file.writetype.default", WritePType.CACHE_THROUGH, WritePType.MUST_CACHE, WritePType.TRY_CACHE,
         WritePType.CACHE_THROUGH, WritePType.THROUGH, WritePType.ASYNC_THROUGH, WritePType.NONE);
-    asksForStore = !text("goosefs.user.file.writetype.default", "").isEmpty() && !Namespace.isCacheOnly(writeType);
     readType = choice("goosefs.user.file.readtype.default", ReadPType.CACHE, ReadPType.NO_CACHE, ReadPType.CACHE, ReadPType.CACHE_PROMOTE);
     String durable = "goosefs.user.file.replication.durable";
     durableCopies = count(durable, 2);

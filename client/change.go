@@ -12,10 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Touch makes an empty file at path, which must not exist: as its namespace says, and else here and in the under file
-// system.
+// Touch makes an empty file at path, which must not exist. Its write type is decided as for [WithDefaultWriteType].
 func (f *FS) Touch(ctx context.Context, path string) error {
-	kind, err := f.writeType(ctx, path, CreateOptions{Default: CacheThrough})
+	kind, err := f.writeType(ctx, path, CreateOptions{Type: f.cfg.Writes, Default: defaultWriteType(ctx)})
 	if err != nil {
 		return err
 	}

@@ -16,10 +16,14 @@ func WithDefaultWriteType(ctx context.Context, t WriteType) context.Context {
 	return context.WithValue(ctx, defaultWriteKey{}, t)
 }
 
+func defaultWriteType(ctx context.Context) WriteType {
+	otherwise, _ := ctx.Value(defaultWriteKey{}).(WriteType)
+	return cmp.Or(otherwise, CacheThrough)
+}
+
 // changing is the context of a call that changes something. It says which client calls, and what that wishes of the write type.
 func (f *FS) changing(ctx context.Context) context.Context {
-	otherwise, _ := ctx.Value(defaultWriteKey{}).(WriteType)
-	return f.changingAs(ctx, f.cfg.Writes, cmp.Or(otherwise, CacheThrough))
+	return f.changingAs(ctx, f.cfg.Writes, defaultWriteType(ctx))
 }
 
 // changingAs is changing for a call that has write types of its own.

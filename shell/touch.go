@@ -1,6 +1,10 @@
 package shell
 
-import "context"
+import (
+	"context"
+
+	"goosefs/client"
+)
 
 func touchVerb() verb {
 	return verb{
@@ -13,6 +17,11 @@ func touchVerb() verb {
 			if err != nil {
 				return err
 			}
+			w, err := s.writingBy(0)
+			if err != nil {
+				return err
+			}
+			ctx = client.WithDefaultWriteType(ctx, w.otherwise) // the client knows the type that is named
 			return s.eachNew(func(path string) error {
 				if err := c.Touch(ctx, path); err != nil {
 					return err

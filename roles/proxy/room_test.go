@@ -48,7 +48,7 @@ func TestObjectsNeedASource(t *testing.T) {
 	for _, refusing := range []*stand{s, s.another(func(o *Options) { o.Client.Writes = client.CacheThrough })} {
 		refusing.do("PUT /cached/k", "y").fails(s3err.AccessDenied)
 		refusing.do("PUT /cached/deep/k", "y").fails(s3err.AccessDenied)
-		refusing.do("PUT /cached/copy", "", "X-Amz-Copy-Source", "/cached/k").fails(s3err.AccessDenied)
+		refusing.do("PUT /cached/copy", "", "X-Amz-Copy-Source: /cached/k").fails(s3err.AccessDenied)
 		refusing.do("POST /cached/k?uploads", "").fails(s3err.AccessDenied)
 	}
 	s.do("GET /cached/k", "").is(200, "x")

@@ -23,7 +23,9 @@ func infoOf(p *pb.FileInfo) Info {
 		ClusterID: p.GetClusterId(), Description: p.GetDescription(), capability: p.GetCapability(),
 	}
 	i.Modified, i.Accessed = i.Modified.Add(time.Duration(p.GetModificationNanos())), i.Accessed.Add(time.Duration(p.GetAccessNanos()))
-	if ms := p.GetChangeTimeMs(); ms != 0 {
+	if ns := p.GetStatusTime(); ns != 0 {
+		i.Changed = time.Unix(0, ns)
+	} else if ms := p.GetChangeTimeMs(); ms != 0 && ms >= p.GetLastModificationTimeMs() {
 		i.Changed = millis(ms)
 	}
 	if i.Dir {

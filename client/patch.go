@@ -37,6 +37,7 @@ type Patch struct {
 	Exact    bool // ESTALE unless the file is at Base
 	Same     bool // Writes has the bytes that were there at Base; ESTALE if they may have changed
 	Modified time.Time
+	Changed  time.Time // see [Info.StampBytes]
 
 	// Rewrite says that its writer has emptied the file, and has written it from its start without a gap since. A rewrite that ends
 	// inside of a longer one gets ESTALE, unless its writer has seen that one at Base, or Replaces says to remove it.
@@ -69,6 +70,7 @@ func (f *FS) Patch(ctx context.Context, path string, p Patch) (Patched, error) {
 		Exact: p.Exact, Same: p.Same, Open: p.Open, Unasked: p.Unasked, Timed: p.Timed, Quiet: f.watches.Load() == 1, Operation: operationID(),
 		Rewrite: p.Rewrite, Replaces: p.Replaces, Withholding: uint32(p.Withholding), Early: earlyMessage(p.Early),
 	}
+	req.StatusTime = statusTimeOf(p.Changed)
 	if !p.Modified.IsZero() {
 		req.ModifiedMs, req.ModifiedNanos = p.Modified.UnixMilli(), nanos(p.Modified)
 	}

@@ -87,6 +87,7 @@ type Publication struct {
 	Replaces int64     // id of the file that it was made from: ESTALE if that is gone
 	Mode     uint32    // of a new file; 0666 less the umask by default. One that is replaced keeps its own
 	Modified time.Time // now by default
+	Changed  time.Time // the same, see [Info.StampBytes]
 	Default  WriteType // where the bytes go if neither [Config.Writes] nor the namespace says; MustCache by default
 
 	Directory    int64  // id of the directory of a new file, which gets it wherever it is by now; 0: not known
@@ -108,6 +109,7 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 		Path: p.Path, Operation: randomID(), Id: p.Written.ID, Length: p.Written.Length, Over: clusterpb.PublishRequest_Over(p.Over),
 		Replaces: p.Replaces, Mode: p.Mode, WriteType: int32(cmp.Or(f.cfg.Writes, p.Default)), Unfinished: p.Unfinished, Content: p.Content,
 		Directory: p.Directory, Owner: p.Owner, Group: p.Group, Quiet: p.Quiet && f.watches.Load() == 1, Withholding: uint32(p.Withholding),
+		StatusTime: statusTimeOf(p.Changed),
 	}
 	if !p.Modified.IsZero() {
 		req.ModifiedMs, req.ModifiedNanos = p.Modified.UnixMilli(), nanos(p.Modified)

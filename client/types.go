@@ -20,7 +20,7 @@ type Info struct {
 	Mode                        uint32 // permission bits
 	Owner, Group                string
 	Created, Modified, Accessed time.Time
-	Changed                     time.Time // of the last change of name or attributes; zero: none is known
+	Changed                     time.Time // of the last change of any kind; zero: that is Modified
 	Completed                   bool
 	Cacheable                   bool
 	ReadPolicy                  ReadPolicy // of its namespace; 0 if that has none

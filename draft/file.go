@@ -47,6 +47,7 @@ type File struct {
 	held      int64     // bytes that were written to it
 	sums      checksums // of data
 	time      time.Time // of the last change
+	status    time.Time // the same as st_ctime: it only rises, and also when a program sets the time
 	lastWrite time.Time // the same, whatever time a program has set
 	since     time.Time // of the first change that is not published
 	mapped    bool      // pages of a mapping were written, see [File.Mapped]
@@ -109,6 +110,7 @@ func (f *File) Stat(info client.Info) client.Info {
 	defer f.mu.RUnlock()
 	if f.Dirty || f.stage == removed || info.Length != f.size() || info.Revision != f.info.Revision {
 		info.Length, info.Modified = f.size(), f.time
+		f.showStatus(&info)
 	}
 	if info.ID != f.info.ID {
 		info.ID, info.Revision, info.Patched, info.BlockSize, info.Blocks = f.info.ID, f.info.Revision, f.info.Patched, f.info.BlockSize, f.info.Blocks
@@ -139,5 +141,16 @@ func (f *File) Info() client.Info {
 	defer f.mu.RUnlock()
 	info := f.info
 	info.Length, info.Modified, info.Number = f.size(), f.time, f.number
+	f.showStatus(&info)
 	return info
+}
+
+// showStatus gives what the masters have said of any version the status time of the bytes here.
+func (f *File) showStatus(info *client.Info) {
+	if f.info.Changed.After(info.Changed) {
+		info.Changed = f.info.Changed
+	}
+	if f.Dirty || f.stage == removed && !f.status.IsZero() {
+		info.StampBytes(f.status)
+	}
 }

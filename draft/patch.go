@@ -127,7 +127,7 @@ func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 	}
 	f.dropUnchanged()
 	p, spans := f.changes.patch(f.info, upTo)
-	p.Modified, p.Rewrite = f.time, f.rewrites(f.latest().Revision)
+	p.Modified, p.Changed, p.Rewrite = f.time, f.status, f.rewrites(f.latest().Revision)
 	var from io.ReaderAt = f.checked()
 	if len(p.Writes) > mostSpans || len(f.Unchanged) > 0 { // the gaps are written too, as they are in this very revision
 		p.Writes, p.Exact, p.Base = extent.Spans(p.Writes).Joined(mostSpans), true, f.info.Revision

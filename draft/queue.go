@@ -53,7 +53,7 @@ func (f *File) enqueueContent(ctx context.Context, path string, why occasion) (t
 	}
 	p := client.Publication{
 		Path: path, Over: client.OverThisFile, Replaces: f.info.ID, Written: client.Info{Length: f.size()}, Content: make([]byte, f.size()),
-		Modified: f.time, Withholding: f.withholding(why),
+		Modified: f.time, Changed: f.status, Withholding: f.withholding(why),
 	}
 	var info client.Info
 	f.unlocked(func() {

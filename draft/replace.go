@@ -29,7 +29,7 @@ func (f *File) publishWhole(ctx context.Context, path string) error {
 // replace makes a version of all bytes. With inline, those of a small file go along.
 func (f *File) replace(ctx context.Context, path string, inline bool) error {
 	p := client.Publication{
-		Path: cmp.Or(path, f.info.Path), Over: client.OverThisFile, Mode: f.info.Mode, Modified: f.time, Default: f.files.opts.Type, Quiet: f.stage == unfinished,
+		Path: cmp.Or(path, f.info.Path), Over: client.OverThisFile, Mode: f.info.Mode, Modified: f.time, Changed: f.status, Default: f.files.opts.Type, Quiet: f.stage == unfinished,
 	}
 	all := extent.Spans{{To: f.size()}}
 	bytes, err := f.send(ctx, reader{ctx, f}, all, inline)

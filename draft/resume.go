@@ -69,6 +69,9 @@ func (x *Files) resume(number int64, s *state, names []string) (*File, error) {
 	f := newFile(x, s.Published.info())
 	f.number, f.opens, f.resumed, f.sent, f.dropped = number, s.Opens, s.Opens > 0, s.Sent, s.Dropped
 	f.changes, f.doubt, f.appended, f.whole, f.time = s.changes, s.Doubt, s.Appended, s.Whole, s.Time
+	if f.status = s.Time; s.Time.After(time.Now()) { // a program has set it
+		f.status = time.Now()
+	}
 	f.mappable.Store(f.resumed) // it may be
 	f.cached.addAll()
 	if f.Anew {

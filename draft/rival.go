@@ -124,7 +124,7 @@ func (f *File) cutRival(ctx context.Context) error {
 	if !f.isOver(r) {
 		return nil
 	}
-	p := client.Patch{Number: f.info.FileNumber(), Base: r.revision, Cut: new(r.end), Exact: true, Rewrite: true, Modified: f.time, Default: f.files.opts.Type}
+	p := client.Patch{Number: f.info.FileNumber(), Base: r.revision, Cut: new(r.end), Exact: true, Rewrite: true, Modified: f.time, Changed: f.status, Default: f.files.opts.Type}
 	var err error
 	if p.Bytes, err = f.send(ctx, nil, nil, true); err != nil {
 		return err

@@ -132,7 +132,7 @@ func (f *File) prepareThrough(ctx context.Context) (err error) {
 	}
 	p, _ := f.changes.patch(f.info, size)
 	p.Bytes, p.Writes, p.Exact, p.Base = client.NewBytes{ID: reserved.ID, Size: size}, extent.Spans{{To: size}}, true, f.info.Revision
-	p.Modified, p.Rewrite = f.time, f.rewrites(f.latest().Revision)
+	p.Modified, p.Changed, p.Rewrite = f.time, f.status, f.rewrites(f.latest().Revision)
 	p.Early, named.Written = named, f.lastWrite
 	f.doubt = &doubt{Patch: p, UpTo: size}
 	f.noteIfPossible()

@@ -123,6 +123,16 @@ func (f *File) touch() {
 		f.since = f.time
 	}
 	f.lastWrite = f.time
+	f.raiseStatus(f.time)
+}
+
+// raiseStatus moves the status time, also if this host's clock is behind that of the last change.
+func (f *File) raiseStatus(now time.Time) {
+	last := f.info
+	last.StampBytes(f.status)
+	if f.status = now.Round(0); !f.status.After(last.Changed) {
+		f.status = last.Changed.Add(time.Nanosecond)
+	}
 }
 
 // SetTime sets when the file was changed last. It is false if the masters are to be told: nothing is kept from them.
@@ -134,5 +144,6 @@ func (f *File) SetTime(t time.Time) bool {
 	if !f.Dirty && f.stage != removed {
 		return false
 	}
+	f.raiseStatus(time.Now())
 	return f.note() == nil
 }

@@ -68,10 +68,7 @@ func (n node) fillAttr(info client.Info, out *gofuse.Attr) {
 	if accessed.IsZero() {
 		accessed = modified
 	}
-	changed := modified
-	if info.Changed.After(modified) {
-		changed = info.Changed
-	}
+	changed := orEpoch(info.StatusTime())
 	out.SetTimes(&accessed, &modified, &changed)
 }
 

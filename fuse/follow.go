@@ -193,7 +193,7 @@ func (n node) showOpen(o *openNode, info *client.Info) *client.Info {
 	if !n.m.inodes.current(n.id) && f == nil {
 		if old := o.version.Load(); old != nil {
 			info = new(*info)
-			info.Length, info.Modified = old.Length, old.Modified
+			info.Length, info.Modified, info.Changed = old.Length, old.Modified, old.Changed
 		}
 		return info
 	}

@@ -251,7 +251,8 @@ func (q queuedFiles) Publish(ctx context.Context, p client.Publication) (client.
 	file := node{q.m, known.node}
 	if last := file.lastEntry(); err == nil && len(p.Content) > 0 && last != nil {
 		now := last.Info
-		now.Length, now.Modified, now.Accessed, now.Percent = info.Length, info.Modified, info.Accessed, info.Percent
+		now.Length, now.Percent = info.Length, info.Percent
+		now.Modified, now.Accessed, now.Changed = info.Modified, info.Accessed, info.Changed
 		file.learn(now, last.Asked, last.Learned)
 	}
 	return info, true, err

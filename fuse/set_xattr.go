@@ -51,7 +51,12 @@ func (s *fileSystem) changeXattr(cancel <-chan struct{}, header *gofuse.InHeader
 	defer n.pin()()
 	info, err := n.ask(ctx, header.Pid)
 	if err == nil {
-		err = n.changeByPath(ctx, func(ctx context.Context, at string) error { return do(ctx, at, name, info) })
+		err = n.changeByPath(ctx, func(ctx context.Context, at string) error {
+			err := do(ctx, at, name, info)
+			s.m.names.Touch(at) // the next stat must show the new status time, and may come before the push
+			s.m.pushes.note(n.id, s.m.trust.tick(), false)
+			return err
+		})
 	}
 	switch errno := errnoOf(err); errno {
 	case 0, syscall.ENODATA, syscall.EEXIST:

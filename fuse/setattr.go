@@ -61,13 +61,14 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 		if after, err = n.setAttributes(ctx, change); err != nil {
 			return status(n.refuse("setattr", in.Pid, err))
 		}
-		info.Changed, left = time.Now(), 0
+		info.Stamp(time.Now())
+		left = 0
 	}
 	if after != nil {
 		info, asked, left = after.Info, after.Asked, remaining(s.m.opts.AttrTimeout, 0, pushed(after.Info))
 	} else if f != nil {
 		now := f.Info()
-		info.Length, info.Modified = now.Length, now.Modified
+		info.Length, info.Modified, info.Changed = now.Length, now.Modified, f.Stat(info).Changed
 	}
 	s.m.retries.end(in.Pid)
 	n.learn(info, asked, time.Now())

@@ -220,7 +220,7 @@ func (n node) retime(last *names.Entry, when time.Time) {
 	n.m.listings.forgotten(map[uint64]bool{n.id: true})
 	if last != nil {
 		info := last.Info
-		info.Modified = when
+		info.StampNames(when)
 		n.learn(info, last.Asked, last.Learned)
 	}
 }

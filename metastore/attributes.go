@@ -108,6 +108,10 @@ func (l *loading) refresh(old *Inode, e Entry) {
 		e.markArchived(&n)
 		n.Origin = cmp.Or(n.Origin, l.originOf(&n, e))
 	}
+	if e.Attributes != nil && old.outdatesMarker(e) {
+		e.Attributes = new(*e.Attributes)
+		e.Attributes.ModTime = nil
+	}
 	if old.Described == NamespaceOnly || e.Described <= old.Described || !e.describe(&n) {
 		l.update(&n)
 		return

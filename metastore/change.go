@@ -134,7 +134,7 @@ func (t *tree) touchDir(id int64, children int64) {
 	dir := *t.inode(id)
 	dir.Children += children
 	dir.ModTime, dir.ModNanos = t.shownTime(), 0
-	t.update(&dir)
+	t.update(t.stampStatus(&dir))
 }
 
 // persistUp marks an inode's directories, up to the mount's root, as being in

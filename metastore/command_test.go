@@ -25,7 +25,7 @@ func everyCommand() []command {
 		RemoveMount{h, "/m", true},
 		UpdateMount{h, "/m", true, true, map[string]string{"k": "v"}, []string{"k"}},
 		LoadEntries{h, "/d", 9, []Entry{{"n\xff", true, 3, 4, 5, "o", "g", "v", true, true, "../t\xff", 6,
-			&EntryAttributes{new(uint32(0)), new(int64(0)), 2, map[string][]byte{"a": {0xff}}, "../f\xff"}}}, []Gone{{"x", 8}}, true, 7, []int64{5}, true},
+			&EntryAttributes{new(uint32(0)), new(int64(0)), 2, map[string][]byte{"a": {0xff}}, "../f\xff"}}}, []Gone{{"x", 8}}, true, 7, []int64{5}, true, true},
 		Reap{h},
 		SetNamespace{h, "m", new(false), new(true), map[string]string{"k": "v"}, []string{"l"}, []string{"k"}, new(NoWritePolicy), new(ReadNoCache),
 			new(int64(0)), new(ActionFree), new(""), new("g"), new(uint32(0)), new(int64(7))},
@@ -37,7 +37,7 @@ func everyCommand() []command {
 		EndJob{h, 7, JobFailed, "why"},
 		RaiseFormat{h, 3, "1.2.3"},
 		ReserveIDs{h},
-		PublishFile{h, "/f\xff", 9, 8, 7, 6, 0o600, 5, 4, true, []byte("content"), WithheldOpen},
+		PublishFile{h, "/f\xff", 9, 8, 7, 6, 0o600, 5, 4, 77, true, []byte("content"), WithheldOpen},
 		CopyStored{h, 9, 8, 7, 4, "/a", 6, 5},
 		SetWithholding{h, 9, WithheldClosing},
 		RetireID{h, 9},
@@ -45,7 +45,7 @@ func everyCommand() []command {
 		Advance{h, []Step{{1, Settle, "t", "u", "r", "v\xff", "s", true, true, true, true, Conflict, "why", NamespaceOnly}}, []RecentKey{{1, "d\xff/"}}},
 		PersistLinks{h, []int64{9, 8}},
 		BeginUpload{h, 9, "n\xff", "t", "u", "r", 5, 4, 0o600, true, 3},
-		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, true, true, 2, 1, true, WithheldClosing, EarlyParts{3, 2, true, "r"}},
+		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, true, true, 2, 1, 77, true, WithheldClosing, EarlyParts{3, 2, true, "r"}},
 		Link{h, 9, 8, "/l\xff", 7, 6, []byte("content"), true},
 		Release{h, []int64{9, 8}},
 		ShareFiles{h, "/d", 7, []Inode{{ID: idOf(9), Name: "f", Length: 1}}},
@@ -91,7 +91,7 @@ func TestEncode(t *testing.T) {
 // TestRecords: what is stored comes back whole.
 func TestRecords(t *testing.T) {
 	n := Inode{ID: idOf(5), ParentID: idOf(4), Name: "n", Dir: true, Length: 1, BlockSize: 2, Mode: 3, Owner: "o", Group: "g",
-		CreateTime: 4, ModTime: 5, AccessTime: 6, Completed: true, Persistence: Lost, Version: "v", Weak: true, MountID: 7,
+		CreateTime: 4, ModTime: 5, AccessTime: 6, StatusTime: 10, Completed: true, Persistence: Lost, Version: "v", Weak: true, MountID: 7,
 		ChildrenLoaded: true, SyncTime: 8, Children: 9, Symlink: "to", ACL: []ACLEntry{{ACLOwningGroup, "", 5, false}},
 		DefaultACL: []ACLEntry{{ACLNamedUser, "u", 7, true}}, Xattr: map[string][]byte{"a": {1}}, Outdated: "w", Withheld: true, FollowedLink: "../t"}
 	if got := decodeInode(n.ParentID, n.Name, marshal(inodeRecord(&n)), nil); !reflect.DeepEqual(*got, n) {

@@ -85,6 +85,7 @@ func (c CompleteFile) apply(t *tree) (*Result, error) {
 	n.Persistence = c.Persistence
 	n.Version, n.Weak = c.Version, c.Weak
 	n.ModTime = t.header.Time
+	t.stampBytes(&n, 0)
 	if n.Persistence == Persisted {
 		t.persistUp(n.ParentID)
 	}

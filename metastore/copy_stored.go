@@ -62,6 +62,7 @@ func (c CopyStored) setContent(t *tree, n *Inode) {
 	n.History = n.History.after(n.Length, 0, extent.Whole(c.ID, c.Length))
 	n.ID, n.Length, n.BlockSize, n.ModTime, n.ModNanos = c.ID, c.Length, cmp.Or(c.BlockSize, t.s.options.BlockSize), c.ModTime, 0
 	n.Rewritten, n.Patched, n.Persistence = n.Revision, false, NotPersisted
+	t.stampBytes(n, 0)
 	Entry{}.markArchived(n)
 }
 

@@ -162,9 +162,9 @@ func (t *tree) newInode(parent int64, name string) *Inode {
 // newInodeOf is newInode with an id that was reserved.
 func (t *tree) newInodeOf(id, parent int64, name string) *Inode {
 	h, now := t.header, t.shownTime()
-	return &Inode{
+	return t.stampStatus(&Inode{
 		ID: id, ParentID: parent, Name: strings.Clone(name), // of a path, which would stay with it
 		Owner: h.User, Group: h.Group,
 		CreateTime: h.Time, ModTime: now, AccessTime: now,
-	}
+	})
 }

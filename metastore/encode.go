@@ -16,7 +16,8 @@ const (
 	numberField     = 26
 	contentField    = 37
 	withheldField   = 38
-	lastField       = withheldField
+	statusTimeField = 40
+	lastField       = statusTimeField
 )
 
 // encodeInode is metapb.InodeRecord.
@@ -28,7 +29,7 @@ func encodeInode(n *Inode) []byte {
 }
 
 // inodeRoom is enough for an inode that is not rare.
-func inodeRoom(n *Inode) int { return 96 + len(n.Owner) + len(n.Group) + len(n.Version) }
+func inodeRoom(n *Inode) int { return 108 + len(n.Owner) + len(n.Group) + len(n.Version) }
 
 func appendInode(b []byte, n *Inode) []byte {
 	b = appendInt(b, 1, containerOf(n.ID))
@@ -63,7 +64,8 @@ func appendInode(b []byte, n *Inode) []byte {
 	b = appendInt(b, 35, n.Described)
 	b = appendInt(b, 36, int64(n.Origin))
 	b = appendInt(b, contentField, containerOf(n.Content))
-	return appendBool(b, withheldField, n.Withheld)
+	b = appendBool(b, withheldField, n.Withheld)
+	return appendInt(b, statusTimeField, n.StatusTime)
 }
 
 // encodeOp is metapb.OpRecord of an operation that succeeded.
@@ -227,6 +229,8 @@ func (n *Inode) setNumber(field protowire.Number, v uint64) bool {
 		n.Content = numberOf(int64(v))
 	case withheldField:
 		n.Withheld = v != 0
+	case statusTimeField:
+		n.StatusTime = int64(v)
 	default:
 		return false
 	}

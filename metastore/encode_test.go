@@ -23,7 +23,7 @@ func someInode() *rapid.Generator[*Inode] {
 			CreateTime: number.Draw(t, "createTime"), ModTime: number.Draw(t, "modTime"), AccessTime: number.Draw(t, "accessTime"),
 			Completed: rapid.Bool().Draw(t, "completed"), Persistence: Persistence(rapid.IntRange(0, 3).Draw(t, "persistence")),
 			Version: text.Draw(t, "version"), Weak: rapid.Bool().Draw(t, "weak"), MountID: number.Draw(t, "mount"),
-			ChildrenLoaded: rapid.Bool().Draw(t, "loaded"), SyncTime: number.Draw(t, "syncTime"), Children: number.Draw(t, "children"), CopyOf: number.Draw(t, "copyOf"), Outdated: text.Draw(t, "outdated"),
+			StatusTime: number.Draw(t, "statusTime"), ChildrenLoaded: rapid.Bool().Draw(t, "loaded"), SyncTime: number.Draw(t, "syncTime"), Children: number.Draw(t, "children"), CopyOf: number.Draw(t, "copyOf"), Outdated: text.Draw(t, "outdated"),
 		}
 		if rapid.IntRange(0, 9).Draw(t, "attributes") == 0 {
 			n.Xattr = map[string][]byte{"user.a": []byte("1"), "user.b": {}}

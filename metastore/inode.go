@@ -44,7 +44,9 @@ type Inode struct {
 	CreateTime int64 // this and all times: ms since 1970
 	ModTime    int64
 	AccessTime int64
-	ChangeTime int64 // of name or attributes; 0: none is known
+	ChangeTime int64 // of name or attributes; 0: they are as they were made or found
+	// StatusTime is that of any change, in nanoseconds; see change_time.go. 0 stands for the later of ChangeTime and ModTime.
+	StatusTime int64
 	// ModNanos and AccessNanos are what those times have beyond whole milliseconds.
 	ModNanos, AccessNanos int64
 

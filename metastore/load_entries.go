@@ -23,6 +23,8 @@ import (
 // A directory that is replaced or gone but holds something that is only cached,
 // or a mount point, loses the rest and stays, NotPersisted.
 //
+// The directory gets a new time if names have come or gone.
+//
 // Its Result has the directory's Inode, the removed files (old ids of changed
 // ones among them), and how many entries Changed.
 type LoadEntries struct {
@@ -37,6 +39,8 @@ type LoadEntries struct {
 	Retain []int64
 	// SourceRights says that the modes and owners of the entries are the UFS's own, so it would report them again.
 	SourceRights bool
+	// OtherNames says that the UFS has other names than the leader has shown of the directory, without loading it.
+	OtherNames bool
 }
 
 // Entry is one entry of a UFS directory. Mode 0 and no Owner or Group mean that
@@ -76,7 +80,7 @@ func (c LoadEntries) Encode() []byte { return encode(c) }
 func (c LoadEntries) name() string { return "load" }
 
 func (c LoadEntries) fill(m *metapb.Command) {
-	body := &metapb.LoadEntries{Dir: c.Dir, DirId: c.DirID, Final: c.Final, BlockSize: c.BlockSize, Retain: c.Retain, SourceRights: c.SourceRights}
+	body := &metapb.LoadEntries{Dir: c.Dir, DirId: c.DirID, Final: c.Final, BlockSize: c.BlockSize, Retain: c.Retain, SourceRights: c.SourceRights, OtherNames: c.OtherNames}
 	for _, e := range c.Entries {
 		body.Entries = append(body.Entries, &metapb.Entry{
 			Name: e.Name, Dir: e.Dir, Length: e.Length, ModTime: e.ModTime, Mode: e.Mode,
@@ -91,7 +95,7 @@ func (c LoadEntries) fill(m *metapb.Command) {
 }
 
 func loadEntriesOf(h Header, m *metapb.LoadEntries) LoadEntries {
-	c := LoadEntries{Header: h, Dir: m.Dir, DirID: m.DirId, Final: m.Final, BlockSize: m.BlockSize, Retain: m.Retain, SourceRights: m.SourceRights}
+	c := LoadEntries{Header: h, Dir: m.Dir, DirID: m.DirId, Final: m.Final, BlockSize: m.BlockSize, Retain: m.Retain, SourceRights: m.SourceRights, OtherNames: m.OtherNames}
 	for _, e := range m.Entries {
 		c.Entries = append(c.Entries, Entry{
 			Name: e.Name, Dir: e.Dir, Length: e.Length, ModTime: e.ModTime, Mode: e.Mode,
@@ -131,7 +135,7 @@ func (c LoadEntries) apply(t *tree) (*Result, error) {
 		t.persistUp(f.inode.ID) // the UFS has the directory
 	}
 	l := loading{tree: t, path: f.path, dir: t.inode(f.inode.ID), blockSize: cmp.Or(c.BlockSize, t.s.options.BlockSize)}
-	l.maybeOpen, l.sourceRights = c.Retain, c.SourceRights
+	l.maybeOpen, l.sourceRights, l.namesChanged = c.Retain, c.SourceRights, c.OtherNames
 	for _, g := range c.Gone {
 		if n := t.child(l.dir.ID, g.Name); n != nil && n.ID == g.ID && settled(g.Name, true) {
 			l.drop(n)
@@ -147,7 +151,10 @@ func (c LoadEntries) apply(t *tree) (*Result, error) {
 	if c.Final {
 		dir.ChildrenLoaded, dir.SyncTime = true, t.header.Time
 	}
-	if c.Final || l.changed > 0 {
+	if l.namesChanged {
+		t.touchFound(&dir)
+	}
+	if c.Final || l.changed > 0 || l.namesChanged {
 		t.update(&dir)
 	}
 	return &Result{Inode: dir, Path: f.path, Changed: l.changed}, nil
@@ -176,11 +183,12 @@ func (c LoadEntries) allowed(f found) error {
 // loading is a LoadEntries under way.
 type loading struct {
 	*tree
-	path      string
-	dir       *Inode
-	blockSize int64
-	children  int64 // by how many their number changed
-	changed   int64
+	path         string
+	dir          *Inode
+	blockSize    int64
+	children     int64 // by how many their number changed
+	changed      int64
+	namesChanged bool // some have come or gone, and are not just read for the first time
 
 	maybeOpen    []int64 // see [LoadEntries.Retain]
 	sourceRights bool
@@ -241,6 +249,9 @@ func (l *loading) add(e Entry) {
 	l.restoreRights(n, e)
 	e.describe(n)
 	n.Origin = l.originOf(n, e)
+	if !l.noteName(e) {
+		l.stampListed(n, e)
+	}
 	l.insert(n)
 	l.children++
 	l.changed++
@@ -249,7 +260,8 @@ func (l *loading) add(e Entry) {
 // replace gives a file that changed a new id.
 func (l *loading) replace(old *Inode, e Entry) {
 	n := l.inodeOf(e, old)
-	n.CreateTime = old.CreateTime
+	n.CreateTime, n.StatusTime = old.CreateTime, old.StatusTime
+	l.stampBytes(n, 0)
 	n.Xattr = maps.Clone(old.Xattr)
 	e.markArchived(n)
 	if old.Described > 0 { // they were those of the object that is gone
@@ -312,6 +324,7 @@ func (l *loading) drop(n *Inode) bool {
 		l.discard(n)
 	}
 	l.children--
+	l.namesChanged = true
 	return true
 }
 
@@ -337,6 +350,7 @@ func (l *loading) supersedeBelow(dir *Inode, path string) *Inode {
 		if named && inside(at, path) && l.s.mu.mounts.nearest(at).ID == l.s.mu.mounts.nearest(path).ID && l.supersede(n, at) {
 			parent := *l.inode(n.ParentID)
 			parent.Children--
+			l.touchFound(&parent)
 			l.update(&parent)
 			l.saveRights(n, &parent, parent.ID)
 		}
@@ -396,6 +410,9 @@ func (l *loading) prune(dir *Inode) {
 		if len(page) < loadPage {
 			break
 		}
+	}
+	if rest.Children < dir.Children {
+		l.touchFound(&rest)
 	}
 	l.update(&rest)
 }

@@ -23,7 +23,7 @@ package metastore
 //	14 withheld files, followed links, CopyStored
 //	15 early uploads that follow their files; RetireID; BeginUpload.Mount
 //	16 ApplyList, grants
-//	17 the times of directories follow their names
+//	17 Inode.StatusTime; the times of directories follow the names in their UFS
 const (
 	firstFormat        = 2  // of a state before any [RaiseFormat]
 	changeTimeFormat   = 7  // commands set [Inode.ChangeTime]
@@ -34,4 +34,5 @@ const (
 	mirrorFormat       = 13 // inodes have an [Origin], and vanished names keep their rights
 	followedLinkFormat = 14 // no change passes an [Inode.FollowedLink]
 	withholdingFormat  = 14 // files can be withheld, see [Withholding]
+	timesFormat        = 17 // see change_time.go
 )

@@ -36,6 +36,7 @@ type PatchFile struct {
 	Same  bool // Writes has the bytes that were there at Base, so only their source changes; ESTALE if they may have changed
 
 	ModTime, ModNanos int64 // 0: the time of the command
+	StatusTime        int64 // as in [PublishFile]
 	Persist           bool  // the UFS is to get it
 
 	Withholding Withholding // is ignored if the file keeps bytes that are not withheld
@@ -59,7 +60,7 @@ func (c PatchFile) fill(m *metapb.Command) {
 	body := &metapb.PatchFile{
 		Number: c.Number, Id: c.ID, Size: c.Size, BlockSize: c.BlockSize, Content: c.Content, Base: c.Base, Cut: c.Cut, WasEmpty: c.WasEmpty,
 		Least: c.Least, Exact: c.Exact, Same: c.Same, ModTime: c.ModTime, ModNanos: c.ModNanos, Persist: c.Persist, Writes: c.Writes.Bounds(),
-		Rewrite: c.Rewrite, Replaces: c.Replaces, Withholding: uint32(c.Withholding),
+		Rewrite: c.Rewrite, Replaces: c.Replaces, Withholding: uint32(c.Withholding), StatusTime: c.StatusTime,
 	}
 	if e := c.Early; e.Seq != 0 {
 		body.Early = &metapb.EarlyParts{Seq: e.Seq, Written: e.Written, KeepsName: e.KeepsName, Receipt: e.Receipt}
@@ -71,7 +72,7 @@ func patchFileOf(h Header, m *metapb.PatchFile) PatchFile {
 	return PatchFile{
 		Header: h, Number: m.Number, ID: m.Id, Size: m.Size, BlockSize: m.BlockSize, Content: m.Content, Base: m.Base, Cut: m.Cut, WasEmpty: m.WasEmpty,
 		Least: m.Least, Exact: m.Exact, Same: m.Same, ModTime: m.ModTime, ModNanos: m.ModNanos, Persist: m.Persist, Writes: extent.SpansOf(m.Writes),
-		Rewrite: m.Rewrite, Replaces: m.Replaces, Withholding: Withholding(m.Withholding),
+		Rewrite: m.Rewrite, Replaces: m.Replaces, Withholding: Withholding(m.Withholding), StatusTime: m.StatusTime,
 		Early: EarlyParts{m.Early.GetSeq(), m.Early.GetWritten(), m.Early.GetKeepsName(), m.Early.GetReceipt()},
 	}
 }
@@ -257,6 +258,7 @@ func (c PatchFile) publish(t *tree, v patched, alone bool) *Inode {
 		n.Patched, n.Persistence = v.length > 0 && !whole && !small, NotPersisted
 		if !c.Same {
 			n.ModTime, n.ModNanos = cmp.Or(c.ModTime, t.header.Time), c.ModNanos
+			t.stampBytes(n, c.StatusTime)
 		}
 		if c.Persist {
 			n.Persistence = ToBePersisted

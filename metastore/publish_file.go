@@ -18,12 +18,13 @@ type PublishFile struct {
 	Replaces int64 // ESTALE unless Path has this id; 0: EEXIST if there is anything
 	Length   int64
 	// BlockSize is 0 for the store's.
-	BlockSize int64
-	Mode      uint32 // of a new file; 0: 0644
-	ModTime   int64  // 0: the time of the command
-	ModNanos  int64  // beyond ModTime
-	Persist   bool   // the UFS is to get it
-	Content   []byte // all bytes of the file, up to [MaxContent], if no worker has them
+	BlockSize  int64
+	Mode       uint32 // of a new file; 0: 0644
+	ModTime    int64  // 0: the time of the command
+	ModNanos   int64  // beyond ModTime
+	StatusTime int64  // that a mount has shown; 0: the time of the command
+	Persist    bool   // the UFS is to get it
+	Content    []byte // all bytes of the file, up to [MaxContent], if no worker has them
 
 	Withholding Withholding // of a new file, or of a listed change
 }
@@ -37,11 +38,12 @@ func (c PublishFile) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_PublishFile{PublishFile: &metapb.PublishFile{
 		Path: c.Path, Id: c.ID, Replaces: c.Replaces, Length: c.Length, BlockSize: c.BlockSize,
 		Mode: c.Mode, ModTime: c.ModTime, Persist: c.Persist, Content: c.Content, ModNanos: c.ModNanos, Withholding: uint32(c.Withholding),
+		StatusTime: c.StatusTime,
 	}}
 }
 
 func publishFileOf(h Header, m *metapb.PublishFile) PublishFile {
-	return PublishFile{Header: h, Path: m.Path, ID: m.Id, Replaces: m.Replaces, Length: m.Length,
+	return PublishFile{Header: h, Path: m.Path, StatusTime: m.StatusTime, ID: m.Id, Replaces: m.Replaces, Length: m.Length,
 		BlockSize: m.BlockSize, Mode: m.Mode, ModTime: m.ModTime, Persist: m.Persist, Content: m.Content, ModNanos: m.ModNanos, Withholding: Withholding(m.Withholding)}
 }
 
@@ -62,6 +64,7 @@ func (c PublishFile) apply(t *tree) (*Result, error) {
 		n = *t.newInodeOf(c.takeID(t), v.dir.ID, v.name())
 		n.Mode = modeOr(c.Mode, defaultFileMode)
 		n.inherit(v.dir)
+		n.StatusTime = cmp.Or(c.StatusTime, n.StatusTime)
 		c.setContent(t, &n)
 		n.Withheld = c.Persist && c.Withholding != NotWithheld && t.logging()
 		t.insert(&n)
@@ -83,6 +86,7 @@ func (c PublishFile) apply(t *tree) (*Result, error) {
 		withholding = c.Withholding
 	}
 	now := t.replaceVersion(old, c.takeID(t), withholding, func(n *Inode) {
+		t.stampBytes(n, c.StatusTime)
 		if c.setContent(t, n); t.numbering() {
 			n.History = old.History.rewritten()
 		}
@@ -97,7 +101,7 @@ func (c PublishFile) apply(t *tree) (*Result, error) {
 func (c PublishFile) asPatch(old *Inode) PatchFile {
 	return PatchFile{
 		Header: c.Header, Number: old.Number, ID: c.ID, Size: c.Length, BlockSize: c.BlockSize, Content: c.Content, Base: old.Revision,
-		Cut: new(int64(0)), ModTime: c.ModTime, ModNanos: c.ModNanos, Persist: c.Persist,
+		Cut: new(int64(0)), ModTime: c.ModTime, ModNanos: c.ModNanos, StatusTime: c.StatusTime, Persist: c.Persist,
 	}
 }
 

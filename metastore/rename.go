@@ -117,7 +117,9 @@ func (c Rename) apply(t *tree) (*Result, error) {
 		t.touchDir(parent, -1)
 	}
 	n := t.move(t.stamp(moving), parent, strings.Clone(path.Base(dst.path)))
-	t.changedFile(n)
+	if t.changedFile(n); t.timing() {
+		t.mirror(n, nil) // all names of a file have one status time
+	}
 	if from := src.inode.ParentID; from == parent {
 		t.touchDir(from, 0)
 	} else {

@@ -95,6 +95,7 @@ func (c SetAttribute) apply(t *tree) (*Result, error) {
 	if !c.FromSource && c.Persistence == nil && c.Version == nil { // programs see nothing of these
 		t.stamp(n)
 	}
+	t.stampIfShown(f.inode, n)
 	over := t.stored(f.inode)
 	t.update(n)
 	if c.Persistence != nil && t.log().putOf(n.ID) == nil {

@@ -91,7 +91,7 @@ func (c SetNamespace) apply(t *tree) (*Result, error) {
 	}
 	t.setMount(changed)
 	n := SetAttribute{Owner: c.Owner, Group: c.Group, Mode: c.Mode}.changed(f.inode)
-	t.update(n)
+	t.update(t.stampIfShown(f.inode, n))
 	return &Result{Inode: *n, Path: f.path, Mount: changed}, nil
 }
 

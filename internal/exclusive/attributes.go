@@ -21,12 +21,13 @@ func (h *Holder) SetAttributes(ctx context.Context, n Name, number int64, a clie
 		s := c.slots[0]
 		var plan queue.Plan
 		e = names.Entry{Info: withAttributes(s.Info, a), Date: c.date}
+		e.Info.Stamp(c.now)
 		if made, tentative := c.Amendable(number); made != nil && tentative && fitsCreation(a) {
 			made.Mode, made.Owner, made.Group = new(e.Info.Mode), new(e.Info.Owner), new(e.Info.Group)
-			setModified(made, e.Info.Modified)
+			setTimes(made, e.Info)
 			e.Info.Accessed, plan = time.UnixMilli(made.GetTimeMs()), queue.Plan{Change: made, Amends: true, Tentative: true}
 		} else {
-			e.Info.Changed, plan.Change = c.now, attributesChange(s, a, c.now)
+			plan.Change = attributesChange(s, a, c.now)
 		}
 		plan.Apply = func() {
 			if !s.Changed(e) {

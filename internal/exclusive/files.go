@@ -1,6 +1,7 @@
 package exclusive
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -39,10 +40,16 @@ func (h *Holder) create(ctx context.Context, n Name, p client.Publication) (info
 		var ok bool
 		info, made, ok = c.describe(clusterpb.QueuedChange_CREATE, p.Written, NewEntry{p.Mode, p.Owner, p.Group})
 		made.Withholding = uint32(p.Withholding)
-		setModified(made, info.Modified)
+		setTimes(made, info)
 		return queue.Plan{Change: made, Tentative: c.Filling, Apply: func() { c.slots[0].Made(names.Entry{Info: info, Date: c.date}, c.now) }}, ok
 	})
 	return info, err
+}
+
+// setTimes has a change that makes or writes a file give it the times that programs are shown.
+func setTimes(c *queue.Change, info client.Info) {
+	setModified(c, info.Modified)
+	c.StatusTime = info.StatusTime().UnixNano()
 }
 
 func setModified(c *queue.Change, t time.Time) { c.ModifiedMs, c.ModifiedNanos = splitTime(t) }
@@ -80,7 +87,8 @@ func (h *Holder) write(ctx context.Context, n Name, p client.Publication) (info 
 			info.Emptied, info.Rewritten = info.Revision, true
 		}
 		write.Content, write.Withholding = p.Content, uint32(p.Withholding)
-		setModified(write, p.Modified)
+		info.StampBytes(cmp.Or(p.Changed, c.now))
+		setTimes(write, info)
 		return queue.Plan{Change: write, Amends: amends, Apply: func() { s.Changed(names.Entry{Info: info, Date: c.date}) }},
 			c.TakesContent && c.hasVersion(p.Replaces) && s.Info.Length == 0
 	})

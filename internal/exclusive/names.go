@@ -24,7 +24,7 @@ func (c change) describe(kind clusterpb.QueuedChange_Kind, id client.Info, as Ne
 	s := c.slots[0]
 	info := client.Info{
 		Path: s.Path(), Name: s.Name.Name, ID: id.ID, ClusterID: id.ClusterID, BlockSize: id.BlockSize,
-		Mode: as.Mode, Owner: cmp.Or(as.Owner, c.User), Group: cmp.Or(as.Group, c.Group), Created: c.now, Modified: c.now, Accessed: c.now,
+		Mode: as.Mode, Owner: cmp.Or(as.Owner, c.User), Group: cmp.Or(as.Group, c.Group), Created: c.now, Modified: c.now, Accessed: c.now, Changed: c.now,
 		Completed: true, Cacheable: s.Dir.Cacheable, ReadPolicy: s.Dir.ReadPolicy, MountID: s.Dir.MountID, Persistence: "TO_BE_PERSISTED", Percent: 100,
 	}
 	made := &queue.Change{Kind: kind, TimeMs: c.now.UnixMilli(), At: s.place(false), Id: id.ID, Mode: new(info.Mode), Owner: new(info.Owner), Group: new(info.Group)}
@@ -112,7 +112,8 @@ func (h *Holder) Rename(ctx context.Context, from, to Name, number, replaced int
 	err = h.do(ctx, within, 0, []Name{from, to}, func(c change) (queue.Plan, bool) {
 		src, dst := c.slots[0], c.slots[1]
 		e = names.Entry{Info: src.Info, Date: c.date}
-		e.Info.Path, e.Info.Name, e.Info.Changed = dst.Path(), to.Name, c.now
+		e.Info.Path, e.Info.Name = dst.Path(), to.Name
+		e.Info.Stamp(c.now)
 		move := &queue.Change{Kind: clusterpb.QueuedChange_RENAME, TimeMs: c.now.UnixMilli(), At: src.place(false), To: dst.place(true)}
 		if src.Info.Dir {
 			move.Id = src.Info.ID

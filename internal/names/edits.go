@@ -168,7 +168,8 @@ func (t *Table) retimeLocked(dir string, more int64, when time.Time) {
 	}
 	t.touchLocked(dir)
 	if r.State == Present {
-		r.Info.Length, r.Info.Modified = r.Info.Length+more, when
+		r.Info.Length += more
+		r.Info.StampNames(when)
 		t.putLocked(r.Entry)
 	}
 }

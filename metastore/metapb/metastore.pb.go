@@ -3469,6 +3469,7 @@ type PublishFile struct {
 	Content       []byte                 `protobuf:"bytes,9,opt,name=content" json:"content,omitempty"`
 	ModNanos      int64                  `protobuf:"varint,10,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
 	Withholding   uint32                 `protobuf:"varint,11,opt,name=withholding" json:"withholding,omitempty"`
+	StatusTime    int64                  `protobuf:"varint,25,opt,name=status_time,json=statusTime" json:"status_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3576,6 +3577,13 @@ func (x *PublishFile) GetModNanos() int64 {
 func (x *PublishFile) GetWithholding() uint32 {
 	if x != nil {
 		return x.Withholding
+	}
+	return 0
+}
+
+func (x *PublishFile) GetStatusTime() int64 {
+	if x != nil {
+		return x.StatusTime
 	}
 	return 0
 }
@@ -3789,6 +3797,7 @@ type PatchFile struct {
 	Replaces      bool                   `protobuf:"varint,18,opt,name=replaces" json:"replaces,omitempty"`
 	Withholding   uint32                 `protobuf:"varint,19,opt,name=withholding" json:"withholding,omitempty"`
 	Early         *EarlyParts            `protobuf:"bytes,30,opt,name=early" json:"early,omitempty"`
+	StatusTime    int64                  `protobuf:"varint,25,opt,name=status_time,json=statusTime" json:"status_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3954,6 +3963,13 @@ func (x *PatchFile) GetEarly() *EarlyParts {
 		return x.Early
 	}
 	return nil
+}
+
+func (x *PatchFile) GetStatusTime() int64 {
+	if x != nil {
+		return x.StatusTime
+	}
+	return 0
 }
 
 type EarlyParts struct {
@@ -5671,6 +5687,7 @@ type LoadEntries struct {
 	BlockSize     int64                  `protobuf:"varint,6,opt,name=block_size,json=blockSize" json:"block_size,omitempty"`
 	Retain        []int64                `protobuf:"varint,20,rep,packed,name=retain" json:"retain,omitempty"`
 	SourceRights  bool                   `protobuf:"varint,21,opt,name=source_rights,json=sourceRights" json:"source_rights,omitempty"`
+	OtherNames    bool                   `protobuf:"varint,22,opt,name=other_names,json=otherNames" json:"other_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5757,6 +5774,13 @@ func (x *LoadEntries) GetRetain() []int64 {
 func (x *LoadEntries) GetSourceRights() bool {
 	if x != nil {
 		return x.SourceRights
+	}
+	return false
+}
+
+func (x *LoadEntries) GetOtherNames() bool {
+	if x != nil {
+		return x.OtherNames
 	}
 	return false
 }
@@ -6372,6 +6396,7 @@ type InodeRecord struct {
 	Content        int64                  `protobuf:"varint,37,opt,name=content" json:"content,omitempty"` // container; never stored
 	Withheld       bool                   `protobuf:"varint,38,opt,name=withheld" json:"withheld,omitempty"`
 	FollowedLink   string                 `protobuf:"bytes,39,opt,name=followed_link,json=followedLink" json:"followed_link,omitempty"`
+	StatusTime     int64                  `protobuf:"varint,40,opt,name=status_time,json=statusTime" json:"status_time,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -6677,6 +6702,13 @@ func (x *InodeRecord) GetFollowedLink() string {
 		return x.FollowedLink
 	}
 	return ""
+}
+
+func (x *InodeRecord) GetStatusTime() int64 {
+	if x != nil {
+		return x.StatusTime
+	}
+	return 0
 }
 
 // ReservedRecord is about a group of ids. Its key is the group's number.
@@ -8221,7 +8253,7 @@ const file_metastore_proto_rawDesc = "" +
 	"keeps_name\x18G \x01(\bR\tkeepsName\x12\x18\n" +
 	"\abinding\x18H \x01(\rR\abinding\"\f\n" +
 	"\n" +
-	"ReserveIDs\"\xa6\x02\n" +
+	"ReserveIDs\"\xc7\x02\n" +
 	"\vPublishFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x1a\n" +
@@ -8235,7 +8267,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\acontent\x18\t \x01(\fR\acontent\x12\x1b\n" +
 	"\tmod_nanos\x18\n" +
 	" \x01(\x03R\bmodNanos\x12 \n" +
-	"\vwithholding\x18\v \x01(\rR\vwithholding\"\xba\x01\n" +
+	"\vwithholding\x18\v \x01(\rR\vwithholding\x12\x1f\n" +
+	"\vstatus_time\x18\x19 \x01(\x03R\n" +
+	"statusTime\"\xba\x01\n" +
 	"\n" +
 	"CopyStored\x12\x1a\n" +
 	"\boriginal\x18\x01 \x01(\x03R\boriginal\x12\x16\n" +
@@ -8250,7 +8284,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\"F\n" +
 	"\x0eSetWithholding\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x03R\x04file\x12 \n" +
-	"\vwithholding\x18\x02 \x01(\rR\vwithholding\"\x87\x04\n" +
+	"\vwithholding\x18\x02 \x01(\rR\vwithholding\"\xa8\x04\n" +
 	"\tPatchFile\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x12\n" +
@@ -8272,7 +8306,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\arewrite\x18\x11 \x01(\bR\arewrite\x12\x1a\n" +
 	"\breplaces\x18\x12 \x01(\bR\breplaces\x12 \n" +
 	"\vwithholding\x18\x13 \x01(\rR\vwithholding\x123\n" +
-	"\x05early\x18\x1e \x01(\v2\x1d.goosefs.metastore.EarlyPartsR\x05earlyJ\x04\b\x10\x10\x11\"q\n" +
+	"\x05early\x18\x1e \x01(\v2\x1d.goosefs.metastore.EarlyPartsR\x05early\x12\x1f\n" +
+	"\vstatus_time\x18\x19 \x01(\x03R\n" +
+	"statusTimeJ\x04\b\x10\x10\x11\"q\n" +
 	"\n" +
 	"EarlyParts\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x18\n" +
@@ -8426,7 +8462,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x05group\x18\f \x01(\tB\x05\xaa\x01\x02\b\x01R\x05group\x12\x19\n" +
 	"\x04mode\x18\r \x01(\rB\x05\xaa\x01\x02\b\x01R\x04mode\x12&\n" +
 	"\vfreed_until\x18\x0e \x01(\x03B\x05\xaa\x01\x02\b\x01R\n" +
-	"freedUntil\"\x89\x02\n" +
+	"freedUntil\"\xaa\x02\n" +
 	"\vLoadEntries\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x15\n" +
 	"\x06dir_id\x18\x02 \x01(\x03R\x05dirId\x122\n" +
@@ -8436,7 +8472,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\n" +
 	"block_size\x18\x06 \x01(\x03R\tblockSize\x12\x16\n" +
 	"\x06retain\x18\x14 \x03(\x03R\x06retain\x12#\n" +
-	"\rsource_rights\x18\x15 \x01(\bR\fsourceRights\"\xfe\x02\n" +
+	"\rsource_rights\x18\x15 \x01(\bR\fsourceRights\x12\x1f\n" +
+	"\vother_names\x18\x16 \x01(\bR\n" +
+	"otherNames\"\xfe\x02\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
@@ -8482,7 +8520,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\adefault\x18\x04 \x01(\bR\adefault\"0\n" +
 	"\x04Pair\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xbc\t\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xdd\t\n" +
 	"\vInodeRecord\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\x03R\tcontainer\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
@@ -8528,7 +8566,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\x06origin\x18$ \x01(\rR\x06origin\x12\x18\n" +
 	"\acontent\x18% \x01(\x03R\acontent\x12\x1a\n" +
 	"\bwithheld\x18& \x01(\bR\bwithheld\x12#\n" +
-	"\rfollowed_link\x18' \x01(\tR\ffollowedLink\"8\n" +
+	"\rfollowed_link\x18' \x01(\tR\ffollowedLink\x12\x1f\n" +
+	"\vstatus_time\x18( \x01(\x03R\n" +
+	"statusTime\"8\n" +
 	"\x0eReservedRecord\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\fR\x04used\"\x8e\x04\n" +

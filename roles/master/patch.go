@@ -84,7 +84,7 @@ func (s *filesService) patchOf(ctx context.Context, req *clusterpb.PatchRequest,
 		ModTime: req.GetModifiedMs(), ModNanos: nanosOf(req.GetModifiedNanos()), Persist: core.Persists(kind),
 	}
 	copy(c.OpID[:], req.GetOperation())
-	c.Withholding = core.Withholding(req.GetWithholding(), kind)
+	c.Withholding, c.StatusTime = core.Withholding(req.GetWithholding(), kind), s.core.StatusTime(req.GetStatusTime())
 	if !s.core.Store.Reserved(c.ID) { // it is repeated, and the metastore has the answer
 		return c, nil
 	}

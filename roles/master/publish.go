@@ -130,7 +130,7 @@ func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishReq
 	}
 	copy(c.OpID[:], req.GetOperation())
 	c.Withholding = core.Withholding(req.GetWithholding(), kind)
-	c.ModNanos = nanosOf(req.GetModifiedNanos())
+	c.ModNanos, c.StatusTime = nanosOf(req.GetModifiedNanos()), s.core.StatusTime(req.GetStatusTime())
 	if req.GetOwner()+req.GetGroup() != "" && s.core.Rights.IsSuperuser(ctx) {
 		c.User, c.Group = cmp.Or(req.GetOwner(), c.User), cmp.Or(req.GetGroup(), c.Group)
 	}

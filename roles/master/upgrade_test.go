@@ -3,6 +3,7 @@ package master_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"strings"
@@ -80,6 +81,7 @@ func (q *quorum) leaveJournalAt(format int, release string) (oldMaster, func(*ma
 	}
 	f := q.client(0, 1, 2)
 	q.awaitVoters(f, 0, 1, 2)
+	q.awaitFormat(format, 0, 1, 2)
 	old := oldMaster{member: q.memberID(f, 2), format: uint32(format), release: release, met: new(atomic.Int64)}
 	for i := range 3 {
 		q.stop(i)
@@ -100,22 +102,20 @@ func TestOldMemberKeepsTheJournalUnconverted(t *testing.T) {
 	wait.Until(t, "the leader refuses the old member", func() bool {
 		return strings.Contains(log.String(), `cannot convert the journal; will retry" err="The master q2:9202 runs goosefs 0.6.0-dev, `+tooOld)
 	})
-	for i := range 2 {
-		if format, _ := q.running[i].JournalState(); format != 14 {
-			t.Errorf("%s has format %d", host(i), format)
-		}
-	}
+	q.awaitFormat(14, 0, 1)
 	stopOld()
 	must(t, q.client(0, 1).Mkdir(t.Context(), "/d", client.MkdirOptions{}))
-	q.awaitFormat(16)
+	q.awaitFormat(16, 0)
 }
 
-func (q *quorum) awaitFormat(want int) {
+func (q *quorum) awaitFormat(want int, masters ...int) {
 	q.t.Helper()
-	wait.Until(q.t, "the journal is converted", func() bool {
-		format, _ := q.running[0].JournalState()
-		return format == want
-	})
+	for _, i := range masters {
+		wait.Until(q.t, fmt.Sprintf("%s has format %d", host(i), want), func() bool {
+			format, _ := q.running[i].JournalState()
+			return format == want
+		})
+	}
 }
 
 // The journal keeps the format of the previous release while a member runs that release, or is down. Afterwards that release cannot join.
@@ -139,7 +139,7 @@ func TestLastMasterRaisesTheFormat(t *testing.T) {
 		t.Fatalf("the format is %d before the last master is upgraded", format)
 	}
 	q.start(2, unconverted, 0, 1, 2)
-	q.awaitFormat(metastore.Format)
+	q.awaitFormat(metastore.Format, 0, 1, 2)
 
 	conn, err := wire.Dial(q.net.Host(host(2)), journal(0))
 	must(t, err)

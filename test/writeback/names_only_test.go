@@ -61,3 +61,45 @@ func TestNamesCostNoRequestForEachFile(t *testing.T) {
 		}
 	})
 }
+
+// A directory of which only the names were listed gets a new time when they differ from the last ones, and only then.
+func TestTimeOfADirectoryThatIsNotLoaded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		bucket := standin.New(standin.Store("amazon"))
+		a, b := newHost(t, bucket, false), newHost(t, bucket, false)
+		a.did(a.fs.Mkdir(a.ctx, "/d", client.MkdirOptions{}), a.symlink("0", "/d/link")) // so files may have attributes
+		for i := range 300 {
+			bucket.Put(fmt.Sprint("d/", i), nil)
+		}
+		var last time.Time
+		look := func(when string, moves bool) {
+			t.Helper()
+			time.Sleep(2 * time.Minute)
+			for _, err := range b.fs.List(namesonly.Ask(b.ctx), "/d", client.StatOptions{}) {
+				b.did(err)
+			}
+			info, err := b.fs.Stat(b.ctx, "/d", client.StatOptions{})
+			if b.did(err); !info.Modified.Equal(last) != moves {
+				t.Errorf("%s: the time has gone from %v to %v", when, last, info.Modified)
+			}
+			last = info.Modified
+		}
+		look("at first", true)
+		look("again", false)
+		bucket.Put("d/new", nil)
+		look("with a new name", true)
+		look("with it again", false)
+		bucket.Delete("d/7")
+		look("without a name", true)
+
+		last = time.Unix(1e9, 0)
+		b.did(b.fs.Remove(b.ctx, "/d/8", client.RemoveOptions{}), b.fs.SetAttributes(b.ctx, "/d", client.Attributes{Modified: new(last)}))
+		look("after an own change and utime", false)
+
+		bucket.Put("d/looked up", nil)
+		_, err := b.fs.Stat(b.ctx, "/d/looked up", client.StatOptions{})
+		b.did(err)
+		look("after a lookup", true)
+	})
+}

@@ -805,8 +805,9 @@ type PatchRequest struct {
 	Timed         bool                   `protobuf:"varint,16,opt,name=timed,proto3" json:"timed,omitempty"`        // a timer sends it: EBUSY while another mount writes the file anew
 	Rewrite       bool                   `protobuf:"varint,17,opt,name=rewrite,proto3" json:"rewrite,omitempty"`
 	Replaces      bool                   `protobuf:"varint,18,opt,name=replaces,proto3" json:"replaces,omitempty"`
-	Withholding   uint32                 `protobuf:"varint,19,opt,name=withholding,proto3" json:"withholding,omitempty"` // see metastore.Withholding
-	Early         *EarlyUpload           `protobuf:"bytes,30,opt,name=early,proto3" json:"early,omitempty"`              // has parts of the version that the patch makes
+	Withholding   uint32                 `protobuf:"varint,19,opt,name=withholding,proto3" json:"withholding,omitempty"`                 // see metastore.Withholding
+	Early         *EarlyUpload           `protobuf:"bytes,30,opt,name=early,proto3" json:"early,omitempty"`                              // has parts of the version that the patch makes
+	StatusTime    int64                  `protobuf:"varint,25,opt,name=status_time,json=statusTime,proto3" json:"status_time,omitempty"` // as in PublishRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -979,6 +980,13 @@ func (x *PatchRequest) GetEarly() *EarlyUpload {
 		return x.Early
 	}
 	return nil
+}
+
+func (x *PatchRequest) GetStatusTime() int64 {
+	if x != nil {
+		return x.StatusTime
+	}
+	return 0
 }
 
 type PatchedFile struct {
@@ -1806,7 +1814,7 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\bNewBytes\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x18\n" +
-	"\acontent\x18\x03 \x01(\fR\acontent\"\xd1\x04\n" +
+	"\acontent\x18\x03 \x01(\fR\acontent\"\xf2\x04\n" +
 	"\fPatchRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x122\n" +
 	"\x05bytes\x18\x02 \x01(\v2\x1c.goosefs.cluster.v1.NewBytesR\x05bytes\x12\x12\n" +
@@ -1829,7 +1837,9 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\arewrite\x18\x11 \x01(\bR\arewrite\x12\x1a\n" +
 	"\breplaces\x18\x12 \x01(\bR\breplaces\x12 \n" +
 	"\vwithholding\x18\x13 \x01(\rR\vwithholding\x125\n" +
-	"\x05early\x18\x1e \x01(\v2\x1f.goosefs.cluster.v1.EarlyUploadR\x05earlyB\x06\n" +
+	"\x05early\x18\x1e \x01(\v2\x1f.goosefs.cluster.v1.EarlyUploadR\x05early\x12\x1f\n" +
+	"\vstatus_time\x18\x19 \x01(\x03R\n" +
+	"statusTimeB\x06\n" +
 	"\x04_cut\"\xf2\x01\n" +
 	"\vPatchedFile\x12>\n" +
 	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info\x12!\n" +

@@ -350,8 +350,9 @@ type QueuedChange struct {
 	AccessedMs    *int64                 `protobuf:"varint,12,opt,name=accessed_ms,json=accessedMs,proto3,oneof" json:"accessed_ms,omitempty"`
 	AccessedNanos int32                  `protobuf:"varint,13,opt,name=accessed_nanos,json=accessedNanos,proto3" json:"accessed_nanos,omitempty"`
 	Content       []byte                 `protobuf:"bytes,14,opt,name=content,proto3" json:"content,omitempty"`
-	Target        string                 `protobuf:"bytes,15,opt,name=target,proto3" json:"target,omitempty"`            // of a link
-	Withholding   uint32                 `protobuf:"varint,16,opt,name=withholding,proto3" json:"withholding,omitempty"` // see metastore.Withholding
+	Target        string                 `protobuf:"bytes,15,opt,name=target,proto3" json:"target,omitempty"`                            // of a link
+	Withholding   uint32                 `protobuf:"varint,16,opt,name=withholding,proto3" json:"withholding,omitempty"`                 // see metastore.Withholding
+	StatusTime    int64                  `protobuf:"varint,25,opt,name=status_time,json=statusTime,proto3" json:"status_time,omitempty"` // of CREATE and WRITE, as in PublishRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -498,6 +499,13 @@ func (x *QueuedChange) GetWithholding() uint32 {
 	return 0
 }
 
+func (x *QueuedChange) GetStatusTime() int64 {
+	if x != nil {
+		return x.StatusTime
+	}
+	return 0
+}
+
 // Place is a path, and what a change expects there.
 type Place struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -618,7 +626,7 @@ const file_cluster_queues_proto_rawDesc = "" +
 	"\aRefusal\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05errno\x18\x02 \x01(\x05R\x05errno\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\fR\x06reason\"\xd8\x05\n" +
+	"\x06reason\x18\x03 \x01(\fR\x06reason\"\xf9\x05\n" +
 	"\fQueuedChange\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x129\n" +
 	"\x04kind\x18\x02 \x01(\x0e2%.goosefs.cluster.v1.QueuedChange.KindR\x04kind\x12\x17\n" +
@@ -638,7 +646,9 @@ const file_cluster_queues_proto_rawDesc = "" +
 	"\x0eaccessed_nanos\x18\r \x01(\x05R\raccessedNanos\x12\x18\n" +
 	"\acontent\x18\x0e \x01(\fR\acontent\x12\x16\n" +
 	"\x06target\x18\x0f \x01(\tR\x06target\x12 \n" +
-	"\vwithholding\x18\x10 \x01(\rR\vwithholding\"x\n" +
+	"\vwithholding\x18\x10 \x01(\rR\vwithholding\x12\x1f\n" +
+	"\vstatus_time\x18\x19 \x01(\x03R\n" +
+	"statusTime\"x\n" +
 	"\x04Kind\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\t\n" +
 	"\x05MKDIR\x10\x01\x12\v\n" +

@@ -186,6 +186,7 @@ type PublishRequest struct {
 	Quiet         bool                   `protobuf:"varint,15,opt,name=quiet,proto3" json:"quiet,omitempty"`                                      // no notice to the calling client
 	ModifiedNanos int32                  `protobuf:"varint,19,opt,name=modified_nanos,json=modifiedNanos,proto3" json:"modified_nanos,omitempty"` // beyond modified_ms
 	Withholding   uint32                 `protobuf:"varint,20,opt,name=withholding,proto3" json:"withholding,omitempty"`                          // see metastore.Withholding
+	StatusTime    int64                  `protobuf:"varint,25,opt,name=status_time,json=statusTime,proto3" json:"status_time,omitempty"`          // st_ctime that programs have been shown, in ns; 0: now
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,6 +340,13 @@ func (x *PublishRequest) GetWithholding() uint32 {
 	return 0
 }
 
+func (x *PublishRequest) GetStatusTime() int64 {
+	if x != nil {
+		return x.StatusTime
+	}
+	return 0
+}
+
 type PublishedFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Info          *pb.FileInfo           `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"`
@@ -394,7 +402,7 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\n" +
 	"block_size\x18\x02 \x01(\x03R\tblockSize\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x03 \x01(\tR\tclusterId\"\xb2\x04\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\"\xd3\x04\n" +
 	"\x0ePublishRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x0e\n" +
@@ -417,7 +425,9 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\x05group\x18\x0e \x01(\tR\x05group\x12\x14\n" +
 	"\x05quiet\x18\x0f \x01(\bR\x05quiet\x12%\n" +
 	"\x0emodified_nanos\x18\x13 \x01(\x05R\rmodifiedNanos\x12 \n" +
-	"\vwithholding\x18\x14 \x01(\rR\vwithholding\"0\n" +
+	"\vwithholding\x18\x14 \x01(\rR\vwithholding\x12\x1f\n" +
+	"\vstatus_time\x18\x19 \x01(\x03R\n" +
+	"statusTime\"0\n" +
 	"\x04Over\x12\v\n" +
 	"\aNOTHING\x10\x00\x12\f\n" +
 	"\bANY_FILE\x10\x01\x12\r\n" +

@@ -3450,7 +3450,9 @@ type FileInfo struct {
 	// Ours: the cluster that the ids belong to. A call that uses them names it in the header goosefs-history.
 	ClusterId *string `protobuf:"bytes,1015,opt,name=clusterId" json:"clusterId,omitempty"`
 	// Ours: it is a symbolic link in a folder, shown as what it leads to. This is the target: relative, or a path of the namespace.
-	FollowedLink  *string `protobuf:"bytes,1016,opt,name=followedLink" json:"followedLink,omitempty"`
+	FollowedLink *string `protobuf:"bytes,1016,opt,name=followedLink" json:"followedLink,omitempty"`
+	// Ours: st_ctime, in nanoseconds; unset: the later of changeTimeMs and the time of modification.
+	StatusTime    *int64 `protobuf:"varint,1017,opt,name=statusTime" json:"statusTime,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3805,6 +3807,13 @@ func (x *FileInfo) GetFollowedLink() string {
 		return *x.FollowedLink
 	}
 	return ""
+}
+
+func (x *FileInfo) GetStatusTime() int64 {
+	if x != nil && x.StatusTime != nil {
+		return *x.StatusTime
+	}
+	return 0
 }
 
 type GetFilePathPResponse struct {
@@ -8580,7 +8589,7 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\tblockInfo\x18\x01 \x01(\v2&.com.qcloud.cos.goosefs.grpc.BlockInfoR\tblockInfo\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12Q\n" +
 	"\fufsLocations\x18\x03 \x03(\v2-.com.qcloud.cos.goosefs.grpc.WorkerNetAddressR\fufsLocations\x12.\n" +
-	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\xac\x0e\n" +
+	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\xcd\x0e\n" +
 	"\bFileInfo\x12\x16\n" +
 	"\x06fileId\x18\x01 \x01(\x03R\x06fileId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -8638,7 +8647,10 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\aemptied\x18\xf5\a \x01(\x03R\aemptied\x12\x1d\n" +
 	"\trewritten\x18\xf6\a \x01(\bR\trewritten\x12\x1d\n" +
 	"\tclusterId\x18\xf7\a \x01(\tR\tclusterId\x12#\n" +
-	"\ffollowedLink\x18\xf8\a \x01(\tR\ffollowedLink\x1a8\n" +
+	"\ffollowedLink\x18\xf8\a \x01(\tR\ffollowedLink\x12\x1f\n" +
+	"\n" +
+	"statusTime\x18\xf9\a \x01(\x03R\n" +
+	"statusTime\x1a8\n" +
 	"\n" +
 	"XattrEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
+	"time"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
@@ -45,6 +46,11 @@ func (co *Core) FileInfo(n *metastore.Inode, p string, mount metastore.Mount, uf
 	}
 	if n.ChangeTime != 0 {
 		info.ChangeTimeMs = &n.ChangeTime
+	}
+	if n.StatusTime != 0 {
+		info.StatusTime = &n.StatusTime
+	} else if n.ModTime > co.Now().UnixMilli() { // an earlier release has stored it
+		info.StatusTime = new(time.UnixMilli(max(n.CreateTime, n.ChangeTime)).UnixNano())
 	}
 	co.describeIdentity(info, n, mount)
 	if n.Symlink != "" {

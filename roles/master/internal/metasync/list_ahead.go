@@ -165,7 +165,9 @@ func (l *Syncer) loadAhead(ctx context.Context, ld *load, described *atomic.Int6
 			}
 			if names := p.newNames(""); part.Page.Last && part.Folder.Own == len(part.Page.Entries) && !d.at.Inode.ChildrenLoaded {
 				if _, err := names.add(part.Page.Entries); err == nil {
-					p.names.put(d.at.Inode.ID, names)
+					if err := p.keepNames(ctx, d.at, names); err != nil {
+						return err
+					}
 				}
 			}
 			d.partial = true

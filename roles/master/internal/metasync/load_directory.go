@@ -85,7 +85,9 @@ func (p *pass) loadPages(ctx context.Context, ld *load, mayBeAbsent func() bool)
 			names = ld.state().names
 		}
 		if names != nil && page.Last && names.whole() {
-			p.names.put(p.root.Inode.ID, names)
+			if err := p.keepNames(ctx, p.root, names); err != nil {
+				return err
+			}
 		}
 		note := func(to *progress) {
 			to.pages += 1 + files/describedAtOnce

@@ -28,6 +28,7 @@ type nameList struct {
 	start  string // the listing has begun after it
 	after  string // it lacks the names up to this one
 	cached atomic.Bool
+	status int64 // the directory's status time when the list entered the cache
 
 	mu      sync.Mutex
 	cursor  listing.Cursor
@@ -114,6 +115,11 @@ func (n *nameList) contains(name string) bool {
 	defer n.mu.Unlock()
 	_, found := n.findLocked(name)
 	return found
+}
+
+// sameNames compares two lists that have ended.
+func (n *nameList) sameNames(other *nameList) bool {
+	return slices.EqualFunc(n.names, other.names, func(a, b Name) bool { return a.Name == b.Name && a.Dir == b.Dir })
 }
 
 // next moves a cursor past at most so many names, and returns them. more says that the list has others.

@@ -2,10 +2,12 @@ package metasync
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
+	"goosefs/roles/master/internal/nspath"
 )
 
 // Loading a directory whose files have attributes costs a request for each. A caller that wants only the names gets them from the bucket's
@@ -39,6 +41,34 @@ func (p *pass) newNames(after string) *nameList {
 	names := &nameList{began: p.began, record: p.record, after: after, start: after}
 	names.cursor.Admit(after)
 	return names
+}
+
+// keepNames caches the whole list of a directory. If it differs from the last one, the directory gets a new time, unless it has got one since.
+func (p *pass) keepNames(ctx context.Context, dir metastore.Resolution, names *nameList) error {
+	now, _, err := p.store.Get(dir.Inode.ID)
+	if last := p.names.get(dir.Inode.ID); err == nil && last != nil && last.status == now.StatusTime && !last.sameNames(names) {
+		if err := p.LoadEntries(ctx, p.look, dir, metastore.LoadEntries{Header: p.header, OtherNames: true}); err != nil {
+			return err
+		}
+		now, _, err = p.store.Get(dir.Inode.ID)
+	}
+	if err == nil { // or it has been removed
+		names.status = now.StatusTime
+		p.names.put(dir.Inode.ID, names)
+	}
+	return nil
+}
+
+// addsToNames reports whether one of some entries is neither in the namespace, nor in the last list of their directory's names.
+func (l *Syncer) addsToNames(dir metastore.Resolution, entries []metastore.Entry) bool {
+	last := l.names.get(dir.Inode.ID)
+	return last != nil && slices.ContainsFunc(entries, func(e metastore.Entry) bool {
+		if last.contains(e.Name) {
+			return false
+		}
+		r, err := l.store.Resolve(nspath.Child(dir.Path, e.Name))
+		return err == nil && r.Inode == nil && !r.Pending
+	})
 }
 
 // cachedNames returns the last list of the names of an unloaded directory, and whether it is no older than max.

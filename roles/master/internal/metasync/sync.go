@@ -219,13 +219,18 @@ func (l *Syncer) LoadEntries(ctx context.Context, look *writeback.Look, r metast
 		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(nspath.Child(r.Path, e.Name)) })
 		c.Gone = slices.DeleteFunc(c.Gone, func(g metastore.Gone) bool { return settled(nspath.Child(r.Path, g.Name)) })
 		l.prepareLoad(ctx, r, &c)
+		c.OtherNames = (c.OtherNames || l.addsToNames(r, c.Entries)) && l.store.KeepsStatusTimes()
 		result, err = l.leader.Propose(ctx, c)
 		return err
 	})
-	if err != nil || result.Changed == 0 {
+	if err != nil || result.Changed == 0 && !c.OtherNames {
 		return err
 	}
-	if r.Inode.ChildrenLoaded || len(c.Gone) > 0 || len(result.Removed)+len(c.Retain) > 0 {
+	touched := result.Inode.StatusTime != r.Inode.StatusTime
+	if touched {
+		l.names.drop(r.Inode.ID) // no older listing is shown with the new time
+	}
+	if touched || r.Inode.ChildrenLoaded || len(c.Gone) > 0 || len(result.Removed)+len(c.Retain) > 0 {
 		paths = append(paths, r.Path)
 	}
 	l.leader.Push(paths)

@@ -142,7 +142,7 @@ func (m *commands) publication(ctx context.Context, h metastore.Header, c *clust
 	p := metastore.PublishFile{
 		Header: h, Path: c.GetAt().GetPath(), ID: c.GetId(), Length: int64(len(c.GetContent())), Content: c.GetContent(),
 		BlockSize: core.RoundBlockSize(0, m.core.Options.BlockSize), Mode: c.GetMode(), ModTime: c.GetModifiedMs(), ModNanos: int64(c.GetModifiedNanos()),
-		Persist: true, Withholding: core.Withholding(c.GetWithholding(), pb.WritePType_ASYNC_THROUGH),
+		Persist: true, Withholding: core.Withholding(c.GetWithholding(), pb.WritePType_ASYNC_THROUGH), StatusTime: m.core.StatusTime(c.GetStatusTime()),
 	}
 	if c.GetKind() == clusterpb.QueuedChange_WRITE {
 		p.Replaces = c.GetAt().GetVersion()

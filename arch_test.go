@@ -113,6 +113,7 @@ var mayImport = map[string][]string{
 	"ufs":                             {"internal/hotspots", "internal/shorthand", "internal/hidden", "internal/listing", "internal/pagebudget", "accounts", "internal/hostmode", "internal/link", "internal/memory", "internal/uploads", "internal/proof"},
 	"internal/outage":                 {"internal/link", "secrets", "ufs"},
 	"internal/link":                   {"internal/hotspots", "ufs"},
+	"internal/glob":                   {},
 	"internal/hidden":                 {},
 	"internal/hostmode":               {},
 	"ufs/s3/s3test":                   {"ufs", "test/need", "internal/ports"},
@@ -125,6 +126,9 @@ var mayImport = map[string][]string{
 	"kubernetes":                      {"internal/hits", "client", "manifest", "conf", "wire", "roles/apply", "internal/pki", "secrets", "internal/ports", "internal/bucketvolume", "internal/dropped", "ufs/frozen"},
 	"test":                            {"internal/kernel"},
 }
+
+// What every package may import.
+const basics = "internal/glob"
 
 // What every package of the master may import.
 const masterBasics = "internal/link internal/listing internal/outage internal/pagebudget roles/master/internal/diff roles/master/internal/fserr roles/master/internal/nspath roles/master/internal/sleep"
@@ -158,7 +162,7 @@ func TestImports(t *testing.T) {
 		for _, imported := range imports {
 			if ours, ok := strings.CutPrefix(imported, "goosefs/"); ok {
 				rule := ruleOf(dir)
-				if within(rule, "roles/master") && slices.Contains(strings.Fields(masterBasics), ours) {
+				if ours == basics || within(rule, "roles/master") && slices.Contains(strings.Fields(masterBasics), ours) {
 					continue
 				}
 				if !test && !within(ours, rule) && !slices.ContainsFunc(mayImport[rule], func(p string) bool { return within(ours, p) }) {
@@ -190,6 +194,24 @@ func TestCode(t *testing.T) {
 		for _, d := range parsed.Decls {
 			if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
 				t.Errorf("%s has func init: pass what it sets up as an argument instead", file)
+			}
+		}
+	}
+}
+
+// TestPathIsNoPattern keeps out the functions that take a folder and a pattern as one text.
+func TestPathIsNoPattern(t *testing.T) {
+	for file := range sources(t) {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for n := range ast.Preorder(parsed) {
+			if s, ok := n.(*ast.SelectorExpr); ok && strings.HasSuffix(s.Sel.Name, "Glob") {
+				t.Errorf("%s uses %s, which takes brackets in a folder's name for a pattern: use glob.In", file, types.ExprString(s))
 			}
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"goosefs/internal/glob"
+
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
@@ -25,7 +27,7 @@ func Inspect(dir string) (id Identity, ok bool, err error) {
 		return id, false, err
 	}
 	path := filepath.Join(dir, journalName(found[0]))
-	segments, err := filepath.Glob(filepath.Join(path, "*.wal"))
+	segments, err := glob.In(path, "*.wal")
 	if err != nil {
 		return id, false, fault("read journal", path, err)
 	}

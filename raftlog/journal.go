@@ -10,6 +10,8 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/glob"
+
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
@@ -141,7 +143,7 @@ func (j *journal) drop(index uint64) error {
 	if err := j.wal.ReleaseLockTo(index); err != nil {
 		return fault("truncate journal", j.path, err)
 	}
-	paths, err := filepath.Glob(filepath.Join(j.path, "*.wal"))
+	paths, err := glob.In(j.path, "*.wal")
 	if err != nil {
 		return fault("truncate journal", j.path, err)
 	}
@@ -213,7 +215,7 @@ func (j *journal) close(state *raftpb.HardState) error {
 
 // journals returns the first indexes of the journals in dir, highest first.
 func journals(dir string) ([]uint64, error) {
-	paths, err := filepath.Glob(filepath.Join(dir, journalPrefix+"*"))
+	paths, err := glob.In(dir, journalPrefix+"*")
 	if err != nil {
 		return nil, fault("open journal", dir, err)
 	}

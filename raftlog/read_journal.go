@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"goosefs/internal/glob"
+
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
@@ -39,7 +41,7 @@ func ReadJournal(dir string, visit func(JournalEntry) error) error {
 
 // readEntries is [ReadJournal] for entries of all types.
 func readEntries(journal string, visit func(*raftpb.Entry) error) error {
-	segments, err := filepath.Glob(filepath.Join(journal, "*.wal"))
+	segments, err := glob.In(journal, "*.wal")
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/glob"
+
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -121,7 +123,7 @@ func (r *recovered) remember(address string) error {
 // settle finishes or undoes what a crash left: images half received, and the journal that was to begin at an
 // image. If the state machine has that image, the journal takes its place; otherwise nothing happened.
 func settle(cfg Config, zl *zap.Logger) error {
-	leftovers, err := filepath.Glob(filepath.Join(cfg.Dir, imagePattern))
+	leftovers, err := glob.In(cfg.Dir, imagePattern)
 	if err != nil {
 		return fault("open journal", cfg.Dir, err)
 	}

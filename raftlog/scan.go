@@ -6,8 +6,9 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
-	"path/filepath"
 	"syscall"
+
+	"goosefs/internal/glob"
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -40,7 +41,7 @@ type tear struct {
 // surveySegments reads the segments of a journal folder, oldest first. Damage is an *fs.PathError that names
 // the file, the offset and the way out.
 func surveySegments(dir string) (*survey, error) {
-	paths, err := filepath.Glob(filepath.Join(dir, "*.wal"))
+	paths, err := glob.In(dir, "*.wal")
 	if err != nil {
 		return nil, fault("read journal", dir, err)
 	}

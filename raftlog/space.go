@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/diskspace"
+	"goosefs/internal/glob"
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -145,7 +146,7 @@ func (w *writer) prepareSegment() error {
 
 // prepared says whether the next segment is allocated.
 func (j *journal) prepared() (bool, error) {
-	paths, err := filepath.Glob(filepath.Join(j.path, "*.tmp"))
+	paths, err := glob.In(j.path, "*.tmp")
 	for _, path := range paths {
 		if info, err := os.Lstat(path); err == nil && info.Size() >= wal.SegmentSizeBytes {
 			return true, nil

@@ -15,6 +15,7 @@ import (
 
 	"goosefs/fuse/mountinfo"
 	"goosefs/fuse/servers"
+	"goosefs/internal/glob"
 
 	"golang.org/x/sys/unix"
 )
@@ -25,7 +26,7 @@ type thisFuseHost struct{ properties []string }
 func realFuseHost(properties []string) fuseHost { return thisFuseHost{properties} }
 
 func (h thisFuseHost) list() (list []fuseMount, err error) {
-	found, err := filepath.Glob("/proc/[0-9]*/cmdline")
+	found, err := glob.In("/proc", "[0-9]*/cmdline")
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"goosefs/internal/glob"
 )
 
 // A User is a program that uses a mount.
@@ -21,7 +23,7 @@ func (u User) String() string { return fmt.Sprintf("%s (PID %d): %s", u.Name, u.
 // programs are known to root only. The files themselves are not looked at, so a mount that hangs does no harm.
 func Users(point string) []User {
 	var users []User
-	processes, _ := filepath.Glob("/proc/[0-9]*")
+	processes, _ := glob.In("/proc", "[0-9]*")
 	for _, process := range processes {
 		pid, err := strconv.Atoi(filepath.Base(process))
 		if err != nil || pid == os.Getpid() {
@@ -38,7 +40,7 @@ func Users(point string) []User {
 
 // usedBy is something that a process uses at or below a path.
 func usedBy(process, point string) string {
-	links, _ := filepath.Glob(process + "/fd/*")
+	links, _ := glob.In(process+"/fd", "*")
 	for _, link := range append(links, process+"/cwd", process+"/exe", process+"/root") {
 		if to, err := os.Readlink(link); err == nil && below(to, point) {
 			return to

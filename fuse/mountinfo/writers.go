@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"goosefs/internal/glob"
 )
 
 // Only fdinfo and mountinfo are read here. The links of a process wait while it is in exec, and exec waits for the mount when it closes a file.
@@ -20,7 +22,7 @@ func Sees(thread uint32) bool {
 
 // MayBeWritten says whether a process has a file open for writing. dev is as in mountinfo.
 func MayBeWritten(dev string, ino uint64) bool {
-	descriptors, _ := filepath.Glob("/proc/[0-9]*/fdinfo/*")
+	descriptors, _ := glob.In("/proc", "[0-9]*/fdinfo/*")
 	return slices.ContainsFunc(descriptors, func(name string) bool {
 		info, _ := os.ReadFile(name) // or it has been closed
 		mount, writes := writesTo(string(info), ino)

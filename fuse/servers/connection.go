@@ -10,6 +10,7 @@ import (
 
 	"goosefs/fuse/internal/device"
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/glob"
 	"goosefs/internal/kernel"
 
 	"golang.org/x/sys/unix"
@@ -53,7 +54,7 @@ func seesAll() bool {
 // served says whether a process that runs has the connection of a mount open.
 func served(m mountinfo.Mount) bool {
 	named := sync.OnceValue(kernel.NamesConnections) // then a descriptor without a name has no connection, as when its process is about to mount
-	processes, _ := filepath.Glob("/proc/[0-9]*")
+	processes, _ := glob.In("/proc", "[0-9]*")
 	for _, process := range processes {
 		pid, _ := strconv.Atoi(filepath.Base(process))
 		has, certain, _ := hasConnection(pid, m)
@@ -70,7 +71,7 @@ const ourType = "fuse.goosefs-fuse"
 // memory open, unless it runs the first release, which had none. In doubt the answer is true.
 func mayBelongTo(pid int, dev string) bool {
 	process, ofOthers := "/proc/"+strconv.Itoa(pid), false
-	files, _ := filepath.Glob(process + "/fd/*")
+	files, _ := glob.In(process+"/fd", "*")
 	for _, file := range files {
 		if to, _ := os.Readlink(file); to != "/memfd:"+device.MemoryName+" (deleted)" {
 			continue

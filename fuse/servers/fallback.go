@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"goosefs/internal/glob"
 )
 
 // A Fallback is a process that serves a mount with the program of its holder, because the installed program could not.
@@ -22,13 +24,13 @@ func Fallbacks() []Fallback { return fallbacksIn("/proc") }
 
 func fallbacksIn(proc string) (found []Fallback) {
 	own, _ := os.Stat(proc + "/self/exe")
-	processes, _ := filepath.Glob(proc + "/[0-9]*")
+	processes, _ := glob.In(proc, "[0-9]*")
 	for _, process := range processes {
 		if !isNamed(process, "goosefs") {
 			continue
 		}
 		line, _ := os.ReadFile(process + "/cmdline")
-		threads, _ := filepath.Glob(process + "/task/*")
+		threads, _ := glob.In(process+"/task", "*")
 		if !strings.HasPrefix(string(line), "goosefs\x00serve-mount\x00") || !slices.ContainsFunc(threads, func(thread string) bool { return isNamed(thread, "exe") }) {
 			continue
 		}

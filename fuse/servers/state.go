@@ -4,11 +4,12 @@ package servers
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
+
+	"goosefs/internal/glob"
 )
 
 // State is what a process does.
@@ -67,7 +68,7 @@ func stateOf(threads []thread) State {
 }
 
 func threadsOf(pid int) (threads []thread) {
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
+	files, _ := glob.In(fmt.Sprintf("/proc/%d/task", pid), "*/status")
 	for _, file := range files {
 		if text, err := os.ReadFile(file); err == nil { // or it is gone
 			threads = append(threads, parseThread(string(text)))

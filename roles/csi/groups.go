@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"goosefs/internal/glob"
 )
 
 // groupFolder lies beside a mount point. It has an empty file GROUP.TARGET for each volume, with a hash for the target path.
@@ -28,7 +30,7 @@ func noteGroup(point, target, group string) error {
 }
 
 func forgetGroup(mounts, target string) error {
-	notes, err := filepath.Glob(filepath.Join(mounts, "*", "*", groupFolder, "*"+noteSuffix(target)))
+	notes, err := glob.In(mounts, "*/*/"+groupFolder+"/*"+noteSuffix(target))
 	for _, note := range notes {
 		err = errors.Join(err, os.Remove(note))
 	}

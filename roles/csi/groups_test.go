@@ -10,7 +10,7 @@ import (
 
 // A group may write for as long as one of its pods has the volume.
 func TestGroupsComeAndGo(t *testing.T) {
-	mounts := t.TempDir()
+	mounts := filepath.Join(t.TempDir(), "mounts[1]")
 	point, other := filepath.Join(mounts, "ns/d", mountFolder), filepath.Join(mounts, "ns/e", mountFolder)
 	for target, group := range map[string]string{"/a": "2000", "/b": "2000", "/c": "3000"} {
 		if err := noteGroup(point, target, group); err != nil {

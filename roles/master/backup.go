@@ -16,6 +16,7 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 
+	"goosefs/internal/glob"
 	"goosefs/internal/hidden"
 	"goosefs/internal/pki"
 	"goosefs/metastore"
@@ -241,7 +242,7 @@ func nextDaily(now time.Time, after time.Duration) time.Time {
 
 // retain deletes all but the n newest backups in dir.
 func retain(dir string, n int) error {
-	paths, err := filepath.Glob(filepath.Join(dir, backupPrefix+"*"+backupSuffix))
+	paths, err := glob.In(dir, backupPrefix+"*"+backupSuffix)
 	if err != nil || n <= 0 {
 		return err
 	}

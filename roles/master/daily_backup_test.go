@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"goosefs/internal/glob"
 )
 
 func TestDailyBackups(t *testing.T) {
@@ -19,7 +21,10 @@ func TestDailyBackups(t *testing.T) {
 			t.Errorf("at %v after noon: %v", after, got)
 		}
 	}
-	dir := t.TempDir()
+	dir := filepath.Join(t.TempDir(), "backups[1]")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
 	for _, name := range []string{"goosefs-backup-2026-03-01-1772366400000.gz", "goosefs-backup-2026-03-02-1772452800000.gz", "goosefs-backup-2026-03-03-1772539200000.gz", "mine.gz"} {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)
@@ -28,7 +33,7 @@ func TestDailyBackups(t *testing.T) {
 	if err := retain(dir, 2); err != nil {
 		t.Fatal(err)
 	}
-	left, err := filepath.Glob(filepath.Join(dir, "*"))
+	left, err := glob.In(dir, "*")
 	if err != nil || len(left) != 3 || strings.Contains(strings.Join(left, " "), "2026-03-01") {
 		t.Errorf("left: %v %v", left, err)
 	}

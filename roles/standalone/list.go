@@ -10,6 +10,7 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/glob"
 )
 
 // Mount is a mount of goosefs on this host, or what is left of one.
@@ -139,7 +140,7 @@ func containing(table []mountinfo.Mount, path string) (deepest mountinfo.Mount) 
 
 // servers finds the folders that this user's processes have.
 func servers() (found []candidate) {
-	names, _ := filepath.Glob("/proc/[0-9]*/comm")
+	names, _ := glob.In("/proc", "[0-9]*/comm")
 	for _, name := range names {
 		if comm, _ := os.ReadFile(name); string(comm) != "goosefs\n" {
 			continue
@@ -149,7 +150,7 @@ func servers() (found []candidate) {
 			continue
 		}
 		pid, _ := strconv.Atoi(filepath.Base(process))
-		files, _ := filepath.Glob(process + "/fd/*")
+		files, _ := glob.In(process+"/fd", "*")
 		for _, file := range files {
 			to, _ := os.Readlink(file)
 			dir := filepath.Dir(to)

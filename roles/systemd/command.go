@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/conf"
+	"goosefs/internal/glob"
 	"goosefs/manifest"
 	"goosefs/roles/internal/units"
 
@@ -143,7 +144,7 @@ func write(out string, files []file) error {
 	}
 	for _, f := range files {
 		for _, pattern := range []string{"*.service", "*.env", "dataset.yaml", keyFile, tlsFolder + "/*"} {
-			old, err := filepath.Glob(filepath.Join(out, f.host, pattern))
+			old, err := glob.In(filepath.Join(out, f.host), pattern)
 			if err != nil {
 				return err
 			}

@@ -166,7 +166,7 @@ func TestEscapePath(t *testing.T) {
 
 // A second call removes what a host does not need any more.
 func TestWriteAgain(t *testing.T) {
-	dir := t.TempDir()
+	dir := filepath.Join(t.TempDir(), "out[1]")
 	c := example(t)
 	for _, workers := range [][]string{{"a", "w1"}, {"w1"}} {
 		c.workers = workers

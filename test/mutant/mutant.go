@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"goosefs/internal/glob"
 )
 
 // Mutant is a patch below testdata/mutants that puts a mistake into the program.
@@ -16,7 +18,7 @@ type Mutant string
 // All are the mutants of the package under test, which is a folder of test.
 func All(t *testing.T) (all []Mutant) {
 	t.Helper()
-	files, err := filepath.Glob("testdata/mutants/*.patch")
+	files, err := glob.In("testdata/mutants", "*.patch")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no mutants: %v", err)
 	}

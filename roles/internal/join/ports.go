@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/glob"
 	"goosefs/wire"
 )
 
@@ -92,7 +93,7 @@ func listeners(port int) (pids []int) {
 	if len(sockets) == 0 {
 		return nil
 	}
-	processes, _ := filepath.Glob("/proc/[0-9]*")
+	processes, _ := glob.In("/proc", "[0-9]*")
 	for _, path := range processes {
 		pid, _ := strconv.Atoi(filepath.Base(path))
 		if slices.ContainsFunc(openFiles(pid), func(file string) bool { return slices.Contains(sockets, file) }) {
@@ -104,7 +105,7 @@ func listeners(port int) (pids []int) {
 
 // openFiles returns what the descriptors of a process lead to.
 func openFiles(pid int) (files []string) {
-	links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
+	links, _ := glob.In(fmt.Sprintf("/proc/%d/fd", pid), "*")
 	for _, link := range links {
 		if file, err := os.Readlink(link); err == nil {
 			files = append(files, file)

@@ -15,6 +15,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/fuse/servers"
+	"goosefs/internal/glob"
 	"goosefs/internal/pki"
 	"goosefs/roles/internal/enroll"
 	"goosefs/wire"
@@ -233,7 +234,7 @@ func (h *host) replaceServer(ctx context.Context, v service, holder int, point s
 
 // serverOf returns the child that serves a holder's mount, or 0.
 func serverOf(holder int) int {
-	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
+	stats, _ := glob.In("/proc", "[0-9]*/stat")
 	for _, path := range stats {
 		text, _ := os.ReadFile(path)
 		fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:])) // state, parent

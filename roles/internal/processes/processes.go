@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"goosefs/internal/glob"
 )
 
 // Process is a process at the moment of a [List].
@@ -77,7 +79,7 @@ func (t Table) with(folder string, writing bool) Table {
 }
 
 func (p Process) has(prefix string, writing bool) bool {
-	links, _ := filepath.Glob(p.path("fd/*"))
+	links, _ := glob.In(p.path("fd"), "*")
 	if !writing {
 		links = append(links, p.path("cwd"))
 	}

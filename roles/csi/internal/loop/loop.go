@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"goosefs/internal/glob"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -65,7 +67,7 @@ func existing(file *os.File) *os.File {
 		return nil
 	}
 	// Paths are compared first: the status of a device asks the file system of its file, and that of another may hang.
-	all, _ := filepath.Glob("/sys/block/loop*/loop/backing_file")
+	all, _ := glob.In("/sys/block", "loop*/loop/backing_file")
 	for _, at := range all {
 		if text, _ := os.ReadFile(at); string(text) != path+"\n" {
 			continue

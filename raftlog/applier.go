@@ -166,7 +166,7 @@ func (a *applier) apply(tasks []task) error {
 	for i, p := range b.proposers {
 		a.log.waiting.answer(p.life, p.number, results[i])
 	}
-	done := applied{a.index, a.term, b.changes, b.changers, a.membership(), responses}
+	done := applied{a.index, a.term, b.changes, b.empty, a.membership(), responses}
 	a.log.post(func(r *replica) { r.appliedTo(done) })
 	if a.index-a.marked < a.log.cfg.SnapshotEntries && a.bytes < a.log.cfg.SnapshotBytes {
 		return nil
@@ -179,9 +179,10 @@ func (a *applier) apply(tasks []task) error {
 
 // batch is what goes to the state machine in one call, and what else was in the entries.
 type batch struct {
-	cmds                [][]byte
-	proposers, changers []proposer
-	changes             []*raftpb.ConfChange
+	cmds      [][]byte
+	proposers []proposer
+	changes   []*raftpb.ConfChange
+	empty     bool
 }
 
 // proposer says whose an entry is.
@@ -191,16 +192,16 @@ type proposer struct{ life, number uint64 }
 func (a *applier) take(e *raftpb.Entry, b *batch) error {
 	a.index, a.term = e.GetIndex(), e.GetTerm()
 	if e.GetType() == raftpb.EntryNormal && len(e.GetData()) == 0 {
-		return nil // a new leader's first entry
+		b.empty = true // a new leader's first entry, or the one behind a change
+		return nil
 	}
 	if e.GetType() != raftpb.EntryNormal {
-		change, c, life, number, ok := decodeChange(e)
+		change, c, ok := decodeChange(e)
 		if !ok {
 			return notUnderstood(a.log.cfg.Dir, e.GetIndex())
 		}
 		a.memberships = append(a.memberships, since{e.GetIndex(), a.membership().with(c)})
 		b.changes = append(b.changes, change)
-		b.changers = append(b.changers, proposer{life, number})
 		return nil
 	}
 	life, number, cmd, ok := decodeEntry(e.GetData())

@@ -14,8 +14,8 @@ const maxLag = 1000
 // that never comes, holds nobody up. Its id must be new: that of a member which lost its disk is never used again, as
 // nobody knows any more what it promised.
 //
-// This and the other methods that change the members are for the leader, and return when the change has been applied
-// here. One change at a time is on its way; another one meanwhile is ErrBusy.
+// This and the other methods that change the members are for the leader, and return when a majority of the new
+// members will remember the change after a crash. One change at a time is on its way; another one meanwhile is ErrBusy.
 func (l *Log) AddLearner(ctx context.Context, m Member) error {
 	return l.change(ctx, memberChange{addLearner, m})
 }
@@ -58,7 +58,7 @@ func (r *replica) change(c memberChange, p *proposal) {
 	case r.leads == 0:
 		p.done <- outcome{err: ErrNotLeader}
 		return
-	case !r.ready || r.changing != 0: // raft would take it for an empty entry, and nobody would ever hear of it
+	case !r.ready || r.changing != 0 || r.confirming: // raft would take it for an empty entry, and nobody would ever hear of it
 		p.done <- outcome{err: ErrBusy}
 		return
 	}
@@ -148,18 +148,30 @@ func (e *ChangeError) Error() string { return e.reason.Error() }
 func (e *ChangeError) Unwrap() error { return e.reason }
 
 // changed takes in changes that were applied.
+//
+// A change takes effect on a member when that knows it to be committed, and a commit index reaches the disk only with the next entry.
+// So the leader appends an empty one, and answers when that is applied. Otherwise a majority could restart with the old members,
+// and wait for one that is gone.
 func (r *replica) changed(a applied) {
+	if a.empty && r.confirming {
+		r.log.waiting.answer(r.log.waiting.life, r.changing, nil)
+		r.changing, r.confirming = 0, false
+	}
 	if len(a.changes) == 0 {
 		return
 	}
-	for _, c := range a.changes {
-		r.node.ApplyConfChange(c)
+	if a.index > r.image { // else raft has the image's members, which are later
+		for _, c := range a.changes {
+			r.node.ApplyConfChange(c)
+		}
 	}
-	r.changing = 0
 	r.setMembership(a.membership)
 	r.log.cfg.Log.Info("changed the members", "members", describe(a.membership))
-	for _, p := range a.changers {
-		r.log.waiting.answer(p.life, p.number, nil)
+	if r.confirming = r.node.Propose(nil) == nil; !r.confirming { // this member follows, or is handing over
+		if p := r.log.waiting.remove(r.changing); p != nil {
+			p.done <- outcome{err: ErrUnknown}
+		}
+		r.changing = 0
 	}
 }
 

@@ -340,8 +340,8 @@ func TestChangeOfANewerVersion(t *testing.T) {
 	data := func(change *raftpb.ConfChange) *raftpb.Entry {
 		return &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Index: new(uint64(9)), Term: new(uint64(2)), Data: encode(change)}
 	}
-	if _, c, life, number, ok := decodeChange(data(good)); !ok || c.member != guest(2) || life != 1 || number != 2 {
-		t.Fatalf("decoded: %v %v %v %v", c, life, number, ok)
+	if _, c, ok := decodeChange(data(good)); !ok || c.member != guest(2) {
+		t.Fatalf("decoded: %v %v", c, ok)
 	}
 	version, field, other := encodeChange(memberChange{addLearner, guest(2)}, 1, 2), encodeChange(memberChange{addLearner, guest(2)}, 1, 2), encodeChange(memberChange{addLearner, guest(2)}, 1, 2)
 	version.Context[0] = barrierVersion + 1
@@ -437,4 +437,60 @@ func TestInspect(t *testing.T) {
 	}
 	_, _, err = Inspect(filepath.Dir(path))
 	refusal(t, err, syscall.EIO, path, "no segments")
+}
+
+// Once a promotion has returned, any two of the three voters can go on, also after all were killed at that moment.
+func TestPromotionSurvivesAtOnce(t *testing.T) {
+	for _, lost := range []uint64{1, 2, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 1, nil)
+			defer c.close()
+			c.propose(c.leader(), "a")
+			c.add(guest(2))
+			c.add(guest(3))
+			for id := range uint64(3) {
+				c.freeze(id + 1)
+			}
+			for id := range uint64(3) {
+				c.bury(id + 1)
+			}
+			for id := range uint64(3) {
+				if id+1 != lost {
+					c.open(id + 1)
+				}
+			}
+			c.propose(c.leader(), "b")
+			c.converged("a", "b")
+		})
+	}
+}
+
+// A change that is still being applied when an image arrives is older than the image's members, which raft has by then.
+func TestSlowChangeDoesNotUndoAnImage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, often)
+		defer c.close()
+		leader, slow := c.leader(), c.follower()
+		id := slow.cfg.ID
+		synctest.Wait()
+		time.Sleep(time.Second)
+		c.lists[id].slow(time.Minute)
+		must(t, leader.AddLearner(t.Context(), guest(4)))
+		synctest.Wait()
+		c.lists[id].slow(0)
+		c.network.isolate(id, true)
+		must(t, leader.Remove(t.Context(), 4))
+		want := numbered("c", 100)
+		for _, cmd := range want {
+			c.propose(leader, cmd)
+		}
+		c.network.isolate(id, false)
+		time.Sleep(time.Minute)
+		c.converged(want...)
+		learners := make(chan int)
+		slow.post(func(r *replica) { learners <- len(r.node.Status().Config.Learners) })
+		if n := <-learners; n != 0 {
+			t.Errorf("raft has %d learners, and the members are %v", n, slow.Members())
+		}
+	})
 }

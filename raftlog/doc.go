@@ -40,8 +40,9 @@
 //
 // Every write ends with a hard-state record and is synced before the next begins. So a complete
 // batch after a broken record proves that the broken one had been on disk: that is damage, and
-// refused. A broken record with nothing behind it was being written when the machine stopped: it was
-// never acknowledged, and is cut off, with a line in the log.
+// refused. So is a journal that lacks anything of which a note beside the segments says that it was synced
+// (synced.go). Otherwise a last batch with unwritten sectors was being written when the machine stopped: it was
+// never acknowledged, and is cut off, with a line in the log. A refused journal is not changed.
 //
 // # Failure
 //

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -77,8 +76,8 @@ func Force(cfg Config, f Forced) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := r.journal.wal.Close(); err != nil {
-		return fault("close journal", r.journal.path, err)
+	if err := r.journal.release(); err != nil {
+		return err
 	}
 	return r.force(cfg, zl, f)
 }
@@ -139,7 +138,7 @@ func (r *recovered) unapplied() (members membership, cmds [][]byte, err error) {
 		switch {
 		case e.GetIndex() <= r.applied:
 		case e.GetType() != raftpb.EntryNormal:
-			_, c, _, _, _ := decodeChange(e) // remember has checked it
+			_, c, _ := decodeChange(e) // remember has checked it
 			members = members.with(c)
 		case len(e.GetData()) > 0:
 			_, _, cmd, ok := decodeEntry(e.GetData())
@@ -169,30 +168,9 @@ func endOf(mark *walpb.Snapshot, entries []*raftpb.Entry) Position {
 
 // End reads where the closed journal in a folder ends. It changes nothing.
 func End(dir string) (Position, error) {
-	found, err := journals(dir)
+	s, err := surveyFolder(dir, false)
 	if err != nil {
 		return Position{}, err
 	}
-	if len(found) == 0 {
-		return Position{}, fault("read journal", dir, os.ErrNotExist)
-	}
-	path := filepath.Join(dir, journalName(found[0]))
-	s, err := surveySegments(path)
-	if err != nil {
-		return Position{}, err
-	}
-	mark := newestMark(s)
-	if mark == nil {
-		return Position{}, refuse(path, syscall.EIO, "the journal has no start mark. %s", wayOut)
-	}
-	w, err := wal.OpenForRead(zap.NewNop(), path, mark)
-	if err != nil {
-		return Position{}, fault("read journal", path, err)
-	}
-	defer w.Close()
-	_, _, entries, err := w.ReadAll()
-	if err != nil {
-		return Position{}, fault("read journal", path, err)
-	}
-	return endOf(mark, entries), nil
+	return s.last(), nil
 }

@@ -44,6 +44,8 @@ type journal struct {
 	wal   *wal.WAL
 	head  header
 	saved *raftpb.HardState // the last that was written
+	last  Position          // of the log
+	note  *os.File          // see [synced]; nil if there was no space for it
 	log   *zap.Logger
 	hooks hooks
 }
@@ -84,18 +86,41 @@ func createJournal(zl *zap.Logger, path string, h []byte, state *raftpb.HardStat
 	return syncDir(filepath.Dir(path))
 }
 
-// openJournal opens the journal in the folder path at a mark which it holds, and returns with it the hard
-// state and the entries behind the mark.
-func openJournal(zl *zap.Logger, dir, path string, mark *walpb.Snapshot, hooks hooks) (*journal, []*raftpb.Entry, error) {
-	w, err := wal.Open(zl, path, mark)
+// openJournal opens the journal in the folder path, so that writing continues the log that was read from it.
+func openJournal(zl *zap.Logger, s *survey, hooks hooks) (*journal, error) {
+	head, err := parseHeader(s.path, s.header)
 	if err != nil {
-		return nil, nil, fault("open journal", path, err)
+		return nil, err
 	}
-	_, state, entries, err := w.ReadAll()
+	j := &journal{dir: filepath.Dir(s.path), path: s.path, head: head, saved: s.state, last: s.last(), log: zl, hooks: hooks}
+	return j, j.open(s.mark)
+}
+
+// open opens the files, at a mark that they hold.
+func (j *journal) open(mark *walpb.Snapshot) error {
+	w, err := wal.Open(j.log, j.path, mark)
 	if err != nil {
-		return nil, nil, errors.Join(fault("read journal", path, err), w.Close())
+		return fault("open journal", j.path, err)
 	}
-	return &journal{dir: dir, path: path, wal: w, saved: state, log: zl, hooks: hooks}, entries, nil
+	if _, _, _, err = w.ReadAll(); err == nil { // only to find the end, see [survey]
+		err = w.Sync() // a process that was killed may have left its last batch in the page cache
+	}
+	if err != nil {
+		return errors.Join(fault("open journal", j.path, err), w.Close())
+	}
+	j.wal = w
+	j.note, _ = os.OpenFile(filepath.Join(j.path, syncedName), os.O_WRONLY|os.O_CREATE, 0o600)
+	j.noteSynced()
+	return nil
+}
+
+// release closes the files.
+func (j *journal) release() error {
+	j.note.Close()
+	if err := j.wal.Close(); err != nil {
+		return fault("close journal", j.path, err)
+	}
+	return nil
 }
 
 // save writes entries and the hard state, with one fdatasync.
@@ -109,6 +134,10 @@ func (j *journal) save(state *raftpb.HardState, entries []*raftpb.Entry) error {
 		return fault("write journal", j.path, err)
 	}
 	j.saved = state
+	if len(entries) > 0 {
+		j.last = endOf(nil, entries)
+	}
+	j.noteSynced()
 	return nil
 }
 
@@ -126,16 +155,10 @@ func (j *journal) mark(state *raftpb.HardState, mark *walpb.Snapshot) error {
 
 // reopen closes the journal and opens it again, at a mark that it holds.
 func (j *journal) reopen(mark *walpb.Snapshot) error {
-	if err := j.wal.Close(); err != nil {
-		return fault("close journal", j.path, err)
-	}
-	next, _, err := openJournal(j.log, j.dir, j.path, mark, j.hooks)
-	if err != nil {
+	if err := j.release(); err != nil {
 		return err
 	}
-	next.head = j.head
-	*j = *next
-	return nil
+	return j.open(mark)
 }
 
 // drop deletes the segments that reading from a mark at index does not need.
@@ -176,23 +199,26 @@ func droppable(paths []string, index uint64) []string {
 	return nil
 }
 
-// replace puts the journal dir/name, which begins at the mark, in the place of this one. Everything in this
-// one is forgotten, also what lies beyond the mark.
-func (j *journal) replace(name string, mark *walpb.Snapshot, book []Member) error {
-	path, err := promote(j.dir, name, mark.GetIndex())
+// replace puts the journal dir/name, which begins at index, in the place of this one. Everything in this
+// one is forgotten, also what lies beyond index.
+func (j *journal) replace(name string, index uint64) error {
+	path, err := promote(j.dir, name, index)
 	if err != nil {
 		return err
 	}
 	j.hooks.at("journal replaced")
-	next, _, err := openJournal(j.log, j.dir, path, mark, j.hooks)
+	s, err := surveyJournal(path, false)
+	if err != nil {
+		return err
+	}
+	next, err := openJournal(j.log, s, j.hooks)
 	if err != nil {
 		return err
 	}
 	old := *j
-	next.head = header{old.head.Cluster, old.head.Member, book, old.head.Recovery}
 	*j = *next
-	if err := old.wal.Close(); err != nil {
-		return fault("close journal", old.path, err)
+	if err := old.release(); err != nil {
+		return err
 	}
 	return os.RemoveAll(old.path)
 }
@@ -210,7 +236,7 @@ func promote(dir, name string, index uint64) (string, error) {
 // so that the next start replays without waiting for a leader.
 func (j *journal) close(state *raftpb.HardState) error {
 	err := j.wal.Save(state, nil)
-	return errors.Join(err, j.wal.Close())
+	return errors.Join(err, j.release())
 }
 
 // journals returns the first indexes of the journals in dir, highest first.

@@ -135,27 +135,27 @@ func encodeChange(c memberChange, life, number uint64) *raftpb.ConfChange {
 
 // decodeChange is the inverse, of an entry. ok is false for what this version does not know to the last field: a
 // member that skipped it would have other members than the rest.
-func decodeChange(e *raftpb.Entry) (change *raftpb.ConfChange, c memberChange, life, number uint64, ok bool) {
+func decodeChange(e *raftpb.Entry) (change *raftpb.ConfChange, c memberChange, ok bool) {
 	change = &raftpb.ConfChange{}
 	if e.GetType() != raftpb.EntryConfChange || proto.Unmarshal(e.GetData(), change) != nil || len(change.ProtoReflect().GetUnknown()) > 0 {
-		return nil, c, 0, 0, false
+		return nil, c, false
 	}
-	life, number, text, ok := decodeEntry(change.GetContext())
+	_, _, text, ok := decodeEntry(change.GetContext())
 	if !ok {
-		return nil, c, 0, 0, false
+		return nil, c, false
 	}
 	strict := json.NewDecoder(bytes.NewReader(text))
 	strict.DisallowUnknownFields()
 	c.kind = change.GetType()
 	if strict.Decode(&c.member) != nil || c.member.ID == 0 || c.member.ID != change.GetNodeId() {
-		return nil, c, 0, 0, false
+		return nil, c, false
 	}
-	return change, c, life, number, true
+	return change, c, true
 }
 
 // understood says whether decodeChange is.
 func understood(e *raftpb.Entry) bool {
-	_, _, _, _, ok := decodeChange(e)
+	_, _, ok := decodeChange(e)
 	return ok
 }
 

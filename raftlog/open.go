@@ -76,7 +76,7 @@ func Open(cfg Config) (*Log, error) {
 	}
 	l, err := start(cfg, r, lock)
 	if err != nil {
-		return nil, errors.Join(err, r.journal.wal.Close(), lock.Close())
+		return nil, errors.Join(err, r.journal.release(), lock.Close())
 	}
 	if text := readdressed(cfg.Members, r.membership.book); text != "" {
 		cfg.Log.Warn("member addresses in the journal differ from the configuration; using those in the journal", "members", text)
@@ -185,7 +185,7 @@ func (l *Log) end(r *replica, w *writer, a *applier, lock *flock.Flock) {
 	if l.Err() == nil {
 		err = w.journal.close(w.state)
 	} else if l.cfg.hooks.write != nil {
-		_ = w.journal.wal.Close() // the machine is a simulated one: this process goes on
+		_ = w.journal.release() // the machine is a simulated one: this process goes on
 	} // else: closing would sync again, see the package comment; the process is about to exit
 	if err = errors.Join(err, lock.Close()); err != nil {
 		l.mu.Lock()

@@ -58,33 +58,27 @@ func recoverJournal(cfg Config, zl *zap.Logger) (*recovered, error) {
 		}
 	}
 	path := filepath.Join(cfg.Dir, journalName(found[0]))
-	s, err := surveySegments(path)
+	s, err := surveyJournal(path, false)
 	if err != nil {
 		return nil, err
 	}
-	h, err := checkHeader(cfg, path, s.header)
+	if err := checkHeader(cfg, path, s.header); err != nil {
+		return nil, err
+	}
+	if err := cut(cfg, s); err != nil {
+		return nil, err
+	}
+	j, err := openJournal(zl, s, cfg.hooks)
 	if err != nil {
 		return nil, err
 	}
-	mark := newestMark(s)
-	if mark == nil {
-		return nil, refuse(path, syscall.EIO, "the journal has no start mark. %s", wayOut)
-	}
-	if err := cut(cfg, s.tear); err != nil {
-		return nil, err
-	}
-	j, entries, err := openJournal(zl, cfg.Dir, path, mark, cfg.hooks)
-	if err != nil {
-		return nil, err
-	}
-	j.head = h
-	r := &recovered{journal: j, state: j.saved, mark: mark, entries: entries, applied: cfg.StateMachine.Applied()}
+	r := &recovered{journal: j, state: s.state, mark: s.mark, entries: s.entries, applied: cfg.StateMachine.Applied()}
 	err = r.reconcile()
 	if err == nil {
 		err = r.remember(cfg.Address)
 	}
 	if err != nil {
-		return nil, errors.Join(err, j.wal.Close())
+		return nil, errors.Join(err, j.release())
 	}
 	return r, nil
 }
@@ -104,7 +98,7 @@ func (r *recovered) remember(address string) error {
 		if e.GetType() == raftpb.EntryNormal {
 			continue
 		}
-		_, c, _, _, ok := decodeChange(e)
+		_, c, ok := decodeChange(e)
 		if !ok {
 			return notUnderstood(r.journal.path, e.GetIndex())
 		}
@@ -139,12 +133,10 @@ func settle(cfg Config, zl *zap.Logger) error {
 	if _, err := os.Stat(next); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	if s, err := surveySegments(next); err == nil {
-		if mark := newestMark(s); mark != nil && mark.GetIndex() == cfg.StateMachine.Applied() {
-			zl.Warn("finishing the installation of an image", zap.Uint64("index", mark.GetIndex()))
-			_, err := promote(cfg.Dir, nextName, mark.GetIndex())
-			return err
-		}
+	if s, err := surveyJournal(next, false); err == nil && s.mark.GetIndex() == cfg.StateMachine.Applied() {
+		zl.Warn("finishing the installation of an image", zap.Uint64("index", s.mark.GetIndex()))
+		_, err := promote(cfg.Dir, nextName, s.mark.GetIndex())
+		return err
 	}
 	return os.RemoveAll(next)
 }
@@ -187,43 +179,30 @@ func parseHeader(path string, encoded []byte) (header, error) {
 }
 
 // checkHeader refuses the journal of somebody else.
-func checkHeader(cfg Config, path string, encoded []byte) (header, error) {
-	h, err := parseHeader(path, encoded)
-	if err != nil {
-		return h, err
+func checkHeader(cfg Config, path string, encoded []byte) error {
+	switch h, err := parseHeader(path, encoded); {
+	case err != nil:
+		return err
+	case h.Cluster != cfg.ClusterID:
+		return refuse(cfg.Dir, syscall.EINVAL, "it belongs to cluster %d, not to cluster %d", h.Cluster, cfg.ClusterID)
+	case h.Member != cfg.ID:
+		return refuse(cfg.Dir, syscall.EINVAL, "it belongs to member %d, not to member %d", h.Member, cfg.ID)
 	}
-	if h.Cluster != cfg.ClusterID {
-		return h, refuse(cfg.Dir, syscall.EINVAL, "it belongs to cluster %d, not to cluster %d", h.Cluster, cfg.ClusterID)
-	}
-	if h.Member != cfg.ID {
-		return h, refuse(cfg.Dir, syscall.EINVAL, "it belongs to member %d, not to member %d", h.Member, cfg.ID)
-	}
-	return h, nil
-}
-
-// newestMark returns the last mark that is committed. Index 0 is written by etcd into every new WAL.
-func newestMark(s *survey) *walpb.Snapshot {
-	var newest *walpb.Snapshot
-	for _, mark := range s.marks {
-		if mark.GetIndex() > 0 && mark.GetIndex() <= s.state.GetCommit() {
-			newest = mark
-		}
-	}
-	return newest
+	return nil
 }
 
 // cut removes a torn write. etcd's wal.Repair would neither see one that begins with a gap nor say how much it
 // cut.
-func cut(cfg Config, t *tear) error {
-	if t == nil {
+func cut(cfg Config, s *survey) error {
+	if s.torn == 0 {
 		return nil
 	}
-	cfg.Log.Warn("the journal ends in an incomplete write; removed it", "file", t.path, "offset", t.at, "bytes", t.bytes)
-	f, err := os.OpenFile(t.path, os.O_RDWR, 0)
+	cfg.Log.Warn("the journal ends in an incomplete write; removed it", "file", s.end.path, "offset", s.end.at, "bytes", s.torn)
+	f, err := os.OpenFile(s.end.path, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
-	err = f.Truncate(t.at)
+	err = f.Truncate(s.end.at)
 	if err == nil {
 		err = f.Sync()
 	}

@@ -144,7 +144,8 @@ func TestTornTail(t *testing.T) {
 		if err := os.WriteFile(segment, whole[:cut], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s, err := surveySegments(path)
+		forgetSynced(t, path)
+		s, err := surveyJournal(path, false)
 		if err != nil {
 			t.Fatalf("cut at %d of %d: %v", cut, end, err)
 		}
@@ -162,7 +163,7 @@ func TestTornTail(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := cfg.StateMachine.(*list).commands()
-		if want := int(s.last) - genesisIndex - 1; want > len(cmds) || !slices.Equal(got, cmds[:want]) {
+		if want := int(s.last().Index) - genesisIndex - 1; want > len(cmds) || !slices.Equal(got, cmds[:want]) {
 			t.Fatalf("cut at %d of %d: %q", cut, end, got)
 		}
 		if _, err := l.Propose(t.Context(), []byte("more")); err != nil {
@@ -171,10 +172,10 @@ func TestTornTail(t *testing.T) {
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if s.tear != nil && !strings.Contains(lines.String(), fmt.Sprintf("offset=%d", s.tear.at)) {
+		if s.torn > 0 && !strings.Contains(lines.String(), fmt.Sprintf("offset=%d", s.end.at)) {
 			t.Errorf("the cut is not reported: %s", &lines)
 		}
-		if s, err := surveySegments(path); err != nil || s.tear != nil {
+		if s, err := surveyJournal(path, false); err != nil || s.torn > 0 {
 			t.Fatalf("after the repair: %v %v", s, err)
 		}
 	}
@@ -190,7 +191,7 @@ func TestEveryBitFlip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	good, err := surveySegments(path)
+	good, err := surveyJournal(path, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,13 +203,13 @@ func TestEveryBitFlip(t *testing.T) {
 		if err := os.WriteFile(segment, changed, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s, err := surveySegments(path)
+		s, err := surveyJournal(path, false)
 		if err != nil {
 			refusal(t, err, syscall.EIO, segment, "damaged at byte")
 			refused++
 			continue
 		}
-		if s.tear != nil || s.last != good.last || len(s.marks) != len(good.marks) || s.state.GetTerm() != good.state.GetTerm() {
+		if s.torn > 0 || s.last() != good.last() || !proto.Equal(s.mark, good.mark) || s.state.GetTerm() != good.state.GetTerm() {
 			t.Errorf("bit %d of byte %d (of %d): neither refused nor harmless: %+v", bit%8, bit/8, end, s)
 		}
 	}
@@ -266,18 +267,8 @@ func TestDamagedMiddleIsRefused(t *testing.T) {
 
 // A gap of zeros was never written if nothing synced later lies behind it, and is damage otherwise.
 func TestGapAtTheEnd(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "log")
-	state := func(commit uint64) *raftpb.HardState {
-		return &raftpb.HardState{Term: new(uint64(1)), Vote: new(uint64(1)), Commit: new(commit)}
-	}
-	mark := &walpb.Snapshot{Index: new(uint64(1)), Term: new(uint64(1)), ConfState: &raftpb.ConfState{Voters: []uint64{1}}}
-	if err := createJournal(zapLogger(Config{}.withDefaults().Log), path, header{}.encode(), state(1), mark); err != nil {
-		t.Fatal(err)
-	}
-	j, _, err := openJournal(zapLogger(Config{}.withDefaults().Log), filepath.Dir(path), path, mark, hooks{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	j := newJournal(t)
+	path := j.path
 	segment := filepath.Join(path, "0000000000000000-0000000000000000.wal")
 	var ends []int
 	index := uint64(1)
@@ -291,7 +282,7 @@ func TestGapAtTheEnd(t *testing.T) {
 			}
 			entries = append(entries, &raftpb.Entry{Term: new(uint64(1)), Index: new(index), Data: data})
 		}
-		if err := j.save(state(index), entries); err != nil {
+		if err := j.save(stateOf(1, index), entries); err != nil {
 			t.Fatal(err)
 		}
 		b, err := os.ReadFile(segment)
@@ -300,25 +291,26 @@ func TestGapAtTheEnd(t *testing.T) {
 		}
 		ends = append(ends, len(bytes.TrimRight(b, "\x00")))
 	}
-	if err := j.wal.Close(); err != nil {
+	if err := j.release(); err != nil {
 		t.Fatal(err)
 	}
 	whole, err := os.ReadFile(segment)
 	if err != nil {
 		t.Fatal(err)
 	}
+	forgetSynced(t, path)
 	for at := ends[0]/512*512 + 512; at+512 <= ends[2]; at += 512 {
 		changed := slices.Clone(whole)
 		clear(changed[at : at+512])
 		if err := os.WriteFile(segment, changed, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s, err := surveySegments(path)
+		s, err := surveyJournal(path, false)
 		switch {
 		case at+512 <= ends[1]-64: // in the second batch, and not where its last record ends
 			refusal(t, err, syscall.EIO, segment, "before synced ones")
 		case at >= ends[1]: // in the last one
-			if err != nil || s.tear == nil || s.last >= index || s.last < index-3 {
+			if err != nil || s.torn == 0 || s.last().Index >= index || s.last().Index < index-3 {
 				t.Errorf("gap at %d: %+v %v", at, s, err)
 			}
 		}
@@ -332,11 +324,12 @@ func TestUnknownRecordsAreRefused(t *testing.T) {
 		"entry without term": {Type: new(wal.EntryType), Data: encode(&raftpb.Entry{Index: new(uint64(6))})},
 		"membership":         {Type: new(wal.EntryType), Data: encode(&raftpb.Entry{Index: new(uint64(6)), Term: new(uint64(3)), Type: raftpb.EntryConfChangeV2.Enum()})},
 		"missing entries":    {Type: new(wal.EntryType), Data: encode(&raftpb.Entry{Index: new(uint64(7)), Term: new(uint64(3))})},
+		"committed entry":    {Type: new(wal.EntryType), Data: encode(&raftpb.Entry{Index: new(uint64(2)), Term: new(uint64(3))})},
 		"earlier term":       {Type: new(wal.StateType), Data: encode(&raftpb.HardState{Term: new(uint64(2))})},
 		"not a mark":         {Type: new(wal.SnapshotType), Data: []byte{0xff}},
 		"other head":         {Type: new(wal.MetadataType), Data: []byte("{}")},
 	} {
-		s := &survey{state: &raftpb.HardState{Term: new(uint64(3))}, last: 5, seen: true, header: []byte("ours")}
+		s := &survey{state: &raftpb.HardState{Term: new(uint64(3))}, mark: markAt(1, 2), entries: entriesOf(3, 3, 5, nil), header: []byte("ours")}
 		if text := s.record(rec); text == "" {
 			t.Errorf("%s: taken", name)
 		}

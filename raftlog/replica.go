@@ -31,6 +31,8 @@ type replica struct {
 
 	membership membership // as of applied
 	changing   uint64     // number of the proposal of a change of the members that is on its way; 0: none
+	confirming bool       // the last change is applied, and the empty entry behind it is not; see [replica.changed]
+	image      uint64     // index of the last image that raft has accepted
 	changes    uint64     // of the members, so far
 
 	reads      reads
@@ -214,7 +216,7 @@ func (r *replica) dispatch(messages []*raftpb.Message) {
 		case m.GetTo() == raft.LocalAppendThread:
 			w := write{message: m}
 			if !raft.IsEmptySnap(m.GetSnapshot()) {
-				w.install, r.install = r.install, nil
+				w.install, r.install, r.image = r.install, nil, m.GetSnapshot().GetMetadata().GetIndex()
 			}
 			r.log.writes.put(w)
 		case m.GetTo() == raft.LocalApplyThread:
@@ -236,7 +238,7 @@ func (r *replica) dispatch(messages []*raftpb.Message) {
 type applied struct {
 	index, term uint64 // of its last entry
 	changes     []*raftpb.ConfChange
-	changers    []proposer // whose they are
+	empty       bool       // it has an empty entry
 	membership  membership // after them
 	responses   []*raftpb.Message
 }
@@ -274,7 +276,7 @@ func (r *replica) observe() {
 	r.leads, r.leader, r.term, r.ready = leads, s.Lead, s.GetTerm(), r.ready && !lost && leads != 0
 	r.publish()
 	if lost {
-		r.changing = 0
+		r.changing, r.confirming = 0, false
 		r.log.waiting.abandon(ErrUnknown)
 	}
 	r.transfer.observe(r.log.cfg.ID, s)

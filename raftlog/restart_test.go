@@ -81,7 +81,7 @@ func TestStateMachineAheadOfCommitIndex(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.kill(1)
-		s, err := surveySegments(filepath.Join(c.dir, "1", "journal", journalName(genesisIndex)))
+		s, err := surveyJournal(filepath.Join(c.dir, "1", "journal", journalName(genesisIndex)), false)
 		if err != nil || s.state.GetCommit() >= c.lists[1].Applied() {
 			t.Fatalf("the story needs an old commit index: %v %v", s.state, err)
 		}

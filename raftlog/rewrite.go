@@ -59,7 +59,7 @@ func (w *writer) rewrite(o write) error {
 		return nil
 	}
 	w.log.cfg.hooks.at("journal rewritten")
-	if err := w.journal.replace(rewrittenName, w.mark, o.membership.book); err != nil {
+	if err := w.journal.replace(rewrittenName, index); err != nil {
 		return err
 	}
 	o.rewrite <- syncDir(w.journal.dir)

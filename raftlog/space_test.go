@@ -173,7 +173,7 @@ func TestSegmentThatWasNotAllocated(t *testing.T) {
 	c.propose(l, "before")
 	path := filepath.Join(l.cfg.Dir, journalName(genesisIndex))
 	prepared := func() []string {
-		found, _ := filepath.Glob(filepath.Join(path, "*.tmp"))
+		found, _ := filepath.Glob(filepath.Join(path, "[01].tmp"))
 		return found
 	}
 	wait.Until(c.t, "a segment ahead", func() bool { return len(prepared()) > 0 })

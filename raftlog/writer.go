@@ -246,7 +246,7 @@ func (w *writer) replace(o write) error {
 		return err
 	}
 	w.log.cfg.hooks.at("image restored")
-	if err := w.journal.replace(nextName, mark, book); err != nil {
+	if err := w.journal.replace(nextName, mark.GetIndex()); err != nil {
 		return err
 	}
 	w.state, w.mark = state, mark

@@ -10,7 +10,8 @@
 // Model clients (client_test.go) make, complete, publish, move, remove, change, look at and list a few names, and advance the
 // write-back log. They ask again, with the same operation id, when they got no answer. Everything that is decided follows from the seed: what happens is
 // written down before the run begins (plan_test.go). What order goroutines run in at one instant does not follow from it,
-// so a seed that fails may need to be run a few times.
+// so a seed that fails may need to be run a few times. Every eighth run begins with a sequence of faults that chance would
+// hardly produce (overrule_test.go).
 //
 // # What is checked
 //

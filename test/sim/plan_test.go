@@ -21,6 +21,7 @@ type plan struct {
 	flush    time.Duration    // between two flushes of a store
 	changes  int              // that make a store flush sooner
 	weather  weather          // of the network, when nothing is wrong
+	overrule bool             // the run begins with [world.overrule]
 	faults   []fault
 }
 
@@ -61,6 +62,7 @@ const (
 	clockJump  faultKind = "clock jump"     // of a wall clock
 	slowClock  faultKind = "slow clock"     // most ticks get lost
 	staleLead  faultKind = "stale leader"   // a machine whose clock is slow sees nobody, and has not noticed
+	overruled  faultKind = "overruled"      // see [world.overrule]
 	badImage   faultKind = "damaged image"  // an image that is cut short or changed on its way; likewise
 	lateReply  faultKind = "client network" // a request or an answer that is lost; likewise
 )
@@ -94,7 +96,7 @@ func points() []string {
 func planOf(seed uint64) plan {
 	dice := rand.New(rand.NewPCG(seed, 1))
 	p := plan{
-		seed: seed, lasts: 24 * time.Second,
+		seed: seed, lasts: 24 * time.Second, overrule: seed%8 == 0,
 		clients:  4 + dice.IntN(4),
 		think:    between(dice, 15*time.Millisecond, 120*time.Millisecond),
 		retry:    between(dice, 300*time.Millisecond, 1500*time.Millisecond),
@@ -153,6 +155,9 @@ func (p plan) String() string {
 	var s strings.Builder
 	fmt.Fprintf(&s, "seed %d: %s, %d clients who think %s and wait %s; clocks %.2f; a mark each %d entries, %d kept; a flush each %s or %d changes; %+v\n",
 		p.seed, p.lasts, p.clients, p.think, p.retry, p.clocks, p.snapshot, p.catchUp, p.flush, p.changes, p.weather)
+	if p.overrule {
+		fmt.Fprintln(&s, "first a leader is overruled; the times count from the end of that")
+	}
 	for _, f := range p.faults {
 		fmt.Fprintln(&s, f)
 	}

@@ -65,6 +65,9 @@ func (w *world) run() {
 	for _, m := range w.members {
 		go m.run()
 	}
+	if w.plan.overrule {
+		w.overrule()
+	}
 	over := make(chan struct{})
 	var clients sync.WaitGroup
 	for id := range w.plan.clients {

@@ -57,21 +57,15 @@ func view(journal, metaDir string, look func(*metastore.Store) error) (err error
 }
 
 func replay(journal string, store *metastore.Store) (err error) {
-	var tail []raftlog.JournalEntry
+	applied := store.Applied()
 	err = raftlog.ReadJournal(journal, func(e raftlog.JournalEntry) error {
-		for len(tail) > 0 && tail[len(tail)-1].Index >= e.Index { // a later leader has replaced them
-			tail = tail[:len(tail)-1]
-		}
-		if e.Index > store.Applied() {
-			tail = append(tail, e)
+		if e.Index > applied {
+			store.Apply(e.Index, [][]byte{e.Command})
 		}
 		return nil
 	})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
-	}
-	for _, e := range tail {
-		store.Apply(e.Index, [][]byte{e.Command})
 	}
 	if err := store.Err(); err != nil {
 		return fmt.Errorf("replay %s: %w", journal, err)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,6 +28,8 @@ type weather struct {
 type network struct {
 	world  *world
 	flying sync.WaitGroup
+	aloft  atomic.Int64 // messages on their way
+	jammed atomic.Bool  // see storm
 	mu     struct {
 		sync.Mutex
 		weathers map[int]weather // those that there are at present
@@ -99,14 +102,23 @@ type end struct {
 	life *life
 }
 
+// storm is more messages than healthy masters have on their way. Masters whose logs contradict each other answer each other for ever,
+// and duplicates multiply that. The network then carries nothing more, so that the run ends.
+const storm = 50_000
+
 func (e *end) Send(messages []*raftpb.Message) {
 	for _, m := range messages {
-		if e.life.disk.hasStopped() {
+		if e.aloft.Load() > storm && !e.jammed.Swap(true) {
+			e.world.violate("more than %d messages are on their way", storm)
+		}
+		if e.life.disk.hasStopped() || e.jammed.Load() {
 			return
 		}
 		for _, trip := range e.trips(m.GetFrom(), m.GetTo()) {
 			m := encoded(m)
+			e.aloft.Add(1)
 			e.flying.Go(func() {
+				defer e.aloft.Add(-1)
 				time.Sleep(trip)
 				if to := e.world.member(m.GetTo()).alive(); to != nil {
 					_ = to.log.Step(to.ctx, m) // an error: it is lost

@@ -16,7 +16,7 @@ func (e Env) readJournalCommand() *cli.Command {
 		Name: "readJournal", Usage: "write the commands of this host's journal as text",
 		UsageText: "goosefs readJournal [-start N] [-end N] [-inputDir DIR] [-outputDir DIR]",
 		Description: "The master may run. Each line of edits.txt is a command as JSON; values of secret options are hidden. A command that a new\n" +
-			"leader replaced stands before its replacement, with the same index.\n\n" +
+			"leader replaced is left out. Of a damaged journal it writes what precedes the damage, and fails.\n\n" +
 			"Examples:\n  goosefs readJournal\n  goosefs readJournal -start 1000 -outputDir /tmp",
 		Flags: []cli.Flag{
 			&cli.Uint64Flag{Name: "start", Usage: "the first index"},

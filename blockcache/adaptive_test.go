@@ -147,7 +147,7 @@ func TestWhatIsAUse(t *testing.T) {
 			file.Close()
 		},
 		"through a range": func(t *testing.T, f *File) {
-			_, file, _, err := f.OpenSharedRange(0, mib, 0)
+			_, file, _, err := openRange(f, 0, mib, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -222,7 +222,7 @@ func TestAPassingFileIsNotShared(t *testing.T) {
 	f := mustAcquire(t, c, FileInfo{ID: 20, Length: 7 * mib, BlockSize: mib})
 	for off := int64(0); off < 6*mib; off += mib {
 		put(t, f, off, mib)
-		if _, _, _, err := f.OpenSharedRange(off, mib, 0); err != ErrTooMany {
+		if _, _, _, err := openRange(f, off, mib, 0); err != ErrTooMany {
 			t.Fatalf("at %d: %v", off, err)
 		}
 		check(t, f, off, mib)

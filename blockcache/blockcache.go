@@ -28,6 +28,7 @@ var (
 	ErrPartial    = errors.New("blockcache: only partly cached")
 	ErrUnverified = errors.New("blockcache: not verified yet") // it is about to be, in the background
 	ErrTooMany    = errors.New("blockcache: too many files are open in other processes")
+	ErrUntrusted  = errors.New("blockcache: on a disk, so every read has to be verified")
 )
 
 // Options describe a cache. Only Tiers has no default.
@@ -49,6 +50,9 @@ type Options struct {
 	// Spool takes durable files if all directories are in memory, see [Cache.CreateDurable]. Without a path there is none. A quota of 0 is
 	// that of all tiers together.
 	Spool Dir
+
+	// TrustDisks shares files on disks with readers that verify nothing. Otherwise they get only those on tmpfs or ramfs.
+	TrustDisks bool
 
 	// IndexMemory is how many bytes of memory the cached files may take. Beyond that, files are evicted as beyond a quota. The default is
 	// a third of the memory limit of the process, or of the host's memory.

@@ -14,18 +14,19 @@ const maxSpan = 16
 // Cache is an open cache. Its methods, and those of its Files, may be called
 // from any goroutine.
 type Cache struct {
-	log      *slog.Logger
-	notes    string // see Options
-	neighbor Neighbor
-	open     opener
-	storeID  int64
-	tiers    []*tier
-	dirs     []*dir  // of all tiers, and the spool
-	disks    []*tier // where durable files go: the tiers without their directories in memory, or the spool
-	spool    *dir    // nil: none is open
-	evicts   bool    // the policy evicts
-	pack     bool    // see Options
-	past     history // of the adaptive policy
+	log        *slog.Logger
+	notes      string // see Options
+	neighbor   Neighbor
+	open       opener
+	storeID    int64
+	tiers      []*tier
+	dirs       []*dir  // of all tiers, and the spool
+	disks      []*tier // where durable files go: the tiers without their directories in memory, or the spool
+	spool      *dir    // nil: none is open
+	evicts     bool    // the policy evicts
+	pack       bool    // see Options
+	trustDisks bool
+	past       history // of the adaptive policy
 
 	fds        *descriptors
 	changes    *changeLog

@@ -53,6 +53,7 @@ func one(path string, quota int64) Options {
 // mustOpen opens a cache that is closed when the test ends.
 func mustOpen(t testing.TB, o Options) *Cache {
 	t.Helper()
+	o.TrustDisks = true // see TestDisksAreNotTrusted for the default
 	c, err := Open(o)
 	if err != nil {
 		t.Fatal(err)

@@ -70,7 +70,9 @@ func names(t testing.TB, dir, ending string) (n int) {
 // the next start.
 func TestWrittenFile(t *testing.T) {
 	path := t.TempDir()
-	c, err := Open(one(path, 32*mib))
+	o := one(path, 32*mib)
+	o.TrustDisks = true
+	c, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
 	}

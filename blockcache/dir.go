@@ -29,6 +29,7 @@ type dir struct {
 	tier    *tier
 	lock    *flock.Flock // nil if the directory failed at Open
 	storeID int64        // in its indexes: that of the cache, or the spool's own
+	trusted bool         // its files may be read without verification, see [Options].TrustDisks
 	// cluster is whose file ids lie here; guarded by Cache.cluster.
 	cluster string
 

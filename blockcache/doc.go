@@ -90,10 +90,10 @@
 //
 // # Files that other processes open
 //
-// OpenShared and OpenSharedRange (shared.go, shared_range.go) return descriptors,
-// for short-circuit reads. Nobody verifies what is read through them. So a file is
-// shared only when its bytes were written or verified since the cache was opened,
-// and no other program has changed it since: inode, size and ctime are those after
+// OpenShared and OpenSharedRange (shared.go, shared_range.go) return descriptors, for short-circuit reads. A reader that verifies
+// gets the checksums with them. One that does not, such as the kernel, gets only files of trusted directories: those in memory, or all
+// with Options.TrustDisks. It gets them only when their bytes were written or verified since the cache was opened,
+// and no other program has changed them since: inode, size and ctime are those after
 // our last write. Files that are not verified yet are verified in the background
 // on request (verify.go).
 //
@@ -160,8 +160,8 @@
 //     fetched again.
 //   - an upgrade, or damage to the catalog: reads the indexes of files that are not packed, and scans the pack while it serves.
 //
-// Blocks that other workers fetched while their holder was away are freed when it is back. A file is verified before programs read it
-// directly again. Each open has a growing part of it verified, so a look at a footer costs 1 MiB.
+// Blocks that other workers fetched while their holder was away are freed when it is back. A file is verified before it is shared with a reader
+// that does not verify. Each open has a growing part of it verified, so a look at a footer costs 1 MiB.
 //
 // # Hard disks
 //
@@ -171,7 +171,7 @@
 //
 // # The scrubber
 //
-// A worker verifies every byte that it sends, but direct reads from its files, by the kernel or a client, are not verified. So each worker
+// Reads find damage only in what is read, and by then the other copies may be gone. So each worker
 // reads its whole cache from the disk and compares it with the checksums. The rate is goosefs.worker.scrub.rate: by default 4 MB a second,
 // or 1 TB in three days. It reads packs in order, and at most 16 other files a second. On a hard disk that has readers it slows down to an
 // eighth. A pass starts at most every goosefs.worker.scrub.interval, with open and unpersisted files first. It does not affect the order of
@@ -179,7 +179,7 @@
 //
 // What becomes of a damaged chunk of
 //
-//   - a persisted file: dropped, and fetched again at the next read. Programs that have the file open may read the wrong bytes until then.
+//   - a persisted file: dropped, and fetched again at the next read. Readers that do not verify may get the wrong bytes until then.
 //   - an unpersisted file: written again if the page cache still has the right bytes. Otherwise the block is read from another worker, and
 //     the leader restores its copies. Without a whole copy the file is lost.
 package blockcache

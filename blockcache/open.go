@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"goosefs/diskspace"
 )
 
 // Open locks the directories, reads back what is cached in them, and starts the
@@ -24,6 +26,7 @@ func Open(o Options) (*Cache, error) {
 		open:       o.open,
 		evicts:     o.Policy != NONE,
 		pack:       o.Pack,
+		trustDisks: o.TrustDisks,
 		fds:        newDescriptors(o.open, o.OpenFiles),
 		changes:    newChangeLog(maxChanges),
 		shared:     newSharedFiles(o.open, o.SharedFiles),
@@ -168,6 +171,7 @@ func (c *Cache) prepare(d *dir) (err error) {
 	if d.marks.device, err = deviceOf(d.path); err != nil {
 		return err
 	}
+	d.trusted = c.trustDisks || diskspace.InMemory(d.path)
 	return d.takeLock()
 }
 

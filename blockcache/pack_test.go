@@ -297,7 +297,7 @@ func TestSharingUnpacks(t *testing.T) {
 		x := mustAcquire(t, c, info)
 		open := func() (*os.File, error) { return c.OpenShared(id) }
 		if id%2 == 0 {
-			open = func() (*os.File, error) { _, f, _, err := x.OpenSharedRange(0, 1, 0); return f, err }
+			open = func() (*os.File, error) { _, f, _, err := openRange(x, 0, 1, 0); return f, err }
 		}
 		f, err := open()
 		if err != nil {

@@ -86,21 +86,23 @@ func (b *body) inOpenPack() bool {
 
 // ownBody returns the body of a file for those who need a descriptor that begins with its bytes. A file in a pack is moved into a
 // file of its own first. ErrTooMany says that there is no room for that.
-func (c *Cache) ownBody(e *entry) (*body, error) {
-	b := e.body()
-	if b != nil && (b.bypassed() || !c.readDeferred(b)) {
-		return nil, ErrMiss
-	}
-	if b != nil && b.packed != nil {
+// verifies says whether the reader that is to get the file verifies what it reads.
+func (c *Cache) ownBody(e *entry, verifies bool) (*body, error) {
+	for moved := false; ; moved = true {
+		switch b := e.body(); {
+		case b == nil || b.bypassed() || !c.readDeferred(b):
+			return nil, ErrMiss
+		case !verifies && !b.dir.trusted:
+			return nil, ErrUntrusted
+		case b.packed == nil:
+			return b, nil
+		case moved:
+			return nil, ErrMiss
+		}
 		if err := c.unpack(e); err != nil {
 			return nil, err
 		}
-		b = e.body()
 	}
-	if b == nil || b.packed != nil {
-		return nil, ErrMiss
-	}
-	return b, nil
 }
 
 func (e *entry) body() *body {

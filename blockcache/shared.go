@@ -17,7 +17,7 @@ var errReplaced = errors.New("another program replaced or truncated the file")
 // directly. The descriptor carries a shared flock that lasts as long as any copy of it. Until then the file is not evicted,
 // and if it is dropped, its readers keep the bytes. The caller closes the file. A file in a pack is moved out of it.
 //
-// The errors ErrMiss, ErrPartial, ErrUnverified and ErrTooMany give the reason. After each ErrUnverified a growing part
+// The errors ErrMiss, ErrUntrusted, ErrPartial, ErrUnverified and ErrTooMany give the reason. After each ErrUnverified a growing part
 // of the file is verified in the background.
 func (c *Cache) OpenShared(id int64) (*os.File, error) {
 	f, err := c.openWhole(id, false)
@@ -27,7 +27,7 @@ func (c *Cache) OpenShared(id int64) (*os.File, error) {
 	return f, err
 }
 
-// CheckShared returns the error that [Cache.OpenShared] would. It does not count as a use of the file. After ErrUnverified
+// CheckShared returns the error that [Cache.OpenShared] would in a trusted directory. It does not count as a use of the file. After ErrUnverified
 // all of the file is verified.
 func (c *Cache) CheckShared(id int64) error {
 	f, err := c.openWhole(id, true)
@@ -45,7 +45,7 @@ func (c *Cache) openWhole(id int64, verifyAll bool) (*os.File, error) {
 	if e == nil || c.closed {
 		return nil, ErrMiss
 	}
-	b, err := c.ownBody(e)
+	b, err := c.ownBody(e, verifyAll)
 	if err != nil {
 		return nil, err
 	}

@@ -6,89 +6,104 @@ import "os"
 // is none.
 type SharedID uint64
 
-// OpenSharedRange is [Cache.OpenShared] for a file that may be partly cached. ready is how many of the n bytes from off on
-// are verified: they may be read from the descriptor as long as it is open. file is nil if have already identifies the
-// right descriptor.
+// SharedRange is cached bytes that another process may read for as long as it has the descriptor.
+type SharedRange struct {
+	Ready int64    // how many, from the offset that was asked for
+	Sums  []uint32 // the CRC-32C of each chunk that has some of them
+	File  *os.File // nil: the reader has the descriptor already
+	ID    SharedID // of the descriptor
+}
+
+// OpenSharedRange is [Cache.OpenShared] for up to n bytes of a file that may be partly cached. have is the descriptor that the reader
+// has. verifies says that it compares all that it reads with the checksums.
 //
-// ErrMiss says that the byte at off is not cached, ErrUnverified that ReadAt must verify it first. ErrTooMany says that too
-// much is shared already: shared files cannot be evicted, so they may take no more than half of a directory.
-func (f *File) OpenSharedRange(off, n int64, have SharedID) (ready int64, file *os.File, lent SharedID, err error) {
+// ErrMiss says that the byte at off is not cached. ErrTooMany says that too much is shared already: shared files cannot be evicted, so
+// partly cached ones may take no more than half of a directory. A reader that does not verify may also get ErrUntrusted, or
+// ErrUnverified until ReadAt has verified the byte.
+func (f *File) OpenSharedRange(off, n int64, have SharedID, verifies bool) (SharedRange, error) {
 	c, e := f.cache, f.entry
 	c.running.RLock()
 	defer c.running.RUnlock()
 	if c.closed || f.released.Load() || off < 0 || n <= 0 || off >= e.info.Length {
-		return 0, nil, 0, ErrMiss
+		return SharedRange{}, ErrMiss
 	}
-	b, err := c.ownBody(e)
+	b, err := c.ownBody(e, verifies)
 	if err != nil {
-		return 0, nil, 0, err
+		return SharedRange{}, err
 	}
-	ready, file, lent, err = c.openSharedRange(b, off, min(n, e.info.Length-off), have)
+	r, err := c.openSharedRange(b, off, min(n, e.info.Length-off), have, verifies)
 	switch err {
-	case nil, ErrMiss, ErrUnverified, ErrTooMany:
-	default:
-		c.openFailed(b, err)
-		err = ErrMiss
+	case nil:
+		return r, nil
+	case ErrMiss, ErrUnverified, ErrTooMany:
+		return SharedRange{}, err
 	}
-	return ready, file, lent, err
+	c.openFailed(b, err)
+	return SharedRange{}, ErrMiss
 }
 
 // openSharedRange holds entry.names, so that nothing is punched or unlinked between the check of the range and the lock of
 // the descriptor.
-func (c *Cache) openSharedRange(b *body, off, n int64, have SharedID) (ready int64, file *os.File, lent SharedID, err error) {
+func (c *Cache) openSharedRange(b *body, off, n int64, have SharedID, verifies bool) (r SharedRange, err error) {
 	b.entry.names.Lock()
 	defer b.entry.names.Unlock()
 	files, release, err := c.fds.dataNamed(b)
 	if err != nil {
-		return 0, nil, 0, err
+		return r, err
 	}
 	defer release()
 	ours, err := files.data.stat()
 	if err != nil {
-		return 0, nil, 0, err
+		return r, err
 	}
-	lent = SharedID(ours.ino)
-	ready, k, err := b.ready(files, off, n)
+	sums, k, err := b.ready(files, off, n, verifies)
 	if err != nil {
-		return 0, nil, 0, err
+		return r, err
 	}
-	if held := b.shared.Load(); lent != have || !held {
-		if !held && (b.crowdsOut() || !c.shared.hasRoom(b)) {
-			return 0, nil, 0, ErrTooMany
+	r = SharedRange{Ready: min(n, int64(len(sums))*ChunkSize-off%ChunkSize), Sums: sums, ID: SharedID(ours.ino)}
+	if held := b.shared.Load(); r.ID != have || !held {
+		if !held && !b.complete() && (b.crowdsOut() || !c.shared.hasRoom(b)) {
+			return r, ErrTooMany
 		}
-		if file, err = c.openLocked(b, files, func(diskState) bool { return true }); err != nil {
-			return 0, nil, 0, err
+		if r.File, err = c.openLocked(b, files, func(diskState) bool { return true }); err != nil {
+			return r, err
 		}
 	}
-	b.dir.read(k, c.touches.Add(1), off, ready)
-	return ready, file, lent, nil
+	b.dir.read(k, c.touches.Add(1), off, r.Ready)
+	return r, nil
 }
 
-// ready counts the verified bytes from off on, up to n and the end of the block k.
-func (b *body) ready(files *pair, off, n int64) (ready int64, k *block, err error) {
+// ready returns the checksums of the chunks that may be read from off on, for up to n bytes and to the end of the block k.
+func (b *body) ready(files *pair, off, n int64, verifies bool) (sums []uint32, k *block, err error) {
 	e := b.entry
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if b.gone {
-		return 0, nil, ErrMiss
+		return nil, nil, ErrMiss
 	}
 	if err := b.checkUnchangedLocked(files); err != nil {
-		return 0, nil, err
+		return nil, nil, err
 	}
 	first := off / ChunkSize
 	k = b.blocks.Get(e.info.blockOf(first))
 	if k == nil || !isRecord(b.slotLocked(first)) {
-		return 0, nil, ErrMiss
+		return nil, nil, ErrMiss
 	}
 	_, end := e.info.blockChunks(k.index)
-	at := first
-	for at < end && at*ChunkSize < off+n && b.trustsLocked(at) {
-		at++
+	for at := first; at < end && at*ChunkSize < off+n && isRecord(b.slotLocked(at)) && (verifies || b.trustsLocked(at)); at++ {
+		sums = append(sums, uint32(b.slotLocked(at)))
 	}
-	if at == first {
-		return 0, nil, ErrUnverified
+	if len(sums) == 0 {
+		return nil, nil, ErrUnverified
 	}
-	return min(at*ChunkSize, off+n) - off, k, nil
+	return sums, k, nil
+}
+
+// complete reports whether all of the file is cached.
+func (b *body) complete() bool {
+	b.entry.mu.Lock()
+	defer b.entry.mu.Unlock()
+	return b.bytesLocked() == b.entry.info.Length
 }
 
 // hasRoom reports whether one more partly cached file may be shared: the shared files of a directory, at their full length,
@@ -106,11 +121,8 @@ func (h *sharedFiles) hasRoom(b *body) bool {
 // crowdsOut reports whether the rest of a file could be put only at the cost of blocks that the policy spares, if nothing of
 // the file could be evicted meanwhile.
 func (b *body) crowdsOut() bool {
-	b.entry.mu.Lock()
-	complete := b.bytesLocked() == b.entry.info.Length
-	b.entry.mu.Unlock()
 	d := b.dir
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return !complete && d.adaptive != nil && whole(b.entry.info) > (d.mu.limit-d.adaptive.sparedBytes())/2
+	return d.adaptive != nil && whole(b.entry.info) > (d.mu.limit-d.adaptive.sparedBytes())/2
 }

@@ -3,17 +3,25 @@ package blockcache
 import (
 	"bytes"
 	"os"
+	"slices"
 	"testing"
 
+	"goosefs/diskspace"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
 
+// openRange opens a range for a reader that does not verify.
+func openRange(f *File, off, n int64, have SharedID) (ready int64, file *os.File, lent SharedID, err error) {
+	r, err := f.OpenSharedRange(off, n, have, false)
+	return r.Ready, r.File, r.ID, err
+}
+
 // wantPart gets a descriptor, or none if have is good, in which n bytes from off on are ready.
 func wantPart(t *testing.T, f *File, off, n int64, have SharedID) (*os.File, SharedID) {
 	t.Helper()
-	ready, file, lent, err := f.OpenSharedRange(off, n, have)
+	ready, file, lent, err := openRange(f, off, n, have)
 	if err != nil || ready != n {
 		t.Fatalf("%d bytes from %d on: %d are ready, %v", n, off, ready, err)
 	}
@@ -39,16 +47,16 @@ func TestPartsAreHandedOut(t *testing.T) {
 	c := mustOpen(t, one(t.TempDir(), 64*mib))
 	info := FileInfo{ID: 1, Length: 6*mib + 77, BlockSize: 4 * mib}
 	f := mustAcquire(t, c, info)
-	if _, _, _, err := f.OpenSharedRange(0, mib, 0); err != ErrMiss {
+	if _, _, _, err := openRange(f, 0, mib, 0); err != ErrMiss {
 		t.Errorf("of nothing: %v", err)
 	}
 	put(t, f, mib, 2*mib)
-	if _, _, _, err := f.OpenSharedRange(0, mib, 0); err != ErrMiss {
+	if _, _, _, err := openRange(f, 0, mib, 0); err != ErrMiss {
 		t.Errorf("of what is not there: %v", err)
 	}
 	file, lent := wantPart(t, f, mib+5, mib, 0)
 	wantPartBytes(t, file, info, mib+5, mib)
-	if ready, _, _, err := f.OpenSharedRange(2*mib, 4*mib, lent); err != nil || ready != mib {
+	if ready, _, _, err := openRange(f, 2*mib, 4*mib, lent); err != nil || ready != mib {
 		t.Errorf("%d bytes up to the gap, %v", ready, err)
 	}
 	put(t, f, 4*mib, 2*mib+77)
@@ -57,7 +65,7 @@ func TestPartsAreHandedOut(t *testing.T) {
 	}
 	wantPartBytes(t, file, info, 5*mib, mib+77)
 	for _, bad := range [][2]int64{{-1, 1}, {info.Length, 1}, {0, 0}} {
-		if _, _, _, err := f.OpenSharedRange(bad[0], bad[1], 0); err != ErrMiss {
+		if _, _, _, err := openRange(f, bad[0], bad[1], 0); err != ErrMiss {
 			t.Errorf("%v: %v", bad, err)
 		}
 	}
@@ -84,7 +92,7 @@ func TestLentPartsStay(t *testing.T) {
 	// A descriptor that its holder gave back protects nothing: it gets a new one.
 	next.Close()
 	wait.Until(t, "it is let go", func() bool { c.wake(); return !c.lookup(1).mu.body.shared.Load() })
-	if _, again, _, err := f.OpenSharedRange(4*mib, mib, other); again == nil {
+	if _, again, _, err := openRange(f, 4*mib, mib, other); again == nil {
 		t.Errorf("who gave it back gets %v, %v", again, err)
 	} else {
 		again.Close()
@@ -130,13 +138,13 @@ func TestPartsAreVerifiedFirst(t *testing.T) {
 					c = mustOpen(t, one(path, 64*mib))
 					f = mustAcquire(t, c, info)
 				}
-				if ready, _, _, err := f.OpenSharedRange(2*mib, mib, 0); err == nil {
+				if ready, _, _, err := openRange(f, 2*mib, mib, 0); err == nil {
 					t.Fatalf("%d bytes are ready that nobody verified", ready)
 				}
 				wait.Until(t, "it is right again", func() bool {
 					f.ReadAt(make([]byte, mib), 2*mib)
 					put(t, f, 2*mib, mib)
-					ready, file, _, err := f.OpenSharedRange(2*mib, mib, 0)
+					ready, file, _, err := openRange(f, 2*mib, mib, 0)
 					if err != nil || ready < mib {
 						return false
 					}
@@ -160,16 +168,16 @@ func TestLentPartsAreBounded(t *testing.T) {
 	}
 	first, _ := wantPart(t, files[0], 0, mib, 0)
 	wantPart(t, files[1], 0, mib, 0)
-	if _, _, _, err := files[2].OpenSharedRange(0, mib, 0); err != ErrTooMany {
+	if _, _, _, err := openRange(files[2], 0, mib, 0); err != ErrTooMany {
 		t.Errorf("the third: %v", err)
 	}
-	if _, _, _, err := mustAcquire(t, c, FileInfo{ID: 4, Length: 20 * mib, BlockSize: mib}).OpenSharedRange(0, mib, 0); err != ErrMiss {
+	if _, _, _, err := openRange(mustAcquire(t, c, FileInfo{ID: 4, Length: 20 * mib, BlockSize: mib}), 0, mib, 0); err != ErrMiss {
 		t.Errorf("of what is not there: %v", err)
 	}
 	first.Close()
 	wait.Until(t, "there is room", func() bool {
 		c.wake()
-		_, file, _, err := files[2].OpenSharedRange(0, mib, 0)
+		_, file, _, err := openRange(files[2], 0, mib, 0)
 		if err == nil {
 			file.Close()
 		}
@@ -201,4 +209,50 @@ func TestWhatWasGivenBackIsNotCounted(t *testing.T) {
 		file, _ := wantPart(t, f, 0, mib, 0)
 		file.Close()
 	}
+}
+
+// By default a file on a disk goes only to readers that verify, with its checksums. A file in memory goes to all.
+func TestDisksAreNotTrusted(t *testing.T) {
+	memory, err := os.MkdirTemp("/dev/shm", "goosefs-test-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(memory) })
+	for _, path := range []string{t.TempDir(), memory} {
+		o := one(path, 16*mib)
+		o.Memory = []string{path} // a name proves nothing
+		c, err := Open(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.Close() })
+		want := ErrUntrusted
+		if diskspace.InMemory(path) {
+			want = nil
+		}
+		info := FileInfo{ID: 1, Length: 2*mib + 9, BlockSize: 4 * mib}
+		f := mustAcquire(t, c, info)
+		put(t, f, 0, info.Length)
+		whole, errWhole := c.OpenShared(1)
+		defer whole.Close()
+		_, part, _, errPart := openRange(f, 0, mib, 0)
+		defer part.Close()
+		if errWhole != want || errPart != want {
+			t.Errorf("%s: %v and %v, want %v", path, errWhole, errPart, want)
+		}
+		r, err := f.OpenSharedRange(2*mib-1, mib, 0, true)
+		defer r.File.Close()
+		sums := []uint32{checksum(original(info, 2*mib-ChunkSize, ChunkSize)), checksum(original(info, 2*mib, 9))}
+		if err != nil || r.Ready != 10 || !slices.Equal(r.Sums, sums) {
+			t.Errorf("%s, for a reader that verifies: %+v, %v", path, r, err)
+		}
+	}
+}
+
+// A file that is cached whole needs no more room, so it is lent whatever its size.
+func TestLargeCompleteFileIsLent(t *testing.T) {
+	c := mustOpen(t, one(t.TempDir(), 8*mib))
+	f := mustAcquire(t, c, FileInfo{ID: 1, Length: 5 * mib, BlockSize: mib})
+	put(t, f, 0, 5*mib)
+	wantPart(t, f, 0, mib, 0)
 }

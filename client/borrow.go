@@ -21,7 +21,8 @@ const (
 	largestPage = 2 << 20
 )
 
-// Borrow gets a descriptor for the first of n bytes from off on, for sendfile. A worker on this host lends what it has cached.
+// Borrow gets a descriptor for the first of n bytes from off on, for sendfile. Nobody verifies those bytes, so a worker on this host
+// lends only what it has cached in memory, unless it trusts its disks.
 // What is not lent is read by [File.ReadAt]. So are the small files in packs, whose bytes only a checksum proves.
 func (x *File) Borrow(ctx context.Context, off, n int64) Borrowed {
 	n = min(n, x.info.Length-off)
@@ -48,6 +49,8 @@ func (x *File) Borrow(ctx context.Context, off, n int64) Borrowed {
 			case f != nil:
 				x.reader.Note(off, min(inBlock, reply.GetReady()))
 				return Borrowed{f, off, min(inBlock, reply.GetReady())}
+			case reply.GetHeld():
+				return Borrowed{Length: inBlock}
 			case reply.GetPartial():
 				return Borrowed{Length: min(inBlock, borrowAgain)}
 			}

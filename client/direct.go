@@ -25,7 +25,7 @@ const (
 // Direct gives a descriptor of the whole file, if a worker on this host holds it: its bytes are those of this version,
 // and stay, whatever becomes of the cache and the worker, until the descriptor and all its copies are closed. The caller
 // closes it. The error says why there is none; reading goes on through [File.ReadAt] then. EAGAIN means that there will be one once
-// the file has been read.
+// the file has been read. Nobody verifies what is read through the descriptor, so a file on a disk is [ErrVerifiedOnly] by default.
 func (x *File) Direct(ctx context.Context) (*os.File, error) {
 	refused := func(why error) error { return &fs.PathError{Op: "open directly", Path: x.info.Path, Err: why} }
 	switch {
@@ -49,6 +49,9 @@ func (x *File) Direct(ctx context.Context) (*os.File, error) {
 		f, err := x.fs.sockets.requestFile(ctx, at.Socket, x.info)
 		if err == nil {
 			return f, nil
+		}
+		if errors.Is(err, ErrVerifiedOnly) {
+			return nil, refused(err)
 		}
 		last, asked[at.Socket] = x.explainRefusal(err, keeper), true
 	}
@@ -80,6 +83,9 @@ func (f *FS) Directly(ctx context.Context, info Info) error {
 	file, err := x.Direct(ctx)
 	if err == nil {
 		err = file.Close()
+	}
+	if errors.Is(err, ErrVerifiedOnly) {
+		return nil
 	}
 	return err
 }
@@ -142,6 +148,8 @@ func (s *sockets) requestFile(ctx context.Context, path string, info Info) (*os.
 	switch {
 	case err != nil:
 		return nil, err
+	case reply.GetHeld():
+		return nil, &refusal{text: reply.GetRefused(), cause: ErrVerifiedOnly}
 	case file == nil:
 		return nil, &refusal{text: reply.GetRefused(), worker: reply.GetWorkerId(), partial: reply.GetPartial() || reply.GetLater()}
 	}
@@ -293,6 +301,9 @@ type refusal struct {
 
 func (r *refusal) Error() string { return r.text }
 func (r *refusal) Unwrap() error { return r.cause }
+
+// ErrVerifiedOnly says that a worker on this host holds the whole file, and lends it only to readers that verify, as [File.ReadAt] does.
+var ErrVerifiedOnly = errors.New("reads of the worker's file have to be verified")
 
 // errForeign says that worker and client are not of the same cluster.
 var errForeign = errors.New("the worker on this host belongs to another cluster")

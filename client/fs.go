@@ -17,18 +17,19 @@ import (
 
 // FS is a client of one cluster. It is safe for concurrent use.
 type FS struct {
-	cfg      Config
-	id       string           // by which the masters tell this client from others
-	parent   *FS              // see [FS.For] and [FS.Bind]; nil: none
-	binding  *history.Binding // see [FS.Bind]; nil: none
-	masters  *masters
-	workers  *workers
-	stats    *statBatcher
-	sockets  *sockets
-	packs    *packs
-	reserved reserved
-	barrier  Barrier // see [FS.OrderBehind]; nil: none
-	readers  *reader.Group
+	cfg        Config
+	id         string           // by which the masters tell this client from others
+	parent     *FS              // see [FS.For] and [FS.Bind]; nil: none
+	binding    *history.Binding // see [FS.Bind]; nil: none
+	masters    *masters
+	workers    *workers
+	stats      *statBatcher
+	sockets    *sockets
+	packs      *packs
+	chunkEdges sync.Pool // for reads from lent files that begin or end within a chunk
+	reserved   reserved
+	barrier    Barrier // see [FS.OrderBehind]; nil: none
+	readers    *reader.Group
 
 	mount atomic.Pointer[MountSession] // see [FS.Introduce]; nil: it was not called
 

@@ -16,10 +16,10 @@ const (
 	lastReportWithin = time.Second
 )
 
-// CountLocalRead counts bytes that were read through a descriptor of [File.Direct]. [File.ReadAt] counts its own.
+// CountLocalRead counts bytes that were read through a descriptor of [File.Borrow]. [File.ReadAt] counts its own.
 func (f *FS) CountLocalRead(bytes int64) { cmp.Or(f.parent, f).localReads.Add(bytes) }
 
-// CountPassthrough counts an estimate of what the kernel has read through such a descriptor.
+// CountPassthrough counts an estimate of what the kernel has read through a descriptor of [File.Direct].
 func (f *FS) CountPassthrough(bytes int64) { cmp.Or(f.parent, f).passthrough.Add(bytes) }
 
 // ReportLocalReads reports until ctx ends, and then a last time.

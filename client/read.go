@@ -44,19 +44,10 @@ func (x *File) readPiece(ctx context.Context, p []byte, off int64) (int, error) 
 	return x.reader.ReadAt(ctx, p, off)
 }
 
-// View is [File.ReadAt] without a copy, for n bytes that lie in this host's memory in one piece; otherwise data is nil. The caller only
-// passes them to the kernel, and then calls release. mapped says that they are the pages of a worker's file.
-func (x *File) View(ctx context.Context, off int64, n int) (data []byte, release func(), mapped bool) {
-	if data, release = x.reader.View(ctx, off, int64(n)); data != nil {
-		return data, release, false
-	}
-	if d, _, ready := x.shortCircuit.findReady(off); d != nil && ready >= int64(n) {
-		if data, release = d.reader.Map(off, n); data != nil {
-			x.reader.Note(off, int64(n))
-			x.fs.CountLocalRead(int64(n))
-		}
-	}
-	return data, release, data != nil
+// View is [File.ReadAt] without a copy, for n bytes that the file has buffered in one piece; otherwise data is nil. The caller calls
+// release when it has used them.
+func (x *File) View(ctx context.Context, off int64, n int) (data []byte, release func()) {
+	return x.reader.View(ctx, off, int64(n))
 }
 
 // WillRead says that the caller is going to read exactly n bytes from off on, in sequence. Readahead then covers that range from the first

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"goosefs/internal/extent"
 	"goosefs/internal/pack"
 	"goosefs/internal/pagecache"
 	"goosefs/wire/clusterpb"
@@ -20,12 +18,15 @@ const (
 	shortCircuitTimeout = 5 * time.Second // how long a worker on this host may take to answer
 	shortCircuitBackoff = time.Second     // after a refusal, before it is asked about this file again
 	packTries           = 2               // how often a file is looked for in the pack that the worker names; then a file of its own is asked for
-	maxExtents          = 4096            // pieces that are known to be ready; then all are forgotten
+	maxSums             = 1 << 14         // chunks of a file whose checksums are kept; then all are forgotten
 )
 
 // shortCircuit is what workers on this host lent of one file: descriptors of what they cache of it, in which we read what they
 // said is ready. Bytes that are ready stay, whatever becomes of the cache and the worker, until the descriptor is closed.
 // All else is read by streams.
+//
+// A chunk is ready when the worker has told its checksum, and each read is verified against that. After a mismatch or an error of the disk,
+// a stream takes over. Its worker then finds the damage itself, and repairs it or fails.
 type shortCircuit struct {
 	reported atomic.Bool // the worker knows that a packed file is used, or is about to
 
@@ -42,7 +43,7 @@ type borrowedFile struct {
 	f      *os.File
 	reader *pagecache.Reader // of f
 	id     uint64
-	ready  byteRanges
+	sums   map[int64]uint32 // of the chunks that are ready, by their number; guarded by shortCircuit.mu
 }
 
 // ReadLocal implements [reader.Source].
@@ -55,7 +56,7 @@ func (x workerSource) ReadLocal(ctx context.Context, p []byte, off int64) (n int
 		if small && x.readPacked(p, off) {
 			n = len(p)
 		} else {
-			n = l.readReady(p, off)
+			n = x.readReady(p, off)
 		}
 		if n > 0 {
 			x.fs.CountLocalRead(int64(n))
@@ -65,8 +66,12 @@ func (x workerSource) ReadLocal(ctx context.Context, p []byte, off int64) (n int
 		if at.socket == "" || try > packTries {
 			return 0, false
 		}
-		reply, file := x.requestRange(ctx, at, &clusterpb.HandoutRequest{Offset: off, Length: int64(len(p)), Lent: l.lent(at.address), ReadsPacks: small && try < packTries})
+		reply, file := x.requestRange(ctx, at, &clusterpb.HandoutRequest{Offset: off, Length: int64(len(p)), Lent: l.lent(at.address), Verifies: true, ReadsPacks: small && try < packTries})
 		switch {
+		case reply.GetReady() > 0 && len(reply.GetChecksums()) == 0: // a worker of release 0.7
+			file.Close() // nil is fine
+			l.backOff(at.address)
+			return 0, false
 		case reply.GetReady() > 0:
 			l.record(at.address, off, reply, file, pagecache.Mode(!x.readOnce))
 		case reply.GetPack() != 0:
@@ -102,30 +107,39 @@ func (x *File) requestRange(ctx context.Context, at localWorker, req *clusterpb.
 	return nil, nil
 }
 
-// findReady returns a descriptor that is known to have the byte at off, its worker, and how many bytes it has from there on.
-func (l *shortCircuit) findReady(off int64) (d *borrowedFile, at string, n int64) {
+// findReady returns a descriptor that has the byte at off, its worker, and the checksums of the ready chunks from there on, up to end.
+func (l *shortCircuit) findReady(off, end int64) (d *borrowedFile, at string, sums []uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for at, d := range l.mu.files {
-		if n := d.ready.from(off); n > 0 {
-			return d, at, n
+		for chunk := off / pagecache.Chunk; chunk*pagecache.Chunk < end; chunk++ {
+			sum, ready := d.sums[chunk]
+			if !ready {
+				break
+			}
+			sums = append(sums, sum)
+		}
+		if len(sums) > 0 {
+			return d, at, sums
 		}
 	}
-	return nil, "", 0
+	return nil, "", nil
 }
 
-// readReady reads what is known to be ready.
-func (l *shortCircuit) readReady(p []byte, off int64) int {
-	d, at, ready := l.findReady(off)
+// readReady reads and verifies what is known to be ready.
+func (x *File) readReady(p []byte, off int64) int {
+	d, at, sums := x.shortCircuit.findReady(off, off+int64(len(p)))
 	if d == nil {
 		return 0
 	}
-	n, err := d.reader.ReadAt(p[:min(int64(len(p)), ready)], off)
+	p = p[:min(len(p), len(sums)*pagecache.Chunk-int(off%pagecache.Chunk))]
+	err := d.reader.ReadVerified(p, off, x.info.Length, sums, &x.fs.chunkEdges)
 	if err == nil {
-		return n
+		return len(p)
 	}
-	if !errors.Is(err, os.ErrClosed) { // the file is not what the worker made it: nothing of it is to be trusted
-		l.backOff(at)
+	if !errors.Is(err, os.ErrClosed) {
+		x.fs.cfg.Log.Warn("cannot read a file on the worker's disk, asking the worker", "path", x.info.Path, "offset", off, "err", err)
+		x.shortCircuit.backOff(at)
 	}
 	return 0
 }
@@ -152,8 +166,14 @@ func (l *shortCircuit) record(at string, off int64, reply *clusterpb.HandoutRepl
 		d = &borrowedFile{f: file, reader: pagecache.NewReader(file, mode), id: reply.GetLent()}
 		setKey(&l.mu.files, at, d)
 	}
-	if n := reply.GetReady(); n > 0 && d != nil && d.id == reply.GetLent() {
-		d.ready = d.ready.with(off, off+n)
+	if d == nil || d.id != reply.GetLent() {
+		return
+	}
+	if len(d.sums) > maxSums {
+		clear(d.sums)
+	}
+	for i, sum := range reply.GetChecksums() {
+		setKey(&d.sums, off/pagecache.Chunk+int64(i), sum)
 	}
 }
 
@@ -187,23 +207,4 @@ func (l *shortCircuit) close() {
 	for at := range l.mu.files {
 		l.dropLocked(at)
 	}
-}
-
-// byteRanges are ranges in order, apart from each other.
-type byteRanges extent.Spans
-
-// from is how many bytes there are from off on.
-func (e byteRanges) from(off int64) int64 {
-	if to, in := extent.Spans(e).Next(off, math.MaxInt64); in {
-		return to - off
-	}
-	return 0
-}
-
-// with adds a range.
-func (e byteRanges) with(off, end int64) byteRanges {
-	if all := extent.Spans(e).Add(off, end); len(all) <= maxExtents {
-		return byteRanges(all)
-	}
-	return byteRanges{{From: off, To: end}}
 }

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/rand/v2"
+	"hash/crc32"
 	"net"
 	"os"
 	"path/filepath"
@@ -13,6 +13,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"goosefs/internal/pagecache"
 	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -28,6 +29,7 @@ type lender struct {
 	mu struct {
 		sync.Mutex
 		asked  []string
+		data   []byte // whose checksums it tells
 		answer func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File)
 	}
 }
@@ -78,11 +80,14 @@ func (l *lender) serve(over context.Context, conn *net.UnixConn) {
 		}
 		l.mu.Lock()
 		l.mu.asked = append(l.mu.asked, fmt.Sprintf("%d+%d %d", req.GetOffset(), req.GetLength(), req.GetLent()))
-		answer := l.mu.answer
+		answer, data := l.mu.answer, l.mu.data
 		l.mu.Unlock()
 		reply, f := answer(&req)
 		if reply == nil {
 			return
+		}
+		for at := req.GetOffset() / pagecache.Chunk * pagecache.Chunk; req.GetVerifies() && at < min(req.GetOffset()+reply.GetReady(), int64(len(data))); at += pagecache.Chunk {
+			reply.Checksums = append(reply.Checksums, crc32.Checksum(data[at:min(at+pagecache.Chunk, int64(len(data)))], crc32.MakeTable(crc32.Castagnoli)))
 		}
 		if wire.SendPacket(conn, reply, f) != nil || l.once {
 			return
@@ -95,6 +100,13 @@ func (l *lender) says(answer func(req *clusterpb.HandoutRequest) (*clusterpb.Han
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.answer = answer
+}
+
+// knows sets the bytes whose checksums it tells.
+func (l *lender) knows(data []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.data = data
 }
 
 func (l *lender) did() []string {
@@ -125,6 +137,7 @@ func lentFile(t *testing.T, l *lender, size int64) (p *play, data []byte, x *Fil
 	f := p.client()
 	data, x = p.file(f, size)
 	x.info.Blocks[0].Locations[0].Socket = l.path
+	l.knows(data)
 	return p, data, x
 }
 
@@ -279,36 +292,37 @@ func TestCloseGivesBack(t *testing.T) {
 	}
 }
 
-// Extents agree with a set of bytes, whatever is added in which order.
-func TestExtents(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
-	for range 200 {
-		var e byteRanges
-		var have [200]bool
-		for range 30 {
-			off := r.Int64N(199)
-			end := off + 1 + r.Int64N(min(20, 200-off))
-			e = e.with(off, end)
-			for i := off; i < end; i++ {
-				have[i] = true
-			}
-			for i := range have {
-				want := int64(0)
-				for i+int(want) < len(have) && have[i+int(want)] {
-					want++
+// No byte of a damaged chunk is returned, whatever part of it is read. A worker that tells no checksums is not believed.
+func TestLentBytesAreVerified(t *testing.T) {
+	const bad = 1<<20 + 100
+	for what, c := range map[string]struct {
+		off, n        int64
+		old, streamed bool
+	}{
+		"all":          {off: 0, n: 2 << 20, streamed: true},
+		"the byte":     {off: bad, n: 1, streamed: true},
+		"its neighbor": {off: bad + 1, n: 1, streamed: true},
+		"before it":    {off: 1<<20 - 5000, n: 5000},
+		"no checksums": {off: bad, n: 1, old: true, streamed: true},
+	} {
+		t.Run(what, func(t *testing.T) {
+			withLender(t, func(t *testing.T, l *lender) {
+				p, data, x := lentFile(t, l, 2<<20)
+				damaged := bytes.Clone(data)
+				damaged[bad] ^= 1
+				file := l.file(t, "one", damaged)
+				if c.old {
+					l.knows(nil)
 				}
-				if got := e.from(int64(i)); got != want {
-					t.Fatalf("%v: from %d on there are %d, not %d", e, i, got, want)
+				l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
+					return &clusterpb.HandoutReply{Here: true, Ready: 2<<20 - req.GetOffset(), Lent: 1}, file
+				})
+				wantRead(t, x, data, c.off, c.n)
+				if streams := p.workers[0].did(); len(streams) > 0 != c.streamed || len(l.did()) != 1 {
+					t.Errorf("asked %v, streams %v", l.did(), streams)
 				}
-			}
-		}
-	}
-	var e byteRanges
-	for i := range int64(maxExtents + 10) {
-		e = e.with(2*i, 2*i+1)
-	}
-	if len(e) > maxExtents || e.from(2*(maxExtents+9)) != 1 {
-		t.Errorf("%d byteRanges are kept", len(e))
+			})
+		})
 	}
 }
 
@@ -337,7 +351,7 @@ func testTheWorkerHungUp(t *testing.T, l *lender) {
 	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 		return &clusterpb.HandoutReply{Here: true, Ready: 4096, Lent: uint64(1 + req.GetOffset())}, file
 	})
-	for off := int64(0); off < 10*4096; off += 4096 {
+	for off := int64(0); off < 10*pagecache.Chunk; off += pagecache.Chunk {
 		wantRead(t, x, data, off, 4096)
 	}
 	if asked, reads := l.did(), p.workers[0].did(); len(asked) != 10 || len(reads) != 0 {
@@ -373,7 +387,6 @@ func TestManyAskAtOnce(t *testing.T) {
 	})
 }
 
-// A descriptor shows whatever is on the disk. Bytes that are written again must not come from there.
 func TestACheckedFileBorrowsNothing(t *testing.T) { withLender(t, testACheckedFileBorrowsNothing) }
 
 func testACheckedFileBorrowsNothing(t *testing.T, l *lender) {

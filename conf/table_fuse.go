@@ -20,7 +20,7 @@ func fuseProperties() []Property {
 		{Name: "goosefs.fuse.umount.timeout", Type: Duration, Sign: ZeroToo, Default: "60s", Scope: Client,
 			Meaning: "Not in GooseFS. How long a mount that was told to stop serves files that are still open. The mount point itself is free at once."},
 		{Name: "goosefs.fuse.passthrough.enabled", Type: Bool, Default: "true", Scope: Client,
-			Meaning: "Not in GooseFS. Whether the kernel reads a file directly from the disk of a worker on the same host that holds all of it (FUSE passthrough: Linux 6.9, as root). A writable mount does so only for read-only sources."},
+			Meaning: "Not in GooseFS. Whether the kernel reads a file directly from the disk of a worker on the same host that holds all of it (FUSE passthrough: Linux 6.9, as root). Only for read-only sources, and only from a tier in memory unless the worker has goosefs.worker.unverified.reads.enabled."},
 		{Name: "goosefs.fuse.passthrough.bytes.min", Type: Size, Sign: ZeroToo, Default: "1MB", Scope: Client,
 			Meaning: "Not in GooseFS. The minimum size of a file for passthrough. Smaller files are read through the mount, so their pages stay in the kernel's cache, which is faster for them."},
 		{Name: "goosefs.fuse.no.open.enabled", Type: Bool, Default: "false", Scope: Client,

@@ -27,6 +27,8 @@ func workerProcess() []Property {
 			Meaning: "Not in GooseFS. How long a stopping worker waits while no other worker takes its data and pending changes are parked or fail. It waits as long for masters that do not answer, but a minute at most."},
 		{Name: "goosefs.worker.disk.timeout", Type: Duration, Sign: ZeroToo, Default: "20s", Scope: Worker,
 			Meaning: "Not in GooseFS. A worker probes each of its disks ten times in this time. A disk that leaves a probe unanswered for this long, or is 20 times slower than usual for about as long, is out of service until it recovers. 0: disks are not probed."},
+		{Name: "goosefs.worker.unverified.reads.enabled", Type: Bool, Default: "false", Scope: Worker,
+			Meaning: "Not in GooseFS. Whether readers that verify no checksums get the files of a tier on a disk: passthrough, frozen trees, the proxy's sendfile, and the short circuits of the Hadoop jar and official clients. A damaged disk then gives them wrong bytes. They always get those of a tier on tmpfs."},
 		{Name: "goosefs.worker.scrub.rate", Type: Size, Sign: ZeroToo, Default: "4MB", Scope: Worker,
 			Meaning: "Not in GooseFS. The bytes per second that a worker reads from its disks to compare cached data with its checksums. 0: no scrubbing."},
 		{Name: "goosefs.worker.scrub.interval", Type: Duration, Default: "10min", Scope: Worker,

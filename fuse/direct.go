@@ -11,13 +11,13 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/pagecache"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// A file that a worker on this host holds whole is read from the worker's disk, through a descriptor that the worker
-// hands over. The kernel reads it itself (passthrough), without a request to us; where it cannot, we read it for it.
+// A file that a worker on this host holds whole can be read by the kernel itself (passthrough), without a request to us, through a descriptor
+// that the worker hands over. The kernel verifies nothing, so by default the worker hands over only files in memory. The mount never reads
+// such a descriptor: its own reads go to the tree, which verifies them, also when it reads the same file.
 // Its flock outlives the worker, which punches no hole in the file meanwhile. For small files the mount's own pages are faster.
 //
 // The kernel does not let an inode be open both ways: passthrough of an inode of which an open lives that is read through
@@ -31,13 +31,11 @@ type directer interface {
 	Direct(ctx context.Context) (*os.File, error)
 }
 
-// descriptor is a worker's file as a [File], shared by all open handles of an inode.
+// descriptor is a worker's file that is shared by all open handles of an inode.
 type descriptor struct {
 	file          *os.File
-	reader        *pagecache.Reader     // of file
 	revision      int64                 // of its bytes
 	seen          atomic.Pointer[stamp] // when its worker vouched for it last
-	failed        atomic.Bool           // a read has failed, so all others go to the tree
 	noPassthrough atomic.Bool           // the kernel did not take it, or may not
 }
 
@@ -45,17 +43,7 @@ func (d *descriptor) Close() error {
 	if d == nil {
 		return nil
 	}
-	d.reader.Close()
 	return d.file.Close()
-}
-
-func (d *descriptor) ReadAt(_ context.Context, p []byte, off int64) (int, error) {
-	return d.reader.ReadAt(p, off)
-}
-
-func (d *descriptor) View(_ context.Context, off int64, n int) (data []byte, release func(), mapped bool) {
-	data, release = d.reader.Map(off, n)
-	return data, release, data != nil
 }
 
 // intact reports whether the file is unchanged, or its worker still hands out this very file.
@@ -85,7 +73,7 @@ type openMode struct {
 // passed says whether the kernel may have a new descriptor.
 func (w *openMode) open(ctx context.Context, file File, revision int64, passed bool) (d *descriptor, err error) {
 	w.mu.Lock()
-	d, first := w.descriptor, w.handles == 0
+	d, why, first := w.descriptor, w.why, w.handles == 0
 	if !first {
 		w.handles++
 	}
@@ -93,7 +81,7 @@ func (w *openMode) open(ctx context.Context, file File, revision int64, passed b
 	if first {
 		var f *os.File
 		if f, err = ask(ctx, file); f != nil {
-			d = &descriptor{file: f, reader: pagecache.NewReader(f, pagecache.Bypass), revision: revision}
+			d = &descriptor{file: f, revision: revision}
 			d.seen.Store(new(stampOf(f)))
 			d.noPassthrough.Store(!passed)
 		}
@@ -101,6 +89,9 @@ func (w *openMode) open(ctx context.Context, file File, revision int64, passed b
 	} else if d != nil && !d.intact(ctx, file) {
 		w.close()
 		return nil, errStaleInode
+	}
+	if d == nil && !first && errors.Is(why, client.ErrVerifiedOnly) {
+		return nil, why
 	}
 	if d == nil {
 		return nil, cmp.Or(err, errOtherWay)
@@ -160,7 +151,7 @@ func (h *handle) begin(ctx context.Context, in *gofuse.OpenIn) error {
 		file := n.m.tree.OpenInfo(info)
 		defer file.Close()
 		var err error
-		h.direct, err = mode.open(ctx, file, info.Revision, in.Flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
+		h.direct, err = mode.open(ctx, file, info.Revision, in.Flags&syscall.O_DIRECT == 0 && mayPass(info))
 		if err == nil {
 			err = h.checkPages()
 		}
@@ -169,12 +160,14 @@ func (h *handle) begin(ctx context.Context, in *gofuse.OpenIn) error {
 			n.m.inodes.giveUp(n.id)
 			n.m.log.Warn("reopening a file: its copy on the worker's disk was changed or is unreadable", "path", n.path())
 			return err
+		case errors.Is(err, client.ErrVerifiedOnly):
+			h.local = true
 		case err != nil:
 			n.m.stats.streams.Add(1)
 			n.m.log.Debug("cannot read the file directly", "path", n.path(), "reason", err)
 		}
 	}
-	if h.direct != nil {
+	if h.local = h.local || h.direct != nil; h.local {
 		n.m.stats.direct.Add(1)
 		n.m.prefetcher.opened(n)
 	}
@@ -196,12 +189,14 @@ func (n node) descriptor() (d *descriptor, why error) {
 func (n node) readMode(ctx context.Context, info client.Info) string {
 	by := "passthrough"
 	d, why := n.descriptor()
-	if n.m.passthrough.unable.Load() || !n.m.mayPass(info) || d != nil && d.noPassthrough.Load() {
+	if n.m.passthrough.unable.Load() || !mayPass(info) || d != nil && d.noPassthrough.Load() {
 		by = "descriptor"
 	}
 	switch {
 	case d != nil:
 		return by
+	case errors.Is(why, client.ErrVerifiedOnly):
+		return "descriptor"
 	case why != nil:
 		return "mount, until the file is closed everywhere; reason when it was opened: " + bare(why)
 	case n.draft() != nil:
@@ -216,6 +211,9 @@ func (n node) readMode(ctx context.Context, info client.Info) string {
 	file := n.m.tree.OpenInfo(info)
 	defer file.Close()
 	f, err := ask(ctx, file)
+	if errors.Is(err, client.ErrVerifiedOnly) {
+		return "descriptor"
+	}
 	if err != nil {
 		return "mount: " + bare(err)
 	}

@@ -32,6 +32,17 @@ func newDiskTree() *diskTree {
 	return t
 }
 
+// put makes a file in a read-only source.
+func (t *diskTree) put(at string, data []byte) int64 {
+	id := t.memTree.put(at, data)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	info := t.infos[at]
+	info.ReadOnly = true
+	t.infos[at] = info
+	return id
+}
+
 func (t *diskTree) OpenInfo(info client.Info) File {
 	return &diskFile{&memFile{t.memTree, info}, t}
 }
@@ -212,7 +223,7 @@ func TestPassthroughAndODirect(t *testing.T) {
 	if _, err := f.ReadAt(got, 12345); err != nil || !bytes.Equal(got, data[12345:][:777]) {
 		t.Errorf("unaligned: %v", err)
 	}
-	if s := m.Stats(); s.Direct != 1 || s.Passed != 0 || tree.count("read") != 0 {
+	if s := m.Stats(); s.Direct != 1 || s.Passed != 0 {
 		t.Errorf("%+v", s)
 	}
 	f.Close()
@@ -242,7 +253,7 @@ func TestPassthroughIsOneVersion(t *testing.T) {
 	}
 }
 
-// Where the kernel does not read by itself, the mount reads from the descriptor for it, of this file or of all.
+// What the kernel does not read by itself comes from the tree, which verifies it, and never from the descriptor.
 func TestDescriptorWithoutPassthrough(t *testing.T) {
 	for name, refuse := range map[string]func(*view){
 		"not at all":     func(m *view) { m.passthrough.unable.Store(true) },
@@ -252,27 +263,28 @@ func TestDescriptorWithoutPassthrough(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tree := newDiskTree()
 			data := randomBytes(2 << 20)
-			path := tree.keep(t, tree.put("/f", data), data)
+			tree.keep(t, tree.put("/f", data), make([]byte, len(data)))
 			dir, m := mounted(t, tree, Options{})
 			refuse(m)
 			a, b := openFile(t, dir+"/f"), openFile(t, dir+"/f")
 			if !bytes.Equal(whole(t, a), data) || !bytes.Equal(whole(t, b), data) {
 				t.Error("other bytes")
 			}
-			if s := m.Stats(); s.Direct != 2 || s.Passed != 0 || s.Reads == 0 || tree.count("read") != 0 {
-				t.Errorf("%+v, %d reads of the tree", s, tree.count("read"))
-			}
-			// What the disk lacks comes from the tree, never as a short file or zeros.
-			if err := os.Truncate(path, 4096); err != nil {
-				t.Fatal(err)
-			}
-			c := openFile(t, dir+"/f")
-			_, _, known := m.find("/f")
-			m.notifier.InodeNotify(known.node, 0, 0)
-			if !bytes.Equal(whole(t, c), data) || tree.count("read") == 0 {
-				t.Errorf("other bytes behind the end of the disk's file, after %d reads of the tree", tree.count("read"))
+			if s := m.Stats(); s.Direct != 2 || s.Passed != 0 {
+				t.Errorf("%+v", s)
 			}
 		})
+	}
+}
+
+// A file that can be written is not passed through, even by a read-only mount.
+func TestNoPassthroughOfWritableSources(t *testing.T) {
+	tree := newDiskTree()
+	data := randomBytes(2 << 20)
+	tree.keep(t, tree.memTree.put("/f", data), make([]byte, len(data)))
+	dir, m := mounted(t, tree, Options{})
+	if !bytes.Equal(whole(t, openFile(t, dir+"/f")), data) || m.Stats().Passed != 0 {
+		t.Errorf("other bytes, or %+v", m.Stats())
 	}
 }
 

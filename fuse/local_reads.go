@@ -8,13 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// localReadCounter is the ability of a [Tree] to count bytes that were read from the disk of a worker on this host.
-type localReadCounter interface{ CountLocalRead(bytes int64) }
+// passthroughCounter is the ability of a [Tree] to count bytes that the kernel has read from a worker's file.
+type passthroughCounter interface{ CountPassthrough(bytes int64) }
 
 // countPassthrough counts a file that the kernel read itself, when it is closed. Nobody tells how much of it was read: the
 // estimate is what the kernel's page cache holds of it, or did lately, which is all of a small file that was read once.
 func (h *handle) countPassthrough() {
-	if counter, able := h.n.m.localReads.(interface{ CountPassthrough(bytes int64) }); able {
+	if counter := h.n.m.passthroughs; counter != nil {
 		bytes, stat := h.opened.Length, unix.Cachestat_t{}
 		if unix.Cachestat(uint(h.direct.file.Fd()), &unix.CachestatRange{}, &stat, 0) == nil {
 			bytes = min(bytes, int64(stat.Cache+stat.Evicted)*int64(os.Getpagesize()))

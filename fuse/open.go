@@ -15,6 +15,7 @@ type handle struct {
 	n      node
 	inode  *openNode
 	direct *descriptor // of the inode; nil: it has none
+	local  bool        // a worker on this host held all of the file when it was opened
 	opened *client.Info
 
 	reader atomic.Pointer[nodeReader] // nil until bytes are needed, which is never while the kernel has the pages
@@ -133,7 +134,7 @@ func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
 		h.end()
 		return nil, syscall.ESTALE
 	}
-	if n.m.nodes.use(n.id); h.direct == nil && !firstBlockCached(*h.opened) && !h.opened.Patched && n.draft() == nil {
+	if n.m.nodes.use(n.id); !h.local && !firstBlockCached(*h.opened) && !h.opened.Patched && n.draft() == nil {
 		err = h.firstRead(ctx)
 	}
 	if err == nil && needsLookup { // only now: a change in the source must not be found by the last try

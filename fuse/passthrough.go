@@ -39,8 +39,8 @@ func (m *view) pass(h *handle, request uint64) (backing int32) {
 }
 
 // mayPass says whether the kernel may read a file by itself. It would go on with the old bytes when the file is changed, also under a
-// lock. So a writable mount allows it only for what nobody can write.
-func (m *view) mayPass(info client.Info) bool { return m.changes == nil || info.ReadOnly }
+// lock. So it may only if nobody can write the file, through this mount or any other.
+func mayPass(info client.Info) bool { return info.ReadOnly }
 
 // wantedByWriter says that an inode is written, or may be the one that a writer was sent to: the kernel repeats an open only once.
 func (n node) wantedByWriter() bool {

@@ -109,18 +109,6 @@ func (n node) reload(ctx context.Context, failed *client.Info, try int) bool {
 
 // read fills want with bytes of a version.
 func (h *handle) read(ctx context.Context, version *client.Info, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	if h.direct != nil && h.direct.revision == version.Revision && !h.direct.failed.Load() {
-		result, err := h.n.answerRead(ctx, h.direct, want, off)
-		if err == nil {
-			if h.n.m.localReads != nil {
-				h.n.m.localReads.CountLocalRead(int64(len(want)))
-			}
-			return result, 0
-		}
-		if !h.direct.failed.Swap(true) {
-			h.n.m.log.Warn("cannot read a file on the worker's disk, asking the worker", "path", h.n.path(), "err", err)
-		}
-	}
 	k := h.use(version)
 	defer h.n.m.readers.release(k, true)
 	return k.fill(ctx, want, off)
@@ -141,7 +129,7 @@ func (k *nodeReader) fill(ctx context.Context, want []byte, off int64) (gofuse.R
 
 // viewer is the ability of a [File] to be read without a copy, see [client.File.View].
 type viewer interface {
-	View(ctx context.Context, off int64, n int) (data []byte, release func(), mapped bool)
+	View(ctx context.Context, off int64, n int) (data []byte, release func())
 }
 
 // viewResult needs Slices: after Bytes, go-fuse calls Done before it writes.
@@ -162,7 +150,7 @@ func (n node) answerRead(ctx context.Context, from File, want []byte, off int64)
 	}
 	var r viewResult
 	if file, able := from.(viewer); able {
-		r.data, r.release, _ = file.View(ctx, off, len(want))
+		r.data, r.release = file.View(ctx, off, len(want))
 	}
 	done := len(r.data)
 	if r.data == nil {

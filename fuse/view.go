@@ -22,27 +22,27 @@ type view struct {
 	inodes  inodes
 	kernel  *fileSystem // answers requests from this view
 
-	invalidator *invalidator
-	capacity    capacity
-	quotas      quotas
-	firstReads  firstReads
-	trust       trust
-	names       *names.Table
-	pushes      pushes
-	listings    kernelListings
-	handles     *handles
-	openNodes   openNodes
-	retries     retries
-	movedDirs   movedDirs
-	renames     renames
-	session     Session
-	readers     readers
-	changes     *changes   // nil: the mount takes no writes
-	locks       *fileLocks // nil: the kernel has them
-	prefetcher  *prefetcher
-	outage      *outageTree      // nil: the mount waits for a leader
-	localReads  localReadCounter // nil if the tree counts none
-	uses        useNoter         // the same
+	invalidator  *invalidator
+	capacity     capacity
+	quotas       quotas
+	firstReads   firstReads
+	trust        trust
+	names        *names.Table
+	pushes       pushes
+	listings     kernelListings
+	handles      *handles
+	openNodes    openNodes
+	retries      retries
+	movedDirs    movedDirs
+	renames      renames
+	session      Session
+	readers      readers
+	changes      *changes   // nil: the mount takes no writes
+	locks        *fileLocks // nil: the kernel has them
+	prefetcher   *prefetcher
+	outage       *outageTree        // nil: the mount waits for a leader
+	passthroughs passthroughCounter // nil if the tree counts none
+	uses         useNoter           // the same
 
 	serving context.Context // ends with the history, or when the kernel has let go of the mount
 	cancel  context.CancelFunc
@@ -61,7 +61,7 @@ func (m *Mounted) newView(process uint32) *view {
 		v.binding = history.NewBinding(name)
 		tree = b.bind(v.binding)
 	}
-	v.localReads, _ = tree.(localReadCounter) // of the tree itself: wrappers have only its own methods
+	v.passthroughs, _ = tree.(passthroughCounter) // of the tree itself: wrappers have only its own methods
 	v.uses, _ = tree.(useNoter)
 	v.quotas.tree, _ = tree.(quotaTeller)
 	v.prefetcher = newPrefetcher(tree, m.opts)

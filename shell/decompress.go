@@ -80,7 +80,7 @@ func (s *session) decompress(ctx context.Context, c cluster, w writing, at strin
 			return err
 		}
 	}
-	err := withFile(ctx, checkedReads(c), at, func(f file) error {
+	err := withFile(ctx, c, at, func(f file) error {
 		u := unpacking{ctx: ctx, c: c, w: w, from: at, into: into}
 		if strings.HasSuffix(at, ".zip") {
 			return u.zip(f)

@@ -5,6 +5,8 @@
 package pagecache
 
 import (
+	"io"
+	"io/fs"
 	"os"
 	"strconv"
 	"sync"
@@ -17,8 +19,6 @@ import (
 // Page is the unit of direct reads.
 const Page = 4096
 
-const minMapped = 512 << 10 // fewer bytes are as cheap to copy
-
 // Mode says what becomes of bytes that the page cache lacks.
 type Mode bool
 
@@ -30,10 +30,9 @@ const (
 
 // Reader reads a file from the page cache if that has the bytes, and else as its mode says. It is safe for concurrent use.
 type Reader struct {
-	file      *os.File
-	mode      Mode
-	unable    atomic.Bool
-	byMincore atomic.Bool // there is no cachestat
+	file   *os.File
+	mode   Mode
+	unable atomic.Bool
 
 	open   sync.Once
 	direct *os.File // the same file with O_DIRECT; nil: it cannot be opened so
@@ -43,42 +42,60 @@ type Reader struct {
 func NewReader(file *os.File, mode Mode) *Reader { return &Reader{file: file, mode: mode} }
 
 // ReadAt implements [io.ReaderAt]. Only whole pages, read into aligned memory, bypass the page cache.
-func (r *Reader) ReadAt(p []byte, off int64) (n int, err error) {
-	whole := len(p) / Page * Page
-	if r.mode == Bypass && whole > 0 && off%Page == 0 && uintptr(unsafe.Pointer(&p[0]))%Page == 0 && r.Lacks(off, whole) {
-		n = r.readDirect(p[:whole], off)
-	}
-	if n == len(p) {
-		return n, nil
-	}
-	rest, err := r.file.ReadAt(p[n:], off+int64(n))
-	return n + rest, err
+func (r *Reader) ReadAt(p []byte, off int64) (int, error) {
+	return r.readParts([][]byte{p}, off, r.mode)
 }
 
-// Map maps a large range that the page cache holds or, in the mode Fill, can be filled with. Otherwise it returns nil. A truncation would be
-// SIGBUS, so only the kernel may touch the bytes.
-func (r *Reader) Map(off int64, n int) (data []byte, unmap func()) {
-	if n < minMapped {
-		return nil, nil
+// readParts fills the parts with the bytes from off on. It returns fewer only with an error.
+func (r *Reader) readParts(parts [][]byte, off int64, mode Mode) (n int, err error) {
+	if aligned, size := alignedPrefix(parts); mode == Bypass && size > 0 && off%Page == 0 && r.Lacks(off, size) {
+		n = r.readDirect(aligned, off)
 	}
-	var mapped []byte
-	lacks, before, flags := r.Lacks(off, n), off%int64(os.Getpagesize()), unix.MAP_SHARED
-	exact := !lacks && r.byMincore.Load() // cachestat also counts pages whose read has failed
-	if exact {
-		flags |= unix.MAP_POPULATE
+	for rest := skip(parts, n); len(rest) > 0; {
+		got := 0
+		err := control(r.file, func(fd int) (err error) {
+			got, err = unix.Preadv(fd, rest, off+int64(n))
+			return err
+		})
+		switch {
+		case err == unix.EINTR:
+		case err != nil:
+			return n, &fs.PathError{Op: "read", Path: r.file.Name(), Err: err}
+		case got == 0:
+			return n, io.EOF
+		default:
+			n, rest = n+got, skip(rest, got)
+		}
 	}
-	if lacks && r.mode == Bypass || r.unable.Load() || control(r.file, func(fd int) (err error) {
-		mapped, err = unix.Mmap(fd, off-before, int(before)+n, unix.PROT_READ, flags)
-		return err
-	}) != nil {
-		return nil, nil
+	return n, nil
+}
+
+// alignedPrefix returns the beginning of the parts that consists of whole pages of memory.
+func alignedPrefix(parts [][]byte) (aligned [][]byte, size int) {
+	for _, p := range parts {
+		whole := len(p) / Page * Page
+		if uintptr(unsafe.Pointer(unsafe.SliceData(p)))%Page != 0 {
+			whole = 0
+		}
+		if whole > 0 {
+			aligned, size = append(aligned, p[:whole]), size+whole
+		}
+		if whole < len(p) {
+			break
+		}
 	}
-	unmap = func() { _ = unix.Munmap(mapped) }
-	if lacks && unix.Madvise(mapped, unix.MADV_SEQUENTIAL) != nil || !exact && unix.Madvise(mapped, unix.MADV_POPULATE_READ) != nil { // Linux 5.14; it reports a bad sector
-		unmap()
-		return nil, nil
+	return aligned, size
+}
+
+// skip returns the parts without their first n bytes.
+func skip(parts [][]byte, n int) [][]byte {
+	for i, p := range parts {
+		if n < len(p) {
+			return append([][]byte{p[n:]}, parts[i+1:]...)
+		}
+		n -= len(p)
 	}
-	return mapped[before:], unmap
+	return nil
 }
 
 // Lacks reports whether the page cache is known to lack some of a range.
@@ -91,7 +108,6 @@ func (r *Reader) Lacks(off int64, n int) bool {
 		var stat unix.Cachestat_t
 		err = unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &stat, 0)
 		if cached = int(stat.Cache); err != nil {
-			r.byMincore.Store(true)
 			cached, err = residentPages(fd, off, n)
 		}
 		return err
@@ -132,7 +148,7 @@ func countResident(states []byte) (count int) {
 }
 
 // readDirect returns how many bytes it has read. After a failure the buffered read finds out what is wrong.
-func (r *Reader) readDirect(p []byte, off int64) int {
+func (r *Reader) readDirect(parts [][]byte, off int64) int {
 	r.open.Do(func() {
 		_ = control(r.file, func(fd int) error { // direct stays nil
 			name := "/proc/self/fd/" + strconv.Itoa(fd)
@@ -145,7 +161,7 @@ func (r *Reader) readDirect(p []byte, off int64) int {
 	})
 	n := 0
 	err := control(r.direct, func(fd int) (err error) {
-		n, err = unix.Pread(fd, p, off)
+		n, err = unix.Preadv(fd, parts, off)
 		return err
 	})
 	if err != nil && err != unix.EINTR && err != unix.EIO {
@@ -166,8 +182,8 @@ func control(f *os.File, do func(fd int) error) error {
 	if err != nil {
 		return err
 	}
-	if failed := raw.Control(func(fd uintptr) { err = do(int(fd)) }); failed != nil {
-		return failed
+	if raw.Control(func(fd uintptr) { err = do(int(fd)) }) != nil {
+		return os.ErrClosed
 	}
 	return err
 }

@@ -3,16 +3,19 @@ package pagecache
 import (
 	"bytes"
 	"errors"
+	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
 
-const fileSize = minMapped + 64*Page + 100
+const fileSize = 12*Chunk + 100
 
 // coldFile returns a file that the kernel has been asked to drop, with its content.
 func coldFile(t *testing.T) (*os.File, []byte) {
@@ -63,43 +66,48 @@ func TestWholePagesStayOutOfThePageCache(t *testing.T) {
 	}
 }
 
-func TestMap(t *testing.T) {
-	const off = Page + 7
-	page, err := unix.Mmap(-1, 0, Page, unix.PROT_READ, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
-	if err != nil {
-		t.Fatal(err)
+// Whatever the range and the memory, a read succeeds if and only if it touches no damaged chunk.
+func TestReadVerified(t *testing.T) {
+	f, content := coldFile(t)
+	var sums []uint32
+	for chunk := range slices.Chunk(content, Chunk) {
+		sums = append(sums, crc32.Checksum(chunk, crc32.MakeTable(crc32.Castagnoli)))
 	}
-	defer unix.Munmap(page)
-	populates := unix.Madvise(page, unix.MADV_POPULATE_READ) == nil
-	for _, mode := range []Mode{Bypass, Fill} {
-		f, content := coldFile(t)
-		r := NewReader(f, mode)
-		defer r.Close()
-		maps := func(n int) bool {
-			data, unmap := r.Map(off, n)
-			if data != nil {
-				defer unmap()
-				if !bytes.Equal(data, content[off:off+n]) {
-					t.Errorf("mode %v: wrong bytes", mode)
-				}
+	r := NewReader(f, Bypass)
+	defer r.Close()
+	var scratch sync.Pool
+	buf, random := make([]byte, 2*fileSize), rand.New(rand.NewPCG(3, 4))
+	near := func() int {
+		unit := []int{Chunk, Page, 1}[random.IntN(3)]
+		return random.IntN(fileSize/unit+1) * unit
+	}
+	for _, bad := range []int{0, 3*Chunk - 1, 7 * Chunk, fileSize - 1} {
+		if _, err := f.WriteAt([]byte{content[bad] ^ 1}, int64(bad)); err != nil || f.Sync() != nil {
+			t.Fatal(err)
+		}
+		for range 100 {
+			unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+			off := min(near(), fileSize-1)
+			end := min(off+max(1, near()), fileSize)
+			p, first, last := buf[near()%Page:][:end-off], off/Chunk, (end-1)/Chunk
+			var want error
+			if first <= bad/Chunk && bad/Chunk <= last {
+				want = ErrDamaged
 			}
-			return data != nil
+			err := r.ReadVerified(p, int64(off), fileSize, sums[first:last+1], &scratch)
+			if err != want || err == nil && !bytes.Equal(p, content[off:end]) {
+				t.Fatalf("%d to %d, with damage at %d: %v", off, end, bad, err)
+			}
 		}
-		if cold := r.Lacks(off, minMapped); maps(minMapped) != (!cold || mode == Fill && populates) {
-			t.Errorf("mode %v, cold %v: the wrong one is mapped", mode, cold)
-		}
-		if _, err := f.ReadAt(make([]byte, fileSize), 0); err != nil {
+		if _, err := f.WriteAt(content[bad:][:1], int64(bad)); err != nil {
 			t.Fatal(err)
 		}
-		if !maps(minMapped) || maps(minMapped-1) {
-			t.Errorf("mode %v: large ranges in memory are to be mapped, and only those", mode)
-		}
-		if err := f.Truncate(2 * Page); err != nil {
-			t.Fatal(err)
-		}
-		if maps(minMapped) {
-			t.Errorf("mode %v: a range behind the end is mapped", mode)
-		}
+	}
+	if err := r.ReadVerified(buf[:2*Chunk], 0, fileSize, sums[:1], &scratch); err != ErrDamaged {
+		t.Errorf("with too few checksums: %v", err)
+	}
+	if err := r.ReadVerified(buf[:1], fileSize-1, fileSize+1, sums[len(sums)-1:], &scratch); err != io.EOF {
+		t.Errorf("of a file that was cut off: %v", err)
 	}
 }
 

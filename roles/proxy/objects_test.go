@@ -73,9 +73,9 @@ func TestConditionalReads(t *testing.T) {
 	s.do("GET /bkt/k?response-content-type=a%2Fb", "", "Range: bytes=1-2", `If-Range: "x"`).is(200, "0123").has("Content-Type: a/b")
 }
 
-// Cached bytes go out by sendfile, whether they came from the store, by one request, or in parts. A proxy on another host streams them.
+// Cached bytes of a trusted disk go out by sendfile, whether they came from the store, by one request, or in parts. A proxy on another host streams them.
 func TestSendfile(t *testing.T) {
-	s := start(t, rolestest.Options{})
+	s := start(t, rolestest.Options{TrustDisks: true})
 	data := noise(2, minPart+blockSize)
 	s.must(os.WriteFile(s.stored("found"), []byte(data), 0o644))
 	writer := s.another(func(o *Options) { o.Writes = client.MustCache }) // so the parts stay parts

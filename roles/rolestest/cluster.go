@@ -36,6 +36,8 @@ type Options struct {
 	Masters, Workers int
 	Root             string        // folder that is mounted at /; an empty one by default
 	NoRoot           bool          // nothing is mounted at /
+	ReadOnly         bool          // Root is mounted read-only
+	TrustDisks       bool          // workers lend their files to readers that do not verify
 	OneHost          bool          // all workers are on one host, that of [Cluster.ClientOn] worker 0
 	Quota            int64         // bytes of each worker's one tier; 64 MiB by default
 	Memory           bool          // that tier counts as memory, and each worker has a spool
@@ -175,7 +177,7 @@ func (c *Cluster) StartMaster(i int) {
 	o := master.Options{
 		Auth: c.options.Auth, Permissions: c.options.Permissions, Supergroup: c.options.Supergroup, Limits: c.options.Limits,
 		Name: name, Masters: c.members(), JournalDir: filepath.Join(c.dir, name, "journal"), MetaDir: filepath.Join(c.dir, name, "metastore"),
-		RootUFS: c.Root, Restore: c.Restore, BlockSize: c.options.BlockSize, StripeSize: c.options.StripeSize, SyncInterval: c.options.SyncInterval,
+		RootUFS: c.Root, RootReadOnly: c.options.ReadOnly, Restore: c.Restore, BlockSize: c.options.BlockSize, StripeSize: c.options.StripeSize, SyncInterval: c.options.SyncInterval,
 		Election: election, Heartbeat: election / 10, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, Patience/2), UFSTimeout: c.timeout(),
 		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
 		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, DurableCopies: max(1, c.options.DurableCopies), OpenUFS: c.openUFS(name), SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
@@ -237,7 +239,7 @@ func (c *Cluster) StartWorker(i int) {
 
 func (c *Cluster) cacheOf(worker string) blockcache.Options {
 	path := filepath.Join(c.dir, worker)
-	o := blockcache.Options{Tiers: []blockcache.Tier{{
+	o := blockcache.Options{TrustDisks: c.options.TrustDisks, Tiers: []blockcache.Tier{{
 		Alias: "SSD", High: c.options.High, Low: c.options.Low, Dirs: []blockcache.Dir{{Path: path, Quota: c.options.Quota}},
 	}}}
 	if c.options.Memory {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/diskspace"
 	"goosefs/roles/rolestest"
 	"goosefs/wire/pb"
 
@@ -193,7 +194,7 @@ func (s *stand) lend(i int, block, size int64) (reply *pb.OpenLocalBlockResponse
 
 // A cached block that begins its file is lent as a file: who holds it keeps its bytes, whatever happens to the file.
 func TestOpenLocalBlock(t *testing.T) {
-	s := newStand(t, rolestest.Options{})
+	s := newStand(t, rolestest.Options{TrustDisks: true})
 	data := bytesOf(blockSize + 10)
 	s.put("f", data)
 	info := s.stat("/f")
@@ -232,9 +233,25 @@ func TestOpenLocalBlock(t *testing.T) {
 	unlock()
 }
 
+// Official clients and the Hadoop jar verify nothing, so by default they get no file on a disk.
+func TestOpenLocalBlockOnADisk(t *testing.T) {
+	if diskspace.InMemory(t.TempDir()) {
+		t.Skip("the temporary folder is in memory")
+	}
+	s := newStand(t, rolestest.Options{})
+	s.put("f", bytesOf(blockSize))
+	info := s.stat("/f")
+	block := info.GetBlockIds()[0]
+	_, err := s.read(0, info, 0, 0, blockSize, nil)
+	must(t, err)
+	s.awaitCached(0, map[int64]int64{block: blockSize})
+	_, _, err = s.lend(0, block, blockSize)
+	want(t, "a cached block", err, codes.NotFound, "")
+}
+
 // A client that takes any place in a file is lent a block within its file too, if that block is cached, and can tell that it has the same file.
 func TestOpenLocalBlockAtAnyPlace(t *testing.T) {
-	s := newStand(t, rolestest.Options{})
+	s := newStand(t, rolestest.Options{TrustDisks: true})
 	data := bytesOf(2*blockSize + 10)
 	s.put("f", data)
 	info := s.stat("/f")
@@ -270,7 +287,7 @@ func TestOpenLocalBlockAtAnyPlace(t *testing.T) {
 // Each block that a client wrote is lent, be it within its file, not complete yet, or known again after a restart only from the
 // worker's disk. Who holds it keeps its bytes when the file is removed.
 func TestOpenLocalBlockWritten(t *testing.T) {
-	s := newStand(t, rolestest.Options{})
+	s := newStand(t, rolestest.Options{TrustDisks: true})
 	data := bytesOf(2*blockSize + 10)
 	w, err := s.Client().CreateFile(t.Context(), "/f", client.CreateOptions{Type: client.MustCache})
 	must(t, err)
@@ -334,7 +351,7 @@ func (s *stand) awaitGone(i int, blocks ...int64) {
 // A block is lent while what is written of it is whole, also after the worker was started anew and knows its bytes only from
 // its disk.
 func TestOpenLocalBlockAfterARestart(t *testing.T) {
-	s := newStand(t, rolestest.Options{})
+	s := newStand(t, rolestest.Options{TrustDisks: true})
 	data := bytesOf(700_000)
 	s.put("f", data)
 	info := s.stat("/f")

@@ -25,6 +25,8 @@ import (
 // A block that a client wrote is a file of its own. What was fetched lies in one file for each file, so only its first block
 // begins one. Of others, and of what is not cached, the client is told at once that there is none, and it reads by a stream. A client
 // that takes any place in a file gets those others too.
+//
+// These clients verify nothing, so a block on a disk that is not trusted counts as not cached.
 func (s *blockService) OpenLocalBlock(stream grpc.BidiStreamingServer[pb.OpenLocalBlockRequest, pb.OpenLocalBlockResponse]) error {
 	req, err := stream.Recv()
 	if err == io.EOF {
@@ -78,7 +80,7 @@ func (w *Worker) openBlockFile(ctx context.Context, block int64, anyPlace bool) 
 	if length <= 0 || off > 0 && !anyPlace {
 		return nil, 0, 0, notLocal(block)
 	}
-	if f, err = w.openVerified(ctx, x, off, off+length); err == blockcache.ErrMiss || err == blockcache.ErrTooMany {
+	if f, err = w.openVerified(ctx, x, off, off+length); err == blockcache.ErrMiss || err == blockcache.ErrTooMany || err == blockcache.ErrUntrusted {
 		err = notLocal(block)
 	}
 	if err != nil {
@@ -98,21 +100,21 @@ func (w *Worker) openVerified(ctx context.Context, x *file, from, to int64) (f *
 		}
 	}()
 	for off := from; off < to; {
-		ready, opened, now, err := x.Cached.OpenSharedRange(off, to-off, lent)
+		r, err := x.Cached.OpenSharedRange(off, to-off, lent, false)
 		switch {
 		case err == blockcache.ErrUnverified && ctx.Err() == nil:
 			w.verify(x, off, to-off)
 			continue
 		case err != nil:
 			return f, err
-		case opened != nil && f != nil: // another file took its place: what was seen of the first is nothing to this one
+		case r.File != nil && f != nil: // another file took its place: what was seen of the first is nothing to this one
 			f.Close()
-			f, lent, off = opened, now, from
+			f, lent, off = r.File, r.ID, from
 			continue
-		case opened != nil:
-			f, lent = opened, now
+		case r.File != nil:
+			f, lent = r.File, r.ID
 		}
-		off += ready
+		off += r.Ready
 	}
 	return f, nil
 }

@@ -135,7 +135,7 @@ func FromConf(c *conf.Conf, log *slog.Logger) (Options, error) {
 	o.Cache = blockcache.Options{Policy: policy(c.String("goosefs.worker.block.annotator.class")), Log: log,
 		Notes: filepath.Join(c.String("goosefs.worker.data.folder"), "disks"), Spool: Spool(c), Neighbor: journal(c),
 		ScrubRate: c.Bytes("goosefs.worker.scrub.rate"), ScrubInterval: c.Duration("goosefs.worker.scrub.interval"),
-		HangAfter: c.Duration("goosefs.worker.disk.timeout")}
+		HangAfter: c.Duration("goosefs.worker.disk.timeout"), TrustDisks: c.Bool("goosefs.worker.unverified.reads.enabled")}
 	for _, t := range tiers {
 		tier := blockcache.Tier{Alias: t.Alias, High: t.High, Low: t.Low}
 		for _, d := range t.Dirs {

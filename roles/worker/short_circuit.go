@@ -143,20 +143,28 @@ func (h *shortCircuit) answer(conn *net.UnixConn, req *clusterpb.HandoutRequest,
 	if req.GetLength() > 0 {
 		return h.openRange(req)
 	}
-	f, err := w.cache.OpenShared(req.GetFileId())
-	if errors.Is(err, blockcache.ErrMiss) {
-		if block, whole := w.oneBlock(req.GetFileId()); whole {
-			f, err = w.cache.OpenShared(block)
-		}
+	id := w.cachedAs(req.GetFileId())
+	f, err := w.cache.OpenShared(id)
+	if info, _ := w.cache.Info(id); err == blockcache.ErrUntrusted && w.cache.CachedBytes(id) < info.Length {
+		err = blockcache.ErrPartial
 	}
 	if err != nil {
 		return &clusterpb.HandoutReply{
 			Refused: w.refusal(req.GetFileId(), err), Later: errors.Is(err, blockcache.ErrUnverified),
 			Partial: errors.Is(err, blockcache.ErrPartial) || errors.Is(err, blockcache.ErrMiss), WorkerId: w.ID(),
+			Held: err == blockcache.ErrUntrusted,
 		}, nil
 	}
 	w.counts.shortCircuits.Add(1)
 	return &clusterpb.HandoutReply{Here: true}, f
+}
+
+// cachedAs returns the id under which the cache has a file: its own, or that of its only block.
+func (w *Worker) cachedAs(file int64) int64 {
+	if block, whole := w.oneBlock(file); whole && !w.cache.Has(file) {
+		return block
+	}
+	return file
 }
 
 // oneBlock returns the block that holds all of a file that a client wrote, if there is one.
@@ -182,6 +190,8 @@ func (w *Worker) refusal(id int64, err error) string {
 		return "the worker on this host has not cached the file"
 	case errors.Is(err, blockcache.ErrUnverified):
 		return "the worker on this host has cached the file but not verified it yet"
+	case errors.Is(err, blockcache.ErrUntrusted):
+		return "the file is on a disk, and goosefs.worker.unverified.reads.enabled is false"
 	case errors.Is(err, blockcache.ErrTooMany):
 		return "the worker on this host has reached its limit of files that are open for short-circuit reads"
 	}

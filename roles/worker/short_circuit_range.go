@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -25,12 +26,13 @@ func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.Hand
 	if req.GetWorker() != w.address() {
 		return &clusterpb.HandoutReply{Refused: "another worker listens on the socket"}, nil
 	}
-	if len(w.writtenBlocks.of(req.GetFileId())) > 0 {
+	id := w.cachedAs(req.GetFileId())
+	if id == req.GetFileId() && len(w.writtenBlocks.of(id)) > 0 {
 		return &clusterpb.HandoutReply{Refused: "a client wrote the file, so each of its blocks is a separate file in the cache"}, nil
 	}
 	ctx, cancel := context.WithTimeout(w.ctx, rangeTimeout)
 	defer cancel()
-	reply, f, err := w.openRange(ctx, req)
+	reply, f, err := w.openRange(ctx, id, req)
 	switch {
 	case err == nil:
 	case errors.Is(err, blockcache.ErrMiss):
@@ -38,7 +40,7 @@ func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.Hand
 	case errors.Is(err, context.DeadlineExceeded):
 		return &clusterpb.HandoutReply{Later: true}, nil
 	default:
-		return &clusterpb.HandoutReply{Refused: err.Error(), Held: errors.Is(err, blockcache.ErrTooMany)}, nil
+		return &clusterpb.HandoutReply{Refused: err.Error(), Held: err == blockcache.ErrTooMany || err == blockcache.ErrUntrusted}, nil
 	}
 	if f != nil {
 		w.counts.shortCircuits.Add(1)
@@ -46,33 +48,36 @@ func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.Hand
 	return reply, f
 }
 
-func (w *Worker) openRange(ctx context.Context, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File, error) {
-	if !w.cache.Has(req.GetFileId()) {
-		return nil, nil, blockcache.ErrMiss
+// openRange answers from the cached file with an id.
+func (w *Worker) openRange(ctx context.Context, id int64, req *clusterpb.HandoutRequest) (_ *clusterpb.HandoutReply, _ *os.File, err error) {
+	var x *file
+	if id != req.GetFileId() {
+		x = w.fills.openCached(id)
+	} else if w.cache.Has(id) {
+		x, err = w.fills.open(ctx, id, true)
 	}
-	x, err := w.fills.open(ctx, req.GetFileId(), true)
-	if err != nil {
-		return nil, nil, err
+	if x == nil {
+		return nil, nil, cmp.Or(err, blockcache.ErrMiss)
 	}
 	defer x.Cached.Release()
 	off, n := req.GetOffset(), req.GetLength()
 	if off < 0 || off >= x.Info.Length || n > x.Info.Length-off {
 		return nil, nil, outside(req.GetFileId())
 	}
-	packs := req.GetReadsPacks() && x.Cached.Packs()
+	packs := req.GetReadsPacks() && id == req.GetFileId() && x.Cached.Packs()
 	for {
 		if packs {
 			if id := x.Cached.Packed(); id != 0 {
 				return &clusterpb.HandoutReply{Pack: uint64(id)}, nil, nil
 			}
 		}
-		ready, f, lent, err := x.Cached.OpenSharedRange(off, n+rangeReady, blockcache.SharedID(req.GetLent()))
+		r, err := x.Cached.OpenSharedRange(off, min(n, rangeReady)+rangeReady, blockcache.SharedID(req.GetLent()), req.GetVerifies())
 		if err == blockcache.ErrUnverified && ctx.Err() == nil {
 			w.verify(x, off, n)
 			continue
 		}
-		w.fills.Consume(x.Info.ID, off, ready)
-		return &clusterpb.HandoutReply{Here: f != nil, Ready: ready, Lent: uint64(lent)}, f, err
+		w.fills.Consume(x.Info.ID, off, r.Ready)
+		return &clusterpb.HandoutReply{Here: r.File != nil, Ready: r.Ready, Lent: uint64(r.ID), Checksums: r.Sums}, r.File, err
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"goosefs/blockcache"
 	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -18,7 +19,7 @@ import (
 func handoutSite(t *testing.T) (s *testWorker, path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "below", "socket")
-	s = newTestWorker(t, 1, Options{Socket: path})
+	s = newTestWorker(t, 1, Options{Socket: path, Cache: blockcache.Options{TrustDisks: true}})
 	s.belong("one", "m0:9200")
 	s.masters[0].until("the worker is there", func() bool { return s.masters[0].mu.resets > 0 && s.worker.cache.InCluster("one") })
 	s.settled()

@@ -118,8 +118,24 @@ func mountDisk(t *testing.T, at string) disk {
 	return disk{dir, at}
 }
 
-// spoil empties the page cache, and makes the sector with some bytes unreadable. It returns the file that has them.
+// spoil makes the sector with some bytes unreadable. It returns the file that has them.
 func (d disk) spoil(t *testing.T, mark []byte) (path string) {
+	path, off := d.find(t, mark)
+	must(t, os.Symlink(strconv.Itoa(off), d.dir+"/bad"))
+	return path
+}
+
+// rot flips a bit of some bytes, below the file system.
+func (d disk) rot(t *testing.T, mark []byte) {
+	_, off := d.find(t, mark)
+	f, err := os.OpenFile(d.dir+"/image", os.O_WRONLY, 0)
+	must(t, err)
+	_, err = f.WriteAt([]byte{mark[0] ^ 1}, int64(off))
+	must(t, err, f.Close())
+}
+
+// find empties the page cache. It returns the file that has some bytes, and where they are on the device.
+func (d disk) find(t *testing.T, mark []byte) (path string, at int) {
 	must(t, filepath.WalkDir(d.mountPoint, func(p string, _ os.DirEntry, err error) error {
 		f, openErr := os.Open(p)
 		if openErr != nil {
@@ -137,12 +153,12 @@ func (d disk) spoil(t *testing.T, mark []byte) (path string) {
 	for off, buf := 0, make([]byte, 1<<20); off < diskSize; off += len(buf) {
 		_, err := io.ReadFull(f, buf)
 		if i := bytes.Index(buf, mark); i >= 0 {
-			must(t, err, os.Symlink(strconv.Itoa(off+i), d.dir+"/bad"))
-			return path
+			must(t, err)
+			return path, off + i
 		}
 	}
 	t.Fatal("the bytes are not on the disk")
-	return ""
+	return "", 0
 }
 
 func (d disk) heal(t *testing.T) { must(t, os.Remove(d.dir+"/bad")) }

@@ -36,10 +36,13 @@ type site struct {
 	fs   *client.FS // on the worker's host
 }
 
-func start(t *testing.T) site {
+func start(t *testing.T) site { return startWith(t, rolestest.Options{}) }
+
+func startWith(t *testing.T, o rolestest.Options) site {
 	need.Root(t)
 	need.Mount(t)
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	o.Masters, o.Workers = 1, 1
+	c := rolestest.Start(t, o)
 	c.StopWorker(0)
 	d := mountDisk(t, filepath.Join(c.Dir(), rolestest.WorkerName(0)))
 	c.StartWorker(0)
@@ -121,15 +124,51 @@ func (s site) readByProxy() ([]byte, error) {
 	return io.ReadAll(body)
 }
 
-func TestReadsTakeAnotherWay(t *testing.T) {
-	for name, read := range map[string]func(site) ([]byte, error){
+// readers read /bkt/f through each interface.
+func readers() map[string]func(site) ([]byte, error) {
+	return map[string]func(site) ([]byte, error){
 		"local client": func(s site) ([]byte, error) { return s.read(s.fs, "/bkt/f") },
 		"remote client": func(s site) ([]byte, error) {
 			return s.read(s.ClientOn(0, func(c *client.Config) { c.NoShortCircuit = true }), "/bkt/f")
 		},
-		"mapping mount": func(s site) ([]byte, error) { return os.ReadFile(s.mount(fuse.Options{DirectIO: true}) + "/bkt/f") },
-		"proxy":         site.readByProxy,
-	} {
+		"direct_io": func(s site) ([]byte, error) { return os.ReadFile(s.mount(fuse.Options{DirectIO: true}) + "/bkt/f") },
+		"mount":     func(s site) ([]byte, error) { return os.ReadFile(s.mount(fuse.Options{}) + "/bkt/f") },
+		"proxy":     site.readByProxy,
+	}
+}
+
+// The disk gives other bytes than it got, and no error. The source is read-only, so only the disk stands in the way of passthrough.
+func TestRottenBytesAreFetchedAgain(t *testing.T) {
+	for name, read := range readers() {
+		for _, size := range []int{20_000, large} {
+			t.Run(fmt.Sprint(name, " ", size), func(t *testing.T) {
+				s := startWith(t, rolestest.Options{ReadOnly: true})
+				data := s.cache("/bkt/f", size)
+				s.disk.rot(t, data[size*3/4:][:16])
+				s.want(data)(read(s))
+				wait.Until(t, "the worker has found the damage", func() bool {
+					workers, err := s.fs.Workers(t.Context())
+					return err == nil && workers[0].Damaged == 1
+				})
+			})
+		}
+	}
+}
+
+func TestRottenOnlyCopyFails(t *testing.T) {
+	s, data := start(t), random(large)
+	w, err := s.fs.CreateFile(t.Context(), "/f", client.CreateOptions{Type: client.MustCache})
+	must(t, err)
+	_, err = w.Write(data)
+	must(t, err, w.Close())
+	s.disk.rot(t, data[large*3/4:][:16])
+	if got, err := os.ReadFile(s.mount(fuse.Options{}) + "/f"); !errors.Is(err, syscall.EIO) || !bytes.HasPrefix(data, got) {
+		t.Fatalf("%d bytes, %v", len(got), err)
+	}
+}
+
+func TestReadsTakeAnotherWay(t *testing.T) {
+	for name, read := range readers() {
 		t.Run(name, func(t *testing.T) {
 			s := start(t)
 			data := s.cache("/bkt/f", large)
@@ -149,7 +188,7 @@ func TestReadsTakeAnotherWay(t *testing.T) {
 func TestNextOpenRecoversFromPassthrough(t *testing.T) {
 	for _, held := range []bool{false, true} {
 		t.Run(fmt.Sprint("held open ", held), func(t *testing.T) {
-			s := start(t)
+			s := startWith(t, rolestest.Options{ReadOnly: true, TrustDisks: true})
 			data := s.cache("/f", large)
 			s.spoil(data)
 			path := s.mount(fuse.Options{}) + "/f"

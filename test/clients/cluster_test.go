@@ -84,6 +84,7 @@ func (c *cluster) properties(own ...string) []string {
 		fmt.Sprintf("goosefs.master.rpc.port=%d", c.ports.master),
 		fmt.Sprintf("goosefs.master.embedded.journal.port=%d", c.ports.journal),
 		fmt.Sprintf("goosefs.worker.rpc.port=%d", c.ports.worker),
+		"goosefs.worker.unverified.reads.enabled=true", // for short circuits
 		fmt.Sprintf("goosefs.user.block.size.bytes.default=%d", blockSize),
 		"goosefs.master.mount.table.root.ufs=" + c.ufs,
 	}, slices.Concat(c.more, own)...)

@@ -23,7 +23,8 @@ func TestWorkerDiesWhileItsFileIsOpen(t *testing.T) {
 	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, 24<<20, "file")
-	c := newCluster(t, "file://"+root, append(ownTiers(publicDir(t)), "replicas: 3", "replicas: 1")...)
+	const passthrough = "  properties: {goosefs.worker.unverified.reads.enabled: \"true\", goosefs.master.readonly: \"true\"}\n"
+	c := newCluster(t, "file://"+root, append(ownTiers(publicDir(t)), "replicas: 3", "replicas: 1", "\nspec:\n", "\nspec:\n"+passthrough)...)
 	c.startCold()
 	c.goosefs("fs", "load", "/hbase/file")
 	wait.Until(t, "fs stat says that the file is read directly", func() bool {

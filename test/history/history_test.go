@@ -41,31 +41,12 @@ func wantMounted(t *testing.T, reader, dir string, version int) {
 	}
 }
 
-// openPassed opens a large file so that the kernel reads it from the worker's disk. It returns nil if this host or user cannot do that.
-func openPassed(s *site, m *fuse.Mounted, path string) (passed *os.File) {
-	wait.Until(s.t, path+" is read directly", func() bool {
-		before := m.Stats()
-		f := s.open(path, os.O_RDONLY)
-		now := m.Stats()
-		if now.Passed > before.Passed {
-			passed = f
-		} else {
-			f.Close()
-		}
-		return now.Direct > before.Direct
-	})
-	if passed == nil && os.Geteuid() == 0 && fuse.CanOutlive() { // both need Linux 6.9
-		s.t.Errorf("%s is not read by passthrough", path)
-	}
-	return passed
-}
-
 // Readers of all kinds have seen the second version of each file when the history ends. The third has the same length, and where a new
 // history allows it the same id, number and revision.
 func TestReadsAcrossTheEndOfAHistory(t *testing.T) {
 	forEachEnd(t, func(t *testing.T, s *site, e end, endHistory func()) {
 		ctx := t.Context()
-		readOnly, m := s.mount(fuse.Options{})
+		readOnly, _ := s.mount(fuse.Options{})
 		writable, _ := s.mount(fuse.Options{Raw: []string{"rw"}})
 		unread, _ := s.mount(fuse.Options{Passthrough: -1}) // the kernel has no pages of its files
 		noOpen, _ := s.mount(fuse.Options{NoOpen: true})
@@ -82,11 +63,6 @@ func TestReadsAcrossTheEndOfAHistory(t *testing.T) {
 		proxy, etags := s.proxy(), map[file]string{}
 		proxy.logIn()
 		for _, f := range files() {
-			if f.length == large && !f.written {
-				if fd := openPassed(s, m, filepath.Join(readOnly, f.path())); fd != nil {
-					open = append(open, openFile{f, "passthrough", fd})
-				}
-			}
 			for reader, dir := range map[string]string{"read-only": readOnly, "writable": writable, "unread": unread, "no_open": noOpen} {
 				open = append(open, openFile{f, reader, s.open(filepath.Join(dir, f.path()), os.O_RDONLY)})
 			}
@@ -130,9 +106,6 @@ func TestReadsAcrossTheEndOfAHistory(t *testing.T) {
 		}
 		for _, o := range open {
 			got, err := readAll(o.fd)
-			if o.reader == "passthrough" {
-				wantVersion(t, o.reader, o.file, 2, got, err)
-			}
 			wantOldOrStale(t, "an open file, "+o.reader+",", o.file, got, err)
 			wait.Until(t, "fstat tells a follower to open "+o.name+" again", func() bool {
 				_, err := o.fd.Stat()

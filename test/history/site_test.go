@@ -30,7 +30,7 @@ import (
 
 const (
 	small = 5000    // lies in a pack, and in the kernel's pages
-	large = 2 << 20 // is read by passthrough
+	large = 2 << 20 // is a file of its own in the cache
 )
 
 // file is one of the files in /data. All its versions have one length.

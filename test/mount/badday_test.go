@@ -76,7 +76,7 @@ func TestDamageWhileOpen(t *testing.T) {
 	need.Root(t) // for passthrough
 	for what, damage := range damages {
 		t.Run(what, func(t *testing.T) {
-			c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+			c := rolestest.Start(t, rolestest.Options{ReadOnly: true, TrustDisks: true, Masters: 1, Workers: 1})
 			f := c.Client()
 			one, m := show(t, f)
 			two, n := show(t, c.Client())
@@ -104,7 +104,7 @@ func TestDamageWhileClosed(t *testing.T) {
 	need.Root(t) // for passthrough
 	for what, damage := range damages {
 		t.Run(what, func(t *testing.T) {
-			c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+			c := rolestest.Start(t, rolestest.Options{ReadOnly: true, TrustDisks: true, Masters: 1, Workers: 1})
 			f := c.Client()
 			dir, m := show(t, f)
 			data := randomBytes(21, 5<<20+123)
@@ -125,7 +125,7 @@ func TestDamageWhileClosed(t *testing.T) {
 // Two mounts have a file open; what one of them, the cache, or the source does is no matter to the other.
 func TestTwoMounts(t *testing.T) {
 	need.Root(t) // for passthrough
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	c := rolestest.Start(t, rolestest.Options{ReadOnly: true, TrustDisks: true, Masters: 1, Workers: 1})
 	f := c.Client()
 	one, m := show(t, f)
 	two, n := show(t, c.Client())

@@ -106,7 +106,7 @@ func direct(t *testing.T, m *fuse.Mounted, path string) (f *os.File) {
 // the worker, and the source.
 func TestDirect(t *testing.T) {
 	need.Root(t) // for passthrough
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	c := rolestest.Start(t, rolestest.Options{ReadOnly: true, TrustDisks: true, Masters: 1, Workers: 1})
 	f := c.Client()
 	dir, m := show(t, f)
 	data, next := randomBytes(1, 5<<20+123), randomBytes(2, 3<<20)
@@ -152,7 +152,7 @@ func TestDirect(t *testing.T) {
 // A cache that is too small for what is open keeps what is open, and serves the rest.
 func TestOpenFilesAreNotEvicted(t *testing.T) {
 	need.Root(t) // for passthrough
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 24 << 20})
+	c := rolestest.Start(t, rolestest.Options{ReadOnly: true, TrustDisks: true, Masters: 1, Workers: 1, Quota: 24 << 20})
 	dir, m := show(t, c.Client())
 	kept := randomBytes(3, 8<<20)
 	write(t, c, "kept", kept)
@@ -175,7 +175,7 @@ func TestOpenFilesAreNotEvicted(t *testing.T) {
 // A cache file that is damaged while nobody looks is found out before it is handed out again.
 func TestDamageIsFoundBeforeHandingOut(t *testing.T) {
 	need.Root(t) // for passthrough
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	c := rolestest.Start(t, rolestest.Options{ReadOnly: true, TrustDisks: true, Masters: 1, Workers: 1})
 	f := c.Client()
 	dir, m := show(t, f)
 	data := randomBytes(4, 3<<20)
@@ -198,7 +198,7 @@ func TestDamageIsFoundBeforeHandingOut(t *testing.T) {
 // What programs read from the disk of the worker on their host passes no worker: the mount counts it for the masters.
 func TestLocalReadsAreReported(t *testing.T) {
 	need.Root(t) // for passthrough
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	c := rolestest.Start(t, rolestest.Options{ReadOnly: true, TrustDisks: true, Masters: 1, Workers: 1})
 	f := c.Client()
 	dir, m := show(t, f)
 	data := randomBytes(6, 3<<20)

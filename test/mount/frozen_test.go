@@ -150,7 +150,7 @@ func TestFrozen(t *testing.T) {
 // When a worker of the reader's host holds all of a state, the kernel reads its disk, and needs no process for it any more.
 func TestFrozenDirectly(t *testing.T) {
 	need.Root(t)
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	c := rolestest.Start(t, rolestest.Options{TrustDisks: true, Masters: 1, Workers: 1})
 	files := map[string][]byte{}
 	for i := range 20 {
 		files[fmt.Sprintf("file-%d", i)] = randomBytes(uint64(i+1), 200_000+i)
@@ -191,7 +191,7 @@ func TestFrozenDirectly(t *testing.T) {
 // The cached bytes of a state that were damaged while nobody looked are fetched again.
 func TestDamagedFrozenState(t *testing.T) {
 	need.Root(t)
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	c := rolestest.Start(t, rolestest.Options{TrustDisks: true, Masters: 1, Workers: 1})
 	data := randomBytes(7, 3<<20)
 	write(t, c, "file", data)
 	f := c.Client()
@@ -225,7 +225,7 @@ func TestFrozenFromStackedCache(t *testing.T) {
 	t.Cleanup(func() { unix.Unmount(top+"/all", unix.MNT_DETACH) })
 	t.Setenv("TMPDIR", top+"/all")
 
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	c := rolestest.Start(t, rolestest.Options{TrustDisks: true, Masters: 1, Workers: 1})
 	data := randomBytes(7, 2<<20)
 	write(t, c, "file", data)
 	goosefs(t, c, "fs", "freeze", "/", "all")

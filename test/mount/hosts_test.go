@@ -197,27 +197,24 @@ func TestTimesHaveNanoseconds(t *testing.T) {
 	}
 }
 
-// A read-only mount reads by passthrough, which keeps its bytes. An open after the change gets the new ones, under the same inode number.
-func TestPassthroughKeepsItsBytes(t *testing.T) {
+// Passthrough would keep the old bytes, so even a read-only mount does not use it for a source that others can write.
+func TestReadOnlyMountFollowsChanges(t *testing.T) {
 	need.Root(t) // for passthrough
-	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1, TrustDisks: true})
 	old := randomBytes(1, 2<<20)
 	write(t, h.Cluster, "f", old)
 	dir, m := show(t, h.ClientOn(0))
 	readOnce(t, dir+"/f", old)
-	passed, following := direct(t, m, dir+"/f"), open(t, h.dirs[0]+"/f")
-	same(t, "before the change", following, old)
+	readOnly, writable := direct(t, m, dir+"/f"), open(t, h.dirs[0]+"/f")
+	same(t, "before the change", readOnly, old)
+	same(t, "before the change", writable, old)
 	f := openAs(t, h.dirs[1]+"/f", os.O_WRONLY)
 	_, err := f.WriteString("new")
 	check(t, err, f.Close())
 	now := append([]byte("new"), old[3:]...)
-	same(t, "on a writable mount", following, now)
-	readOnce(t, dir+"/f", now)
-	a, errA := passed.Stat()
-	b, errB := os.Stat(dir + "/f")
-	if got := all(t, passed); errA != nil || errB != nil || !os.SameFile(a, b) || !bytes.Equal(got, old) && m.Stats().Passed > 0 {
-		t.Errorf("by passthrough: %s; %v, %v", difference(got, old), errA, errB)
-	}
+	check(t, unix.Flock(int(readOnly.Fd()), unix.LOCK_SH))
+	same(t, "on a read-only mount", readOnly, now)
+	same(t, "on a writable mount", writable, now)
 }
 
 // A mapping reaches what another host has added to its file, though the program has not asked for the length.

@@ -58,7 +58,7 @@ func nearBytes(info client.Info) map[string]int64 {
 // On each host a file is read directly from the second time on, and it comes from the source once.
 func TestSecondReadIsDirectOnAnyHost(t *testing.T) {
 	need.Root(t) // for passthrough
-	c := threeHosts(t, rolestest.Options{})
+	c := threeHosts(t, rolestest.Options{ReadOnly: true, TrustDisks: true})
 	data := randomBytes(40, 12<<20+345)
 	small := data[:5000]
 	write(t, c, "f", data)

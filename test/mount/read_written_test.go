@@ -17,7 +17,7 @@ import (
 // The kernel answers EIO if a file that it reads directly is also open for writing, and a direct read knows nothing of changes.
 func TestLargeFileIsReadAndWritten(t *testing.T) {
 	need.Root(t) // for passthrough
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 512 << 20})
+	c := rolestest.Start(t, rolestest.Options{TrustDisks: true, Masters: 1, Workers: 1, Quota: 512 << 20})
 	dir, m := showAs(t, c.Client(), fuse.Options{Writable: true, UID: -1, GID: -1})
 	data := randomBytes(1, 2<<20)
 	const races = 20

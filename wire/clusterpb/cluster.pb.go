@@ -3983,6 +3983,7 @@ type HandoutRequest struct {
 	ReadsPacks    bool                   `protobuf:"varint,11,opt,name=reads_packs,json=readsPacks,proto3" json:"reads_packs,omitempty"` // with a range: the asker can read a small file from a pack
 	Pack          *PackRequest           `protobuf:"bytes,12,opt,name=pack,proto3" json:"pack,omitempty"`                                // instead of all but cluster_id
 	CachedOnly    bool                   `protobuf:"varint,14,opt,name=cached_only,json=cachedOnly,proto3" json:"cached_only,omitempty"` // true with a range: a worker of release 0.7 would fetch a miss
+	Verifies      bool                   `protobuf:"varint,15,opt,name=verifies,proto3" json:"verifies,omitempty"`                       // with a range: the asker compares all that it reads with the checksums of the reply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4083,6 +4084,13 @@ func (x *HandoutRequest) GetPack() *PackRequest {
 func (x *HandoutRequest) GetCachedOnly() bool {
 	if x != nil {
 		return x.CachedOnly
+	}
+	return false
+}
+
+func (x *HandoutRequest) GetVerifies() bool {
+	if x != nil {
+		return x.Verifies
 	}
 	return false
 }
@@ -4237,9 +4245,10 @@ type HandoutReply struct {
 	Lent          uint64                 `protobuf:"varint,6,opt,name=lent,proto3" json:"lent,omitempty"`                         // which came with this unless the asker has it
 	Partial       bool                   `protobuf:"varint,7,opt,name=partial,proto3" json:"partial,omitempty"`                   // refused, for not all of the file is cached
 	WorkerId      int64                  `protobuf:"varint,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"` // who answers: sockets of workers on other hosts may have the same path
-	Held          bool                   `protobuf:"varint,9,opt,name=held,proto3" json:"held,omitempty"`                         // with refused: the worker has the range, and sends it by a stream
+	Held          bool                   `protobuf:"varint,9,opt,name=held,proto3" json:"held,omitempty"`                         // with refused: the worker has the bytes, and sends them by a stream
 	Stored        bool                   `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"`                    // the block of StoreBlock is written
 	Pack          uint64                 `protobuf:"varint,11,opt,name=pack,proto3" json:"pack,omitempty"`                        // the pack that has the file, instead of a descriptor; or that of the PackRequest
+	Checksums     []uint32               `protobuf:"fixed32,12,rep,packed,name=checksums,proto3" json:"checksums,omitempty"`      // for an asker that verifies: the crc32c of each chunk (64 KiB) that has ready bytes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4349,6 +4358,13 @@ func (x *HandoutReply) GetPack() uint64 {
 		return x.Pack
 	}
 	return 0
+}
+
+func (x *HandoutReply) GetChecksums() []uint32 {
+	if x != nil {
+		return x.Checksums
+	}
+	return nil
 }
 
 type LoadTreeRequest struct {
@@ -7394,7 +7410,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12&\n" +
 	"\x0flast_contact_ms\x18\x06 \x01(\x03R\rlastContactMs\x12\x12\n" +
 	"\x04near\x18\a \x01(\bR\x04near\x12\x18\n" +
-	"\aleaving\x18\b \x01(\bR\aleaving\"\xe9\x02\n" +
+	"\aleaving\x18\b \x01(\bR\aleaving\"\x85\x03\n" +
 	"\x0eHandoutRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -7409,7 +7425,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"readsPacks\x123\n" +
 	"\x04pack\x18\f \x01(\v2\x1f.goosefs.cluster.v1.PackRequestR\x04pack\x12\x1f\n" +
 	"\vcached_only\x18\x0e \x01(\bR\n" +
-	"cachedOnlyJ\x04\b\x06\x10\aJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
+	"cachedOnly\x12\x1a\n" +
+	"\bverifies\x18\x0f \x01(\bR\bverifiesJ\x04\b\x06\x10\aJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
 	"J\x04\b\r\x10\x0e\"\x87\x01\n" +
 	"\vPackRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x128\n" +
@@ -7425,7 +7442,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x1b\n" +
 	"\tworker_id\x18\x04 \x01(\x03R\bworkerId\x12\x1c\n" +
 	"\tchecksums\x18\x05 \x03(\aR\tchecksums\x12\x1c\n" +
-	"\timmutable\x18\x06 \x01(\bR\timmutable\"\x8d\x02\n" +
+	"\timmutable\x18\x06 \x01(\bR\timmutable\"\xab\x02\n" +
 	"\fHandoutReply\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x14\n" +
 	"\x05later\x18\x02 \x01(\bR\x05later\x12\x12\n" +
@@ -7438,7 +7455,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04held\x18\t \x01(\bR\x04held\x12\x16\n" +
 	"\x06stored\x18\n" +
 	" \x01(\bR\x06stored\x12\x12\n" +
-	"\x04pack\x18\v \x01(\x04R\x04pack\"i\n" +
+	"\x04pack\x18\v \x01(\x04R\x04pack\x12\x1c\n" +
+	"\tchecksums\x18\f \x03(\aR\tchecksums\"i\n" +
 	"\x0fLoadTreeRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12-\n" +
 	"\x10sync_interval_ms\x18\x02 \x01(\x03H\x00R\x0esyncIntervalMs\x88\x01\x01B\x13\n" +

@@ -172,6 +172,7 @@ class Local:
             "goosefs.master.rpc.port": master,
             "goosefs.master.embedded.journal.port": journal,
             "goosefs.worker.rpc.port": worker,
+            "goosefs.worker.unverified.reads.enabled": "true",
             "goosefs.user.block.size.bytes.default": block,
             "goosefs.worker.tieredstore.level0.dirs.quota": "10GB",
         }

@@ -13,7 +13,6 @@ import (
 	"goosefs/internal/limits"
 	"goosefs/internal/room"
 	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -180,10 +179,9 @@ func (w *Writer) awaitRoom(short *room.Shortage, needed int64) bool {
 // not be acknowledged before [FS.AwaitStored] has returned.
 func (w *Writer) LacksCopy() bool { return w.lacksCopy }
 
-// AwaitStored returns when the under file system has a file, if it is to get it. The file passes the backlog. The call fails if the
-// under file system has failed for 30 s.
+// AwaitStored is [FS.FlushFirst] for a file that lacks a copy. It fails with EIO.
 func (f *FS) AwaitStored(ctx context.Context, path string) error {
-	err := f.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true, Awaited: true}, room.StorePatience, nil)
+	err := f.FlushFirst(ctx, path)
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -194,6 +194,11 @@ func (f *FS) Drain(ctx context.Context, path string, patience time.Duration, pro
 	return f.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true}, patience, progress)
 }
 
+// FlushFirst is [FS.Drain] for changes that a program waits for. They pass the backlog, and it gives up when they have failed for 30 s.
+func (f *FS) FlushFirst(ctx context.Context, path string) error {
+	return f.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true, Awaited: true}, room.StorePatience, nil)
+}
+
 func (f *FS) drain(ctx context.Context, req *clusterpb.BacklogRequest, patience time.Duration, progress func(Backlog)) error {
 	path := req.Path
 	var before int64    // changes that were left in the last round

@@ -80,6 +80,9 @@ type Options struct {
 	QueueDir string
 	// LazySync has such a change return at once, as on a local disk. fsync waits for all changes before it.
 	LazySync bool
+	// FsyncSource is for a cluster whose disks may vanish with the program: fsync also waits until the source has the file, or all that is
+	// pending below the directory. close does not wait.
+	FsyncSource bool
 	// AwaitSource is for a mount that writes through. The two calls that can still leave a change pending then wait for the source, for as long
 	// as that takes: the rename of a directory, and a close that fails. So a program that has ended has left nothing pending.
 	AwaitSource bool

@@ -106,6 +106,8 @@ func (o *Options) flag(name string) (known bool, set func()) {
 		return true, func() { o.NoExec = true }
 	case "exec":
 		return true, func() { o.NoExec = false }
+	case "fsync_source":
+		return true, func() { o.FsyncSource = true }
 	case "await_source":
 		return true, func() { o.AwaitSource = true }
 	case "lazy_sync":

@@ -55,6 +55,9 @@ func (s *sourceMount) plan(e Env, network []string) (l local, holder Env, err er
 	if s.alone {
 		common = append(common, queueProperty+"="+s.queueDir())
 	}
+	if s.Temporary && s.attached != "/" { // S3 has no fsync: the answer to a PUT makes that promise
+		common = append(common, writeTypeProperty+"=CACHE_THROUGH")
+	}
 	if segment, small := s.folder.JournalSegment(); small {
 		raftlog.SetSegmentBytes(segment)
 		own = append(own, "goosefs.master.journal.space.reserved="+conf.FormatSize(2*segment))

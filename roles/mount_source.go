@@ -249,7 +249,13 @@ func (s *sourceMount) readOnly(ctx context.Context, masters *client.FS) (bool, e
 }
 
 // ownOptions returns the default FUSE options of a mount that has its own cluster.
-func (s *sourceMount) ownOptions() []string { return append(s.ownerOptions(), "no_allow_other") }
+func (s *sourceMount) ownOptions() []string {
+	options := append(s.ownerOptions(), "no_allow_other")
+	if s.Temporary {
+		options = append(options, "fsync_source")
+	}
+	return options
+}
 
 // ownerOptions returns the FUSE options that give this user what the source has, since the store decides access by the credentials.
 func (s *sourceMount) ownerOptions() []string {

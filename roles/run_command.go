@@ -46,7 +46,7 @@ func (e Env) runCommand() *cli.Command {
 		Description: "It mounts SOURCE, runs PROGRAM, stores what was written, and unmounts. It takes the flags of goosefs mount, and writing needs -o rw.\n" +
 			"Runs on one host that ask for the same share the mount, and the last one ends it. Under srun, torchrun, mpirun, DeepSpeed or\n" +
 			"Kubeflow the hosts of the job form one cache, and stay until all are done. They need a folder in common, such as the home folder.\n" +
-			"In a job, also in a batch script, the cache is in $TMPDIR by default.\n\n" +
+			"In a job, also in a batch script, the cache is in $TMPDIR by default, and fsync then waits for SOURCE.\n\n" +
 			"Signals go to PROGRAM. The exit code is that of PROGRAM, or 125 if the cache cannot start or something is not stored.\n\n" +
 			"Examples:\n" +
 			"  goosefs run s3://bucket/data /tmp/data -- python train.py\n" +
@@ -168,6 +168,7 @@ func (e Env) runRequestOf(c *cli.Context, source string) (r runRequest, err erro
 	inJob := t.Job != "" && !c.Bool("standalone") // whose hosts have the home folder on a network file system
 	if inJob && !ownCache && (t.Size > 1 || !pendingInDefaultCache(r.Mount)) {
 		r.Mount.Cache = filepath.Join(cmp.Or(os.Getenv("SLURM_TMPDIR"), os.TempDir()), fmt.Sprint("goosefs-cache-", os.Geteuid()))
+		r.Mount.Temporary = true
 		if err := wire.PrivateFolder(r.Mount.Cache); err != nil {
 			return r, fmt.Errorf("cannot use the folder for the cache: %w; --cache names another one", err)
 		}

@@ -146,6 +146,7 @@ func endpointOptions(e s3env.Endpoint) (o proxy.Options, err error) {
 		if err != nil {
 			return o, err
 		}
+		config.Writes = configuredWrites(cfg) // also by the folder, for its source alone
 		if i > 0 {
 			o.Others = append(o.Others, proxy.Source{Scope: s.Scope, Client: config})
 			continue

@@ -7,8 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 
+	"goosefs/diskspace"
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
+
+	"golang.org/x/sys/unix"
 )
 
 // Absolute is the request with paths that mean the same in any working directory. It also makes those of the environment absolute that
@@ -32,6 +35,7 @@ func (r Request) Absolute() (Request, error) {
 		if r.Cache, failed = defaultCache(); failed != nil {
 			return r, failed
 		}
+		r.Temporary = isTemporary(r.Cache)
 	}
 	r.Cache = abs(r.Cache)
 	point, err := ResolvePoint(abs(r.Point))
@@ -110,4 +114,19 @@ func defaultCache() (string, error) {
 		return "", fmt.Errorf("%w; name a folder by --cache", err)
 	}
 	return filepath.Join(dir, "goosefs"), nil
+}
+
+// isTemporary reports whether a folder, which need not exist, is among the temporary files, in memory, or in the top layer of a container.
+func isTemporary(dir string) bool {
+	dir = mountinfo.Resolve(dir)
+	for _, temporary := range []string{"/tmp", os.TempDir(), os.Getenv("SLURM_TMPDIR")} {
+		if temporary != "" && strings.HasPrefix(dir, mountinfo.Resolve(temporary)+"/") {
+			return true
+		}
+	}
+	var s unix.Statfs_t
+	for unix.Statfs(dir, &s) != nil && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+	}
+	return s.Type == unix.OVERLAYFS_SUPER_MAGIC || diskspace.InMemory(dir)
 }

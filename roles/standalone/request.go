@@ -33,6 +33,7 @@ const (
 type Request struct {
 	Source, Point string
 	Cache         string            // the folder below which the mount has its own; empty: the user's default
+	Temporary     bool              // goosefs has chosen Cache, in a place that may end with the job, the container or the host
 	Size          int64             // of the cache; 0: see [Folder.Size]
 	Refresh       time.Duration     // see [DefaultRefresh]
 	Snapshot      string            // its name; empty: the source as it is

@@ -327,3 +327,23 @@ func TestJobsThatOverlap(t *testing.T) {
 	expectExit(t, h.onHost("b", step(1, 1)+" SLURM_LOCALID=1", "cat b/mnt/out"), 0, "each host has its own cache") // a task that comes too late
 	expectExit(t, h.onHost("b", "PMI_RANK=0 PMI_SIZE=4 MPI_LOCALNRANKS=2", "true"), 0, "goosefs run: each host has its own cache: outside of Slurm")
 }
+
+// A job's temporary folder goes with the job. So there fsync and a PUT wait for the bucket, and close does not.
+func TestSyncedWritesOutliveTheJobsFolder(t *testing.T) {
+	h := newRunHost(t)
+	const put = `curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY -H x-amz-content-sha256:UNSIGNED-PAYLOAD `
+	for key, job := range map[string]struct{ mode, write, sync string }{
+		"p/out1": {"mnt", "echo saved >mnt/out1", "sync mnt/out1"},
+		"p/out2": {"--s3", "echo saved >file", put + "$AWS_ENDPOINT_URL_S3/bkt/p/out2 -T file"},
+	} {
+		h.bucket.refuses.Store(http.StatusServiceUnavailable)
+		p := h.shell("SLURM_JOB_ID="+key[len(key)-1:]+" SLURM_TMPDIR="+h.home, `exec $G run s3://bkt/p `+job.mode+` --size 64M -o rw -- bash -ec "$1"`,
+			awaitFunction+job.write+"; echo written; "+job.sync+"; echo synced; await end"+job.mode)
+		p.Await(t, "written\n")
+		h.bucket.refuses.Store(0)
+		p.Await(t, "synced\n")
+		h.bucket.expect(t, key, []byte("saved\n"))
+		h.open("end" + job.mode)
+		expectExit(t, p, 0, "")
+	}
+}

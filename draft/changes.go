@@ -26,6 +26,8 @@ type changes struct {
 	Anew   bool  `json:",omitempty"`
 	AnewAt int64 `json:",omitempty"`
 
+	Lease uint64 `json:",omitempty"` // of the locks under which they were made, see under_lock.go
+
 	emptying emptying // not in the journal, see overtaken.go
 
 	Released extent.Spans `json:",omitempty"` // of Written: only an upload has them, see through.go

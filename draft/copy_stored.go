@@ -40,7 +40,7 @@ func (f *File) CopyFrom(ctx context.Context, number, off, n int64, split bool) e
 	}
 	f.mu.Lock()
 	done := f.takeTurn(false)
-	err = f.copyInTurn(ctx, from, off, off+n)
+	err = f.underLock(ctx, func(ctx context.Context) error { return f.copyInTurn(ctx, from, off, off+n) })
 	done()
 	f.mu.Unlock()
 	if tell := f.files.published; tell != nil && err == nil {

@@ -5,6 +5,7 @@
 //
 //	changes.go, write.go   what programs have done, and when they have to wait
 //	truncate.go            changes of the length; superseded.go and overtaken.go are for those that come late
+//	under_lock.go          changes that need a lock of their file
 //	rival.go               two hosts that each write all of a file
 //	create.go, queue.go    new files; small ones go into the mount's queue of changes with their bytes
 //	publish.go, patch.go   one publication at a time; apply.go has its conditions, and replace.go is for a file that its source has replaced

@@ -17,6 +17,9 @@ type Options struct {
 	Type client.WriteType // where bytes go if the namespace says nothing; [client.AsyncThrough] by default
 
 	Queue Queue // nil: each new file and each publication is a call
+
+	// LockLease returns the lease under which a file is locked on this host, or 0. It may be nil.
+	LockLease func(number int64) uint64
 }
 
 // Files are the files that one mount writes, or has written.

@@ -107,7 +107,7 @@ func (f *File) patchOnce(ctx context.Context, upTo int64, why occasion) error {
 func refused(err error) bool {
 	return slices.ContainsFunc([]syscall.Errno{
 		syscall.ENOENT, syscall.EIDRM, syscall.ENODATA, syscall.ESTALE, syscall.E2BIG, syscall.EFBIG, syscall.ENOTSUP, syscall.EDQUOT, syscall.ENOSPC,
-		syscall.EACCES, syscall.EPERM, syscall.EROFS, syscall.EINVAL, syscall.EBUSY, syscall.EAGAIN,
+		syscall.EACCES, syscall.EPERM, syscall.EROFS, syscall.EINVAL, syscall.EBUSY, syscall.EAGAIN, syscall.ENOLCK,
 	}, func(errno syscall.Errno) bool { return errors.Is(err, errno) })
 }
 

@@ -99,7 +99,7 @@ func (f *File) publishWith(ctx context.Context, path string, why occasion, by cl
 	done := f.takeTurn(why == timed)
 	was := f.info.ID
 	f.turn.closer = by
-	err = f.publishInTurn(ctx, path, why)
+	err = f.underLock(ctx, func(ctx context.Context) error { return f.publishInTurn(ctx, path, why) })
 	if done(); err == nil && why <= syncing {
 		err = f.loss()
 	}

@@ -42,7 +42,7 @@ func (f *File) forgetRefusal() {
 // queueable reports whether the changes are all bytes of a small file that this mount has made. Appended ones are not: if they were sent
 // again after a doubt, they would come twice.
 func (f *File) queueable(why occasion) bool {
-	return f.files.opts.Queue != nil && f.made && f.foreign == 0 && f.info.Length == 0 && why <= syncing && f.Tail == nil && f.doubt == nil &&
+	return f.files.opts.Queue != nil && f.made && f.Lease == 0 && f.foreign == 0 && f.info.Length == 0 && why <= syncing && f.Tail == nil && f.doubt == nil &&
 		f.newer == nil && f.transfer == nil && f.upload == nil && len(f.Unchanged) == 0 && f.files.fs.TakesContent(f.size())
 }
 

@@ -20,11 +20,14 @@ type Lock struct {
 
 func (l Lock) overlaps(first, last uint64) bool { return l.First <= last && first <= l.Last }
 
+// Excludes reports whether two locks of one file cannot be held together.
+func (l Lock) Excludes(other Lock) bool {
+	return l.Owner != other.Owner && l.Flock == other.Flock && (l.Exclusive || other.Exclusive) && l.overlaps(other.First, other.Last)
+}
+
 // Conflict gives one of the locks of a file that keeps somebody from taking another.
 func Conflict(held []Lock, want Lock) (Lock, bool) {
-	i := slices.IndexFunc(held, func(l Lock) bool {
-		return l.Owner != want.Owner && l.Flock == want.Flock && (l.Exclusive || want.Exclusive) && l.overlaps(want.First, want.Last)
-	})
+	i := slices.IndexFunc(held, want.Excludes)
 	if i < 0 {
 		return Lock{}, false
 	}

@@ -16,13 +16,20 @@ const copyByKernel = gofuse.Status(syscall.EOPNOTSUPP)
 // longestRequest is the least that the kernel asks for if a program wants more than its protocol can say.
 const longestRequest = 1<<32 - 64<<10
 
-func (r *router) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRangeIn) (uint32, gofuse.Status) {
+func (r *router) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRangeIn) (copied uint32, code gofuse.Status) {
 	v := r.m.view()
 	if !v.serves(in.NodeId) || !v.serves(in.NodeIdOut) {
 		return 0, copyByKernel
 	}
 	defer r.end(r.begin("copy", &in.InHeader, ""))
-	return v.kernel.CopyFileRange(cancel, in)
+	if v.locks.lost(in.NodeId, in.FhIn) {
+		return 0, gofuse.EIO
+	}
+	code = v.kernel.changing(in.NodeIdOut, in.FhOut, func() (code gofuse.Status) {
+		copied, code = v.kernel.CopyFileRange(cancel, in)
+		return code
+	})
+	return copied, code
 }
 
 // CopyFileRange has the source copy a whole file. That stores the target before it is closed. So it is not done for a descriptor that a

@@ -12,18 +12,19 @@ import (
 
 	"goosefs/client"
 	"goosefs/filelock"
+	"goosefs/fuse/internal/callers"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Locks of files, by flock and fcntl, hold for the programs of all mounts: the leading master has them. It ends those of a mount that
-// does not tell of them any more. The mount remembers them for the next leader, and for its own next process.
+// Locks of files, by flock and fcntl, hold for the programs of all mounts: the leading master has them. It may revoke those of a mount that
+// does not tell of them any more, see lost_locks.go. The mount remembers them for the next leader, and for its own next process.
 
 // locker is the ability of a [Tree] to lock files for all its mounts. Without it locks hold on one host.
 type locker interface {
-	LockNumber(ctx context.Context, path string, number int64, file client.LockedFile, l filelock.Lock, test bool, wait time.Duration) (client.LockReply, error)
+	Lock(ctx context.Context, r client.LockRequest) (client.LockReply, error)
 	Unlock(ctx context.Context, path string, file client.LockedFile, l filelock.Lock) error
-	KeepLocks(ctx context.Context, session uint64, locks map[client.LockedFile][]filelock.Lock) (lost map[client.LockedFile][]filelock.Lock, err error)
+	KeepLocks(ctx context.Context, session uint64, locks map[client.LockedFile][]filelock.Lock) (revoked bool, err error)
 }
 
 type fileLocks struct {
@@ -33,6 +34,10 @@ type fileLocks struct {
 	resync  chan struct{} // holds one: the masters may believe something else
 	told    atomic.Bool   // the masters may know locks of this mount
 	taken   atomic.Uint64 // how often a file has been locked exclusively: the clock of under_lock.go
+
+	lease    atomic.Uint64 // of all locks; it changes only while calls is held for writing
+	leased   atomic.Bool   // a lock may have been granted under it
+	everLost atomic.Bool   // false: the table has no losses
 
 	// calls is held for reading while one lock changes here and there, and for writing while the masters are told of all.
 	calls sync.RWMutex
@@ -45,6 +50,9 @@ type fileLocks struct {
 func newFileLocks(m *view, masters locker) *fileLocks {
 	l := &fileLocks{m: m, masters: masters, resync: make(chan struct{}, 1)}
 	l.mu.lockTable = newLockTable(m.kept, m.inodes.inherited)
+	l.lease.Store(l.mu.session + m.kept.lostLeases.Load())
+	l.leased.Store(m.handles.process > 1)
+	l.everLost.Store(len(l.mu.losses) > 0)
 	return l
 }
 
@@ -96,7 +104,7 @@ func (s *fileSystem) GetLk(cancel <-chan struct{}, in *gofuse.LkIn, out *gofuse.
 	n := node{s.m, in.NodeId}
 	ctx, stop := s.m.request(cancel, &in.InHeader)
 	defer stop()
-	reply, err := l.ask(ctx, n, l.lockOf(in), true, 0)
+	reply, err := l.ask(ctx, n, client.LockRequest{Lock: l.lockOf(in), Test: true})
 	if err != nil {
 		return status(s.m.failed("lock", n.path(), err))
 	}
@@ -147,13 +155,19 @@ func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait b
 	defer stop()
 	want := l.lockOf(in)
 	for waited := false; ; {
-		stream := l.m.trust.since.Load()
+		stream, lease := l.m.trust.since.Load(), l.lease.Load()
 		reply, err := l.takeNow(ctx, n, in, want)
 		if err != nil {
 			return l.m.failed("lock", n.path(), err)
 		}
 		c := reply.Conflict
+		if c != nil && want.Flock { // a conversion ends the old lock first, as on Linux: two of them would wait for each other
+			l.giveUp(n, want)
+		}
 		switch {
+		case reply.Revoked:
+			l.revoked(lease)
+			continue
 		case c == nil && !reply.Starting:
 			l.fences.await(ctx, reply.Fence, stream, &l.m.trust)
 			n.cooperate()
@@ -162,39 +176,48 @@ func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait b
 				return l.m.failed("lock", n.path(), err)
 			}
 			return 0
-		case c != nil && !wait:
+		case c == nil:
+			l.tellAgain() // the leader may be waiting for this mount
+		case !wait:
 			patience := closingWait(*c, want)
 			if waited || patience == 0 {
 				return syscall.EAGAIN
 			}
-			_, _ = l.ask(ctx, n, want, true, patience) // the next try has the answer
+			_, _ = l.ask(ctx, n, client.LockRequest{Lock: want, Test: true, Wait: patience}) // the next try has the answer
 			waited = true
 			continue
 		}
-		waiting := interruptible(cancel)
-		if _, err := l.ask(waiting, n, want, true, lockWait); waiting.Err() != nil {
+		waiting, blocks := interruptible(cancel), c != nil && !want.Flock && !callers.AwaitsOFDLock(in.Pid)
+		switch reply, err := l.ask(waiting, n, client.LockRequest{Lock: want, Test: true, Wait: lockWait, Blocks: blocks}); {
+		case waiting.Err() != nil:
 			return syscall.EINTR
-		} else if err != nil {
+		case err != nil:
 			return l.m.failed("lock", n.path(), err)
+		case reply.Deadlock:
+			return syscall.EDEADLK
 		}
 	}
 }
 
 // takeNow gives a program a lock if nobody else has it, and notes that.
-func (l *fileLocks) takeNow(ctx context.Context, n node, in *gofuse.LkIn, want filelock.Lock) (client.LockReply, error) {
+func (l *fileLocks) takeNow(ctx context.Context, n node, in *gofuse.LkIn, want filelock.Lock) (reply client.LockReply, err error) {
 	l.calls.RLock()
 	defer l.calls.RUnlock()
 	l.mu.Lock()
 	room := l.mu.room()
 	l.mu.Unlock()
-	if !room {
-		return client.LockReply{}, syscall.ENOLCK
+	switch {
+	case l.lost(n.id, in.Fh):
+		return reply, syscall.EIO
+	case !room:
+		return reply, syscall.ENOLCK
 	}
 	l.told.Store(true)
-	reply, err := l.ask(ctx, n, want, false, 0)
-	if err != nil || reply.Conflict != nil || reply.Starting {
+	reply, err = l.ask(ctx, n, client.LockRequest{Lock: want, Continues: l.leased.Load()})
+	if err != nil || reply.Conflict != nil || reply.Starting || reply.Revoked {
 		return reply, err
 	}
+	l.leased.Store(true)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := l.mu.files[n.id]
@@ -212,9 +235,14 @@ func (l *fileLocks) takeNow(ctx context.Context, n node, in *gofuse.LkIn, want f
 }
 
 // ask asks the masters for a lock.
-func (l *fileLocks) ask(ctx context.Context, n node, want filelock.Lock, test bool, wait time.Duration) (client.LockReply, error) {
-	at, file := l.place(n)
-	return l.masters.LockNumber(ctx, at, n.number(), file, want, test, wait)
+func (l *fileLocks) ask(ctx context.Context, n node, r client.LockRequest) (client.LockReply, error) {
+	r.Path, r.File = l.place(n)
+	r.Number = n.number()
+	return l.masters.Lock(l.underLease(ctx), r)
+}
+
+func (l *fileLocks) underLease(ctx context.Context) context.Context {
+	return client.UnderLocks(ctx, l.lease.Load())
 }
 
 // place is what the masters know a file by: what they called it when it was locked before, or its path.
@@ -242,7 +270,7 @@ func (l *fileLocks) giveUp(n node, lock filelock.Lock) syscall.Errno {
 	}
 	l.mu.set(n.id, f, filelock.Without(f.locks, lock.Owner, lock.First, lock.Last))
 	l.mu.Unlock()
-	if err := l.masters.Unlock(l.m.serving, at, f.file, lock); err != nil {
+	if err := l.masters.Unlock(l.underLease(l.m.serving), at, f.file, lock); err != nil {
 		l.m.log.Debug("cannot give up a lock yet", "path", at, "err", err)
 		l.tellAgain()
 	}
@@ -263,7 +291,11 @@ func (l *fileLocks) closed(id, handle, program uint64, flushed bool) {
 		return
 	}
 	var owners []filelock.Owner
+	unused := !flushed && l.everLost.Load() && !(node{l.m, id}).isOpen()
 	l.mu.Lock()
+	if unused {
+		l.mu.setLoss(id, nil)
+	}
 	if f := l.mu.files[id]; f != nil {
 		for _, o := range f.locks {
 			ends := flushed && !o.Flock && o.Program == program
@@ -314,27 +346,18 @@ func (l *fileLocks) tell(ctx context.Context) {
 	}
 	calling, stop := context.WithTimeout(context.WithoutCancel(ctx), client.KeepLocksEvery)
 	defer stop()
-	lost, err := l.masters.KeepLocks(calling, l.mu.session, all)
-	for file, locks := range lost {
-		l.lose(file, locks)
+	revoked, err := l.masters.KeepLocks(l.underLease(calling), l.mu.session, all)
+	if revoked && l.leased.Load() {
+		l.lose()
 	}
-	l.told.Store(err != nil || len(all) > 0)
+	l.told.Store(err != nil || len(all) > 0 || len(l.leasedDrafts()) > 0)
 }
 
-// lose takes note that others have locks which programs here believe to have: this mount could not reach the masters for too long.
-func (l *fileLocks) lose(file client.LockedFile, locks []filelock.Lock) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for id, f := range l.mu.files {
-		if f.file != file {
-			continue
-		}
-		l.m.log.Error("programs of other hosts have locked a file that is locked here: no master could be reached for too long",
-			"path", node{l.m, id}.path(), "pid", locks[0].PID)
-		left := f.locks
-		for _, o := range locks {
-			left = filelock.Without(left, o.Owner, o.First, o.Last)
-		}
-		l.mu.set(id, f, left)
+// revoked is called when the leader says that a lease is lost.
+func (l *fileLocks) revoked(lease uint64) {
+	l.calls.Lock()
+	defer l.calls.Unlock()
+	if l.lease.Load() == lease {
+		l.lose()
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"goosefs/client"
 	"goosefs/filelock"
@@ -19,20 +18,20 @@ type closingHolder struct {
 	ended atomic.Bool
 }
 
-func (m *closingHolder) LockNumber(_ context.Context, _ string, _ int64, _ client.LockedFile, l filelock.Lock, _ bool, wait time.Duration) (client.LockReply, error) {
-	if m.ended.CompareAndSwap(false, wait > 0); m.ended.Load() {
+func (m *closingHolder) Lock(_ context.Context, r client.LockRequest) (client.LockReply, error) {
+	if m.ended.CompareAndSwap(false, r.Wait > 0); m.ended.Load() {
 		return client.LockReply{}, nil
 	}
-	l.Session++
-	return client.LockReply{Conflict: &l}, nil
+	r.Session++
+	return client.LockReply{Conflict: &r.Lock}, nil
 }
 
 func (*closingHolder) Unlock(context.Context, string, client.LockedFile, filelock.Lock) error {
 	return nil
 }
 
-func (*closingHolder) KeepLocks(context.Context, uint64, map[client.LockedFile][]filelock.Lock) (map[client.LockedFile][]filelock.Lock, error) {
-	return nil, nil
+func (*closingHolder) KeepLocks(context.Context, uint64, map[client.LockedFile][]filelock.Lock) (bool, error) {
+	return false, nil
 }
 
 // HDF5 closes a locked file on one host, and then tries the lock once on another.
@@ -88,5 +87,26 @@ func TestLocksAreKept(t *testing.T) {
 	}
 	if got.handles[1] != 11 || got.handles[2] != 12 {
 		t.Errorf("handles %v", got.handles)
+	}
+}
+
+// It also knows which descriptors have lost their locks.
+func TestLossesAreKept(t *testing.T) {
+	k, none := &kept{}, func(uint64) bool { return false }
+	const first, second = 1 << handleProcess, 2 << handleProcess
+	table := newLockTable(k, none)
+	table.set(5, &lockedFile{handles: map[uint64]uint64{7: first | 2}}, []filelock.Lock{{Program: first | 1, Flock: true}, {Program: 7}})
+	table.lose(5, first|9)
+	table = newLockTable(k, none)
+	for fh, want := range map[uint64]bool{
+		first | 1: true, first | 2: true, first | 3: false,
+		first | handleWritten | handleDirect | 9: true, first | handleWritten | 10: false, second | handleWritten | 1: false,
+	} {
+		if got := table.losses[5].fails(fh); got != want {
+			t.Errorf("handle %x fails: %t", fh, got)
+		}
+	}
+	if table.setLoss(5, nil); len(table.files) != 0 || len(table.free) != lockSlots {
+		t.Errorf("%d files are locked, and %d slots are free", len(table.files), len(table.free))
 	}
 }

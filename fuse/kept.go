@@ -54,6 +54,8 @@ type kept struct {
 	noOpen      atomic.Bool  // it sends no more OPEN requests
 
 	openDirs atomic.Int64 // see places.go
+
+	lostLeases atomic.Uint64 // session plus this names the lease of the locks, see lost_locks.go
 }
 
 // presentHistory returns the number and the name of the history that the mount is in.

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"goosefs/client"
@@ -21,6 +22,7 @@ type keptLock struct {
 const (
 	lockExclusive = 1 << iota
 	lockFlock
+	lockLost // the slot has a [loss]: one of its lockers, and upTo as first
 )
 
 // lockTable has the locks of a mount's programs, and keeps them in the shared memory.
@@ -28,6 +30,8 @@ type lockTable struct {
 	kept    *kept // nil: the mount has ended
 	session uint64
 	files   map[uint64]*lockedFile // by node
+	losses  map[uint64]*loss       // by node, while it is open
+	losing  []uint64               // nodes whose losses are not complete
 	free    []int                  // slots
 }
 
@@ -41,13 +45,21 @@ type lockedFile struct {
 
 // newLockTable goes on with the locks that earlier processes have noted, but for those of nodes that are void.
 func newLockTable(k *kept, void func(node uint64) bool) *lockTable {
-	t := &lockTable{kept: k, session: k.session.Load(), files: make(map[uint64]*lockedFile)}
+	t := &lockTable{kept: k, session: k.session.Load(), files: make(map[uint64]*lockedFile), losses: make(map[uint64]*loss)}
 	for i := range k.locks {
 		s := &k.locks[i]
 		node := s.node.Load()
 		if node == 0 || void(node) {
 			s.node.Store(0)
 			t.free = append(t.free, i)
+			continue
+		}
+		if s.kind&lockLost != 0 {
+			if t.losses[node] == nil {
+				t.losses[node] = &loss{}
+			}
+			lost := t.losses[node]
+			lost.upTo, lost.lockers, lost.slots = max(lost.upTo, s.first), append(lost.lockers, s.handle), append(lost.slots, i)
 			continue
 		}
 		f := t.files[node]
@@ -79,13 +91,10 @@ func (t *lockTable) set(node uint64, f *lockedFile, locks []filelock.Lock) {
 	f.locks = locks
 	var slots []int
 	for _, l := range locks {
-		if len(t.free) == 0 {
+		s := t.takeSlot(&slots)
+		if s == nil {
 			break // the next process will not know of it
 		}
-		i := t.free[len(t.free)-1]
-		t.free = t.free[:len(t.free)-1]
-		slots = append(slots, i)
-		s := &t.kept.locks[i]
 		copy(s.file[:], f.file)
 		s.program, s.handle, s.first, s.last, s.pid, s.kind = l.Program, f.handles[l.Program], l.First, l.Last, l.PID, 0
 		if l.Exclusive {
@@ -96,15 +105,72 @@ func (t *lockTable) set(node uint64, f *lockedFile, locks []filelock.Lock) {
 		}
 		s.node.Store(node)
 	}
-	for _, i := range f.slots {
-		t.kept.locks[i].node.Store(0)
-		t.free = append(t.free, i)
-	}
+	t.freeSlots(f.slots)
 	f.slots = slots
 	if len(locks) == 0 {
 		delete(t.files, node)
 	} else {
 		t.files[node] = f
+	}
+}
+
+// takeSlot adds a free slot to a list, and returns it; nil: there is none.
+func (t *lockTable) takeSlot(slots *[]int) *keptLock {
+	if len(t.free) == 0 {
+		return nil
+	}
+	i := t.free[len(t.free)-1]
+	t.free, *slots = t.free[:len(t.free)-1], append(*slots, i)
+	return &t.kept.locks[i]
+}
+
+func (t *lockTable) freeSlots(slots []int) {
+	for _, i := range slots {
+		t.kept.locks[i].node.Store(0)
+	}
+	t.free = append(t.free, slots...)
+}
+
+// lose replaces the locks of a node by a [loss].
+func (t *lockTable) lose(node, upTo uint64) {
+	next := &loss{upTo: upTo}
+	if old := t.losses[node]; old != nil {
+		next.lockers = slices.Clone(old.lockers)
+	}
+	f := t.files[node]
+	if f == nil {
+		f = &lockedFile{}
+	}
+	for _, l := range f.locks {
+		if l.Flock {
+			next.lockers = append(next.lockers, l.Program)
+		} else {
+			next.lockers = append(next.lockers, f.handles[l.Program])
+		}
+	}
+	t.setLoss(node, next)
+	t.set(node, f, nil)
+}
+
+// setLoss gives a node another loss, or none. The new one is there before the old one goes.
+func (t *lockTable) setLoss(node uint64, next *loss) {
+	if t.kept == nil {
+		return
+	}
+	old := t.losses[node]
+	delete(t.losses, node)
+	if next != nil {
+		next.lockers = slices.Compact(slices.Sorted(slices.Values(append(next.lockers, 0)))) // no handle is 0, and upTo needs a slot
+		for _, handle := range next.lockers {
+			if s := t.takeSlot(&next.slots); s != nil {
+				s.kind, s.handle, s.first = lockLost, handle, next.upTo
+				s.node.Store(node)
+			}
+		}
+		t.losses[node] = next
+	}
+	if old != nil {
+		t.freeSlots(old.slots)
 	}
 }
 

@@ -67,16 +67,16 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		return status(n.refuse("open", in.Pid, err))
 	}
 	s.m.retries.end(in.Pid)
-	// Nothing is ever written, so close needs no FLUSH request.
-	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE | gofuse.FOPEN_NOFLUSH
+	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE
 	if s.m.opts.DirectIO {
-		out.OpenFlags = gofuse.FOPEN_DIRECT_IO | gofuse.FOPEN_NOFLUSH
+		out.OpenFlags = gofuse.FOPEN_DIRECT_IO
 	}
 	if out.BackingID = s.m.pass(h, in.Unique); out.BackingID != 0 {
-		out.OpenFlags = gofuse.FOPEN_PASSTHROUGH | gofuse.FOPEN_NOFLUSH
+		out.OpenFlags = gofuse.FOPEN_PASSTHROUGH
 	}
-	if s.m.changes != nil && s.m.locks.has(n.id) { // each close ends its program's locks by fcntl
-		out.OpenFlags &^= gofuse.FOPEN_NOFLUSH
+	// Only FLUSH says that a close has ended its process's locks by fcntl. Those of a file that nobody can write are shared, and hold up nobody.
+	if s.m.locks == nil || h.opened.ReadOnly {
+		out.OpenFlags |= gofuse.FOPEN_NOFLUSH
 	}
 	out.Fh = s.m.handles.addFile(h, out.BackingID != 0)
 	return gofuse.OK

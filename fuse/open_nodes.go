@@ -24,8 +24,9 @@ type openNode struct {
 	following sync.Mutex
 	misplaced atomic.Bool // the kernel has put appended bytes into other pages than they are in
 
-	changed   lastChange // see under_lock.go
-	stretches stretches  // see stretch.go
+	changed   lastChange   // see under_lock.go
+	changing  atomic.Int32 // requests under way, see lost_locks.go
+	stretches stretches    // see stretch.go
 
 	refills refills
 	reached atomic.Int64 // the last length that the kernel was made to take, see [node.lengthen]

@@ -125,6 +125,9 @@ func (r *router) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte) (go
 	if v == nil {
 		return nil, statusStale
 	}
+	if v.locks.lost(in.NodeId, in.Fh) {
+		return nil, gofuse.EIO
+	}
 	result, code := v.kernel.Read(cancel, in, buf)
 	if code.Ok() {
 		r.m.activity.Transfer(in.Unique, in.Offset, result.Size())

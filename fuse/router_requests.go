@@ -16,7 +16,12 @@ func (r *router) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, name st
 // Open lets the current view know of the second try for a file of an ended history. It must not send that one back, too.
 func (r *router) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
 	defer r.end(r.begin("open", &in.InHeader, ""))
-	code := r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Open(cancel, in, out) })
+	code := r.serve(in.NodeId, func(s *fileSystem) gofuse.Status {
+		if in.Flags&syscall.O_TRUNC != 0 {
+			return s.changing(in.NodeId, anyWriter, func() gofuse.Status { return s.Open(cancel, in, out) })
+		}
+		return s.Open(cancel, in, out)
+	})
 	if v := r.m.view(); code == statusStale && !v.serves(in.NodeId) {
 		node{v, in.NodeId}.again(in.Pid, syscall.ESTALE, false)
 	}
@@ -75,7 +80,13 @@ func (r *router) Rmdir(cancel <-chan struct{}, header *gofuse.InHeader, name str
 
 func (r *router) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *gofuse.AttrOut) gofuse.Status {
 	defer r.end(r.begin("setattr", &in.InHeader, ""))
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.SetAttr(cancel, in, out) })
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status {
+		fh, open := in.GetFh()
+		if _, resizes := in.GetSize(); resizes && !open {
+			fh = anyWriter
+		}
+		return s.changing(in.NodeId, fh, func() gofuse.Status { return s.SetAttr(cancel, in, out) })
+	})
 }
 
 func (r *router) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, attr string, data []byte) gofuse.Status {
@@ -90,12 +101,16 @@ func (r *router) RemoveXAttr(cancel <-chan struct{}, header *gofuse.InHeader, at
 
 func (r *router) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) gofuse.Status {
 	defer r.end(r.begin("fallocate", &in.InHeader, ""))
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Fallocate(cancel, in) })
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status {
+		return s.changing(in.NodeId, in.Fh, func() gofuse.Status { return s.Fallocate(cancel, in) })
+	})
 }
 
 func (r *router) Fsync(cancel <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
 	defer r.end(r.begin("fsync", &in.InHeader, ""))
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Fsync(cancel, in) })
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status {
+		return s.settling(in.NodeId, in.Fh, func() gofuse.Status { return s.Fsync(cancel, in) })
+	})
 }
 
 func (r *router) FsyncDir(cancel <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
@@ -103,11 +118,15 @@ func (r *router) FsyncDir(cancel <-chan struct{}, in *gofuse.FsyncIn) gofuse.Sta
 }
 
 func (r *router) SetLk(cancel <-chan struct{}, in *gofuse.LkIn) gofuse.Status {
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.setLock(cancel, in, false) })
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status {
+		return s.settling(in.NodeId, in.Fh, func() gofuse.Status { return s.setLock(cancel, in, false) })
+	})
 }
 
 func (r *router) SetLkw(cancel <-chan struct{}, in *gofuse.LkIn) gofuse.Status {
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.setLock(cancel, in, true) })
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status {
+		return s.settling(in.NodeId, in.Fh, func() gofuse.Status { return s.setLock(cancel, in, true) })
+	})
 }
 
 func (r *router) GetLk(cancel <-chan struct{}, in *gofuse.LkIn, out *gofuse.LkOut) gofuse.Status {
@@ -131,7 +150,13 @@ func (r *router) ListXAttr(cancel <-chan struct{}, header *gofuse.InHeader, dest
 func (r *router) Write(cancel <-chan struct{}, in *gofuse.WriteIn, data []byte) (written uint32, code gofuse.Status) {
 	defer r.end(r.begin("write", &in.InHeader, ""))
 	r.m.activity.Transfer(in.Unique, in.Offset, len(data))
-	return serveValue(r, in.NodeId, func(s *fileSystem) (uint32, gofuse.Status) { return s.Write(cancel, in, data) })
+	code = r.serve(in.NodeId, func(s *fileSystem) gofuse.Status {
+		return s.changing(in.NodeId, in.Fh, func() (code gofuse.Status) {
+			written, code = s.Write(cancel, in, data)
+			return code
+		})
+	})
+	return written, code
 }
 
 // serveValue is [router.serve] for a request whose answer has a value.

@@ -229,18 +229,19 @@ func (s *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) g
 
 // Flush is asked at each close of a file. What was written is there for all when it has answered one of the [authors].
 //
-// Of a mount without writes it is asked once, by kernels that do not know FOPEN_NOFLUSH, and where there is no OPEN: the kernel remembers
-// the answer.
+// A mount without writes and locks is asked once at most: the kernel remembers the answer.
 func (s *fileSystem) Flush(_ <-chan struct{}, in *gofuse.FlushIn) gofuse.Status {
-	if s.m.changes == nil {
+	if s.m.changes == nil && s.m.locks == nil {
 		return gofuse.ENOSYS
 	}
 	defer s.m.locks.closed(in.NodeId, in.Fh, in.LockOwner, true) // when others can see what was written
-	set, caller := s.m.handles.writers.of(in.Fh).authors, authors.Caller{Thread: in.Pid, Table: in.LockOwner}
-	if set.Excludes(caller) {
-		return gofuse.OK
-	}
-	return s.publish(in.NodeId, in.Fh, in.Pid, set.Close(caller))
+	return s.settling(in.NodeId, in.Fh, func() gofuse.Status {
+		set, caller := s.m.handles.writers.of(in.Fh).authors, authors.Caller{Thread: in.Pid, Table: in.LockOwner}
+		if set.Excludes(caller) {
+			return gofuse.OK
+		}
+		return s.publish(in.NodeId, in.Fh, in.Pid, set.Close(caller))
+	})
 }
 
 // publish ends with no signal: what a program wrote is not lost because it is killed. final says that the source may get the file.

@@ -371,6 +371,7 @@ func (c *checker) counters(st state) {
 	}
 	want.format, want.applied, want.commands, want.log = st.format, st.applied, st.commands, st.log
 	want.nextContainer, want.nextMount, want.sessions, want.secrets, want.grants = st.nextContainer, st.nextMount, st.sessions, st.secrets, st.grants
+	want.lockLeases = st.lockLeases
 	if st != want {
 		c.bad("state %+v, its records make %+v", st, want)
 	}

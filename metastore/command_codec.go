@@ -143,6 +143,8 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.Forget
 	case *metapb.Command_Release:
 		return b.Release
+	case *metapb.Command_SetLockLeases:
+		return b.SetLockLeases
 	case *metapb.Command_SetSessions:
 		return b.SetSessions
 	case *metapb.Command_ReplaceSecrets:
@@ -235,6 +237,8 @@ func commandOf(h Header, body proto.Message) command {
 		return Forget{Header: h, Dir: b.Dir, IDs: b.Ids}
 	case *metapb.Release:
 		return Release{Header: h, Files: b.Files}
+	case *metapb.SetLockLeases:
+		return SetLockLeases{Header: h, IDs: b.Ids}
 	case *metapb.SetSessions:
 		return SetSessions{Header: h, IDs: b.Ids}
 	case *metapb.ReplaceSecrets:

@@ -50,6 +50,7 @@ func everyCommand() []command {
 		Release{h, []int64{9, 8}},
 		ShareFiles{h, "/d", 7, []Inode{{ID: idOf(9), Name: "f", Length: 1}}},
 		Forget{h, 7, []int64{9, 8}},
+		SetLockLeases{h, []uint64{1 << 63, 3}},
 		SetSessions{h, []uint64{1 << 63, 2}},
 		ReplaceSecrets{h, 3, []Mount{{Path: "/m", UFS: "mem://m", Options: map[string]string{"k": "v"}, Secrets: []string{"k"}}}, []AccessKey{{"id", "u", "s", 4}}, true},
 		PutObject{h, "/b/f\xff", 9, 8, 7, []byte("content"), 6, []int64{5, 4}, 0o600, []byte("d"), true, true, 3, Retention{true, 4}, true, true},
@@ -114,7 +115,7 @@ func TestRecords(t *testing.T) {
 	if e := errorOf(errorRecord(errors.New("plain"))); e.Err.Err != syscall.EIO || e.Text != "plain" {
 		t.Errorf("a plain error came back as %+v", e)
 	}
-	st := state{2, 1, 2, 3, 4, 5, 6, 7, 8, sum{9, 10}, logState{true, 11, 12, 13, true}, sessionSetOf([]uint64{7}), newGrantSet([]Grant{{"/d", 16, 17}}), 12, SecretsState{14, true, 15}}
+	st := state{2, 1, 2, 3, 4, 5, 6, 7, 8, sum{9, 10}, logState{true, 11, 12, 13, true}, sessionSetOf([]uint64{7}), sessionSetOf([]uint64{18}), newGrantSet([]Grant{{"/d", 16, 17}}), 12, SecretsState{14, true, 15}}
 	if got := stateOf(stateRecord(st)); !reflect.DeepEqual(got, st) {
 		t.Errorf("%+v came back as %+v", st, got)
 	}

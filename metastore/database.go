@@ -161,7 +161,7 @@ func stateRecord(st state) *metapb.State {
 		Files: st.files, Dirs: st.dirs, Trash: st.trash, Unpersisted: st.unpersisted,
 		HashLow: st.sum.low, HashHigh: st.sum.high,
 		LogOpen: st.log.open, LastRecord: st.log.last, LastRemoval: st.log.lastRemoval, Guarded: st.log.guarded, Restored: st.log.restored,
-		Sessions: st.sessions.ids(), Grants: st.grants.records(), PatchBytes: st.patchBytes,
+		Sessions: st.sessions.ids(), LockLeases: st.lockLeases.ids(), Grants: st.grants.records(), PatchBytes: st.patchBytes,
 		MountChanges: st.secrets.MountChanges, Sealed: st.secrets.Sealed, Purges: st.secrets.Purges,
 	}
 }
@@ -173,7 +173,7 @@ func stateOf(r *metapb.State) state {
 		files: r.Files, dirs: r.Dirs, trash: r.Trash, unpersisted: r.Unpersisted,
 		sum:      sum{low: r.HashLow, high: r.HashHigh},
 		log:      logState{open: r.LogOpen, last: r.LastRecord, lastRemoval: r.LastRemoval, guarded: r.Guarded, restored: r.Restored},
-		sessions: sessionSetOf(r.Sessions), grants: grantsOf(r.Grants), patchBytes: r.PatchBytes,
+		sessions: sessionSetOf(r.Sessions), lockLeases: sessionSetOf(r.LockLeases), grants: grantsOf(r.Grants), patchBytes: r.PatchBytes,
 		secrets: SecretsState{MountChanges: r.MountChanges, Sealed: r.Sealed, Purges: r.Purges},
 	}
 }

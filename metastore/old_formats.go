@@ -23,7 +23,7 @@ package metastore
 //	14 withheld files, followed links, CopyStored
 //	15 early uploads that follow their files; RetireID; BeginUpload.Mount
 //	16 ApplyList, grants
-//	17 Inode.StatusTime; the times of directories follow the names in their UFS
+//	17 Inode.StatusTime; the times of directories follow the names in their UFS; SetLockLeases
 const (
 	firstFormat        = 2  // of a state before any [RaiseFormat]
 	changeTimeFormat   = 7  // commands set [Inode.ChangeTime]
@@ -35,4 +35,5 @@ const (
 	followedLinkFormat = 14 // no change passes an [Inode.FollowedLink]
 	withholdingFormat  = 14 // files can be withheld, see [Withholding]
 	timesFormat        = 17 // see change_time.go
+	lockLeasesFormat   = 17 // see [SetLockLeases]
 )

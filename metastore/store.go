@@ -155,7 +155,7 @@ type state struct {
 	trash, unpersisted       int64
 	sum                      sum
 	log                      logState
-	sessions                 sessionSet
+	sessions, lockLeases     sessionSet
 	grants                   *grantSet
 	patchBytes               int64 // of the sources whose bytes are here
 	secrets                  SecretsState

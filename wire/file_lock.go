@@ -1,6 +1,11 @@
 package wire
 
 import (
+	"context"
+	"strconv"
+
+	"google.golang.org/grpc/metadata"
+
 	"goosefs/filelock"
 	"goosefs/wire/clusterpb"
 )
@@ -19,4 +24,19 @@ func LockMessage[File ~string](file File, l filelock.Lock) *clusterpb.FileLock {
 		File: []byte(file), Session: l.Session, Program: l.Program, Flock: l.Flock,
 		Exclusive: l.Exclusive, First: l.First, Last: l.Last, Pid: l.PID,
 	}
+}
+
+const lockLeaseKey = "goosefs-lock-lease"
+
+// WithLockLease makes a call say under which lease its locks are held, or its change was made.
+func WithLockLease(ctx context.Context, lease uint64) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, lockLeaseKey, strconv.FormatUint(lease, 16))
+}
+
+// LockLeaseOf is what the caller of a server's handler gave to [WithLockLease], or 0.
+func LockLeaseOf(ctx context.Context) (lease uint64) {
+	if said := metadata.ValueFromIncomingContext(ctx, lockLeaseKey); len(said) > 0 {
+		lease, _ = strconv.ParseUint(said[0], 16, 64)
+	}
+	return lease
 }

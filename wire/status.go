@@ -48,6 +48,7 @@ var errnos = []struct {
 	{syscall.EALREADY, "EALREADY", codes.FailedPrecondition},
 	{syscall.EHOSTUNREACH, "EHOSTUNREACH", codes.FailedPrecondition},
 	{syscall.EIDRM, "EIDRM", codes.FailedPrecondition},
+	{syscall.ENOLCK, "ENOLCK", codes.FailedPrecondition},
 	{syscall.EREMCHG, "EREMCHG", codes.FailedPrecondition}, // only to a call under [Expect]
 	{syscall.ENOSPC, "ENOSPC", codes.ResourceExhausted},
 	{syscall.EDQUOT, "EDQUOT", codes.ResourceExhausted},

@@ -519,6 +519,7 @@ type Command struct {
 	//	*Command_RetireId
 	//	*Command_ApplyList
 	//	*Command_RevokeGrants
+	//	*Command_SetLockLeases
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1027,6 +1028,15 @@ func (x *Command) GetRevokeGrants() *RevokeGrants {
 	return nil
 }
 
+func (x *Command) GetSetLockLeases() *SetLockLeases {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SetLockLeases); ok {
+			return x.SetLockLeases
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -1207,6 +1217,10 @@ type Command_RevokeGrants struct {
 	RevokeGrants *RevokeGrants `protobuf:"bytes,84,opt,name=revoke_grants,json=revokeGrants,oneof"`
 }
 
+type Command_SetLockLeases struct {
+	SetLockLeases *SetLockLeases `protobuf:"bytes,95,opt,name=set_lock_leases,json=setLockLeases,oneof"`
+}
+
 func (*Command_CreateFile) isCommand_Body() {}
 
 func (*Command_CompleteFile) isCommand_Body() {}
@@ -1294,6 +1308,8 @@ func (*Command_RetireId) isCommand_Body() {}
 func (*Command_ApplyList) isCommand_Body() {}
 
 func (*Command_RevokeGrants) isCommand_Body() {}
+
+func (*Command_SetLockLeases) isCommand_Body() {}
 
 type CreateFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5062,6 +5078,50 @@ func (x *Release) GetFiles() []int64 {
 	return nil
 }
 
+type SetLockLeases struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []uint64               `protobuf:"fixed64,1,rep,packed,name=ids" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetLockLeases) Reset() {
+	*x = SetLockLeases{}
+	mi := &file_metastore_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetLockLeases) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetLockLeases) ProtoMessage() {}
+
+func (x *SetLockLeases) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetLockLeases.ProtoReflect.Descriptor instead.
+func (*SetLockLeases) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *SetLockLeases) GetIds() []uint64 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
 type SetSessions struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []uint64               `protobuf:"fixed64,1,rep,packed,name=ids" json:"ids,omitempty"`
@@ -5071,7 +5131,7 @@ type SetSessions struct {
 
 func (x *SetSessions) Reset() {
 	*x = SetSessions{}
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5083,7 +5143,7 @@ func (x *SetSessions) String() string {
 func (*SetSessions) ProtoMessage() {}
 
 func (x *SetSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5096,7 +5156,7 @@ func (x *SetSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSessions.ProtoReflect.Descriptor instead.
 func (*SetSessions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{46}
+	return file_metastore_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetSessions) GetIds() []uint64 {
@@ -5118,7 +5178,7 @@ type ListRecord struct {
 
 func (x *ListRecord) Reset() {
 	*x = ListRecord{}
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5130,7 +5190,7 @@ func (x *ListRecord) String() string {
 func (*ListRecord) ProtoMessage() {}
 
 func (x *ListRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5143,7 +5203,7 @@ func (x *ListRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRecord.ProtoReflect.Descriptor instead.
 func (*ListRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{47}
+	return file_metastore_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListRecord) GetParts() []int64 {
@@ -5181,7 +5241,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5193,7 +5253,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5206,7 +5266,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{48}
+	return file_metastore_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SourceRecord) GetNumber() int64 {
@@ -5265,7 +5325,7 @@ type JobOptions struct {
 
 func (x *JobOptions) Reset() {
 	*x = JobOptions{}
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5277,7 +5337,7 @@ func (x *JobOptions) String() string {
 func (*JobOptions) ProtoMessage() {}
 
 func (x *JobOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5290,7 +5350,7 @@ func (x *JobOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOptions.ProtoReflect.Descriptor instead.
 func (*JobOptions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{49}
+	return file_metastore_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JobOptions) GetReplicas() int32 {
@@ -5400,7 +5460,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5412,7 +5472,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5425,7 +5485,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{50}
+	return file_metastore_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JobProgress) GetCursor() string {
@@ -5487,7 +5547,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5499,7 +5559,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5512,7 +5572,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{51}
+	return file_metastore_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -5551,7 +5611,7 @@ type SetNamespace struct {
 
 func (x *SetNamespace) Reset() {
 	*x = SetNamespace{}
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5563,7 +5623,7 @@ func (x *SetNamespace) String() string {
 func (*SetNamespace) ProtoMessage() {}
 
 func (x *SetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5576,7 +5636,7 @@ func (x *SetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNamespace.ProtoReflect.Descriptor instead.
 func (*SetNamespace) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{52}
+	return file_metastore_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SetNamespace) GetName() string {
@@ -5694,7 +5754,7 @@ type LoadEntries struct {
 
 func (x *LoadEntries) Reset() {
 	*x = LoadEntries{}
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5706,7 +5766,7 @@ func (x *LoadEntries) String() string {
 func (*LoadEntries) ProtoMessage() {}
 
 func (x *LoadEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5719,7 +5779,7 @@ func (x *LoadEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadEntries.ProtoReflect.Descriptor instead.
 func (*LoadEntries) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{53}
+	return file_metastore_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LoadEntries) GetDir() string {
@@ -5806,7 +5866,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5818,7 +5878,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5831,7 +5891,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{54}
+	return file_metastore_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Entry) GetName() string {
@@ -5938,7 +5998,7 @@ type EntryAttributes struct {
 
 func (x *EntryAttributes) Reset() {
 	*x = EntryAttributes{}
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5950,7 +6010,7 @@ func (x *EntryAttributes) String() string {
 func (*EntryAttributes) ProtoMessage() {}
 
 func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5963,7 +6023,7 @@ func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryAttributes.ProtoReflect.Descriptor instead.
 func (*EntryAttributes) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{55}
+	return file_metastore_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *EntryAttributes) GetMode() uint32 {
@@ -6011,7 +6071,7 @@ type Gone struct {
 
 func (x *Gone) Reset() {
 	*x = Gone{}
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6023,7 +6083,7 @@ func (x *Gone) String() string {
 func (*Gone) ProtoMessage() {}
 
 func (x *Gone) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6036,7 +6096,7 @@ func (x *Gone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gone.ProtoReflect.Descriptor instead.
 func (*Gone) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{56}
+	return file_metastore_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Gone) GetName() string {
@@ -6061,7 +6121,7 @@ type Reap struct {
 
 func (x *Reap) Reset() {
 	*x = Reap{}
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6073,7 +6133,7 @@ func (x *Reap) String() string {
 func (*Reap) ProtoMessage() {}
 
 func (x *Reap) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6086,7 +6146,7 @@ func (x *Reap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reap.ProtoReflect.Descriptor instead.
 func (*Reap) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{57}
+	return file_metastore_proto_rawDescGZIP(), []int{58}
 }
 
 type CreateSymlink struct {
@@ -6101,7 +6161,7 @@ type CreateSymlink struct {
 
 func (x *CreateSymlink) Reset() {
 	*x = CreateSymlink{}
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6113,7 +6173,7 @@ func (x *CreateSymlink) String() string {
 func (*CreateSymlink) ProtoMessage() {}
 
 func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6126,7 +6186,7 @@ func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlink.ProtoReflect.Descriptor instead.
 func (*CreateSymlink) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{58}
+	return file_metastore_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CreateSymlink) GetPath() string {
@@ -6170,7 +6230,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6182,7 +6242,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6195,7 +6255,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{59}
+	return file_metastore_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SetACL) GetPath() string {
@@ -6245,7 +6305,7 @@ type ACLEntry struct {
 
 func (x *ACLEntry) Reset() {
 	*x = ACLEntry{}
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6257,7 +6317,7 @@ func (x *ACLEntry) String() string {
 func (*ACLEntry) ProtoMessage() {}
 
 func (x *ACLEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6270,7 +6330,7 @@ func (x *ACLEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLEntry.ProtoReflect.Descriptor instead.
 func (*ACLEntry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{60}
+	return file_metastore_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ACLEntry) GetKind() ACLKind {
@@ -6311,7 +6371,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6323,7 +6383,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6336,7 +6396,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{61}
+	return file_metastore_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Pair) GetName() string {
@@ -6403,7 +6463,7 @@ type InodeRecord struct {
 
 func (x *InodeRecord) Reset() {
 	*x = InodeRecord{}
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6415,7 +6475,7 @@ func (x *InodeRecord) String() string {
 func (*InodeRecord) ProtoMessage() {}
 
 func (x *InodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6428,7 +6488,7 @@ func (x *InodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InodeRecord.ProtoReflect.Descriptor instead.
 func (*InodeRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{62}
+	return file_metastore_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *InodeRecord) GetContainer() int64 {
@@ -6722,7 +6782,7 @@ type ReservedRecord struct {
 
 func (x *ReservedRecord) Reset() {
 	*x = ReservedRecord{}
-	mi := &file_metastore_proto_msgTypes[63]
+	mi := &file_metastore_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6734,7 +6794,7 @@ func (x *ReservedRecord) String() string {
 func (*ReservedRecord) ProtoMessage() {}
 
 func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[63]
+	mi := &file_metastore_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6747,7 +6807,7 @@ func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReservedRecord.ProtoReflect.Descriptor instead.
 func (*ReservedRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{63}
+	return file_metastore_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ReservedRecord) GetTime() int64 {
@@ -6786,7 +6846,7 @@ type MountRecord struct {
 
 func (x *MountRecord) Reset() {
 	*x = MountRecord{}
-	mi := &file_metastore_proto_msgTypes[64]
+	mi := &file_metastore_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6798,7 +6858,7 @@ func (x *MountRecord) String() string {
 func (*MountRecord) ProtoMessage() {}
 
 func (x *MountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[64]
+	mi := &file_metastore_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6811,7 +6871,7 @@ func (x *MountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountRecord.ProtoReflect.Descriptor instead.
 func (*MountRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{64}
+	return file_metastore_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MountRecord) GetId() int64 {
@@ -6925,7 +6985,7 @@ type Intent struct {
 
 func (x *Intent) Reset() {
 	*x = Intent{}
-	mi := &file_metastore_proto_msgTypes[65]
+	mi := &file_metastore_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6937,7 +6997,7 @@ func (x *Intent) String() string {
 func (*Intent) ProtoMessage() {}
 
 func (x *Intent) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[65]
+	mi := &file_metastore_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6950,7 +7010,7 @@ func (x *Intent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Intent.ProtoReflect.Descriptor instead.
 func (*Intent) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{65}
+	return file_metastore_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Intent) GetFrom() string {
@@ -6999,7 +7059,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_metastore_proto_msgTypes[66]
+	mi := &file_metastore_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7011,7 +7071,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[66]
+	mi := &file_metastore_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7024,7 +7084,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{66}
+	return file_metastore_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *JobRecord) GetId() int64 {
@@ -7109,7 +7169,7 @@ type OpRecord struct {
 
 func (x *OpRecord) Reset() {
 	*x = OpRecord{}
-	mi := &file_metastore_proto_msgTypes[67]
+	mi := &file_metastore_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7121,7 +7181,7 @@ func (x *OpRecord) String() string {
 func (*OpRecord) ProtoMessage() {}
 
 func (x *OpRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[67]
+	mi := &file_metastore_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7134,7 +7194,7 @@ func (x *OpRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpRecord.ProtoReflect.Descriptor instead.
 func (*OpRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{67}
+	return file_metastore_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *OpRecord) GetKind() string {
@@ -7176,7 +7236,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_metastore_proto_msgTypes[68]
+	mi := &file_metastore_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7188,7 +7248,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[68]
+	mi := &file_metastore_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7201,7 +7261,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{68}
+	return file_metastore_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ResultRecord) GetParentId() int64 {
@@ -7286,7 +7346,7 @@ type ErrorRecord struct {
 
 func (x *ErrorRecord) Reset() {
 	*x = ErrorRecord{}
-	mi := &file_metastore_proto_msgTypes[69]
+	mi := &file_metastore_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7298,7 +7358,7 @@ func (x *ErrorRecord) String() string {
 func (*ErrorRecord) ProtoMessage() {}
 
 func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[69]
+	mi := &file_metastore_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7311,7 +7371,7 @@ func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorRecord.ProtoReflect.Descriptor instead.
 func (*ErrorRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{69}
+	return file_metastore_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ErrorRecord) GetOp() string {
@@ -7369,13 +7429,14 @@ type State struct {
 	Sealed        bool                   `protobuf:"varint,21,opt,name=sealed" json:"sealed,omitempty"`
 	Purges        uint64                 `protobuf:"varint,22,opt,name=purges" json:"purges,omitempty"`
 	Grants        []*Grant               `protobuf:"bytes,23,rep,name=grants" json:"grants,omitempty"`
+	LockLeases    []uint64               `protobuf:"fixed64,24,rep,packed,name=lock_leases,json=lockLeases" json:"lock_leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_metastore_proto_msgTypes[70]
+	mi := &file_metastore_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7387,7 +7448,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[70]
+	mi := &file_metastore_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7400,7 +7461,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{70}
+	return file_metastore_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *State) GetFormat() uint32 {
@@ -7564,6 +7625,13 @@ func (x *State) GetGrants() []*Grant {
 	return nil
 }
 
+func (x *State) GetLockLeases() []uint64 {
+	if x != nil {
+		return x.LockLeases
+	}
+	return nil
+}
+
 type ApplyList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number" json:"number,omitempty"`
@@ -7576,7 +7644,7 @@ type ApplyList struct {
 
 func (x *ApplyList) Reset() {
 	*x = ApplyList{}
-	mi := &file_metastore_proto_msgTypes[71]
+	mi := &file_metastore_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7588,7 +7656,7 @@ func (x *ApplyList) String() string {
 func (*ApplyList) ProtoMessage() {}
 
 func (x *ApplyList) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[71]
+	mi := &file_metastore_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7601,7 +7669,7 @@ func (x *ApplyList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyList.ProtoReflect.Descriptor instead.
 func (*ApplyList) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{71}
+	return file_metastore_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ApplyList) GetNumber() uint64 {
@@ -7645,7 +7713,7 @@ type ListedChange struct {
 
 func (x *ListedChange) Reset() {
 	*x = ListedChange{}
-	mi := &file_metastore_proto_msgTypes[72]
+	mi := &file_metastore_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7657,7 +7725,7 @@ func (x *ListedChange) String() string {
 func (*ListedChange) ProtoMessage() {}
 
 func (x *ListedChange) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[72]
+	mi := &file_metastore_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7670,7 +7738,7 @@ func (x *ListedChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedChange.ProtoReflect.Descriptor instead.
 func (*ListedChange) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{72}
+	return file_metastore_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListedChange) GetSequence() uint64 {
@@ -7723,7 +7791,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_metastore_proto_msgTypes[73]
+	mi := &file_metastore_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7735,7 +7803,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[73]
+	mi := &file_metastore_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7748,7 +7816,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{73}
+	return file_metastore_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Expectation) GetPath() string {
@@ -7810,7 +7878,7 @@ type RevokeGrants struct {
 
 func (x *RevokeGrants) Reset() {
 	*x = RevokeGrants{}
-	mi := &file_metastore_proto_msgTypes[74]
+	mi := &file_metastore_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7822,7 +7890,7 @@ func (x *RevokeGrants) String() string {
 func (*RevokeGrants) ProtoMessage() {}
 
 func (x *RevokeGrants) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[74]
+	mi := &file_metastore_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7835,7 +7903,7 @@ func (x *RevokeGrants) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeGrants.ProtoReflect.Descriptor instead.
 func (*RevokeGrants) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{74}
+	return file_metastore_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RevokeGrants) GetHolder() uint64 {
@@ -7863,7 +7931,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_metastore_proto_msgTypes[75]
+	mi := &file_metastore_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7875,7 +7943,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[75]
+	mi := &file_metastore_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7888,7 +7956,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{75}
+	return file_metastore_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Grant) GetTree() string {
@@ -7924,7 +7992,7 @@ type QueueRecord struct {
 
 func (x *QueueRecord) Reset() {
 	*x = QueueRecord{}
-	mi := &file_metastore_proto_msgTypes[76]
+	mi := &file_metastore_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7936,7 +8004,7 @@ func (x *QueueRecord) String() string {
 func (*QueueRecord) ProtoMessage() {}
 
 func (x *QueueRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[76]
+	mi := &file_metastore_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7949,7 +8017,7 @@ func (x *QueueRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRecord.ProtoReflect.Descriptor instead.
 func (*QueueRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{76}
+	return file_metastore_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *QueueRecord) GetNumber() uint64 {
@@ -7984,7 +8052,7 @@ var File_metastore_proto protoreflect.FileDescriptor
 
 const file_metastore_proto_rawDesc = "" +
 	"\n" +
-	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xcb\x18\n" +
+	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\x97\x19\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\fR\x04opId\x12\x17\n" +
@@ -8050,7 +8118,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\tretire_id\x18R \x01(\v2\x1b.goosefs.metastore.RetireIDH\x00R\bretireId\x12=\n" +
 	"\n" +
 	"apply_list\x18S \x01(\v2\x1c.goosefs.metastore.ApplyListH\x00R\tapplyList\x12F\n" +
-	"\rrevoke_grants\x18T \x01(\v2\x1f.goosefs.metastore.RevokeGrantsH\x00R\frevokeGrantsB\x06\n" +
+	"\rrevoke_grants\x18T \x01(\v2\x1f.goosefs.metastore.RevokeGrantsH\x00R\frevokeGrants\x12J\n" +
+	"\x0fset_lock_leases\x18_ \x01(\v2 .goosefs.metastore.SetLockLeasesH\x00R\rsetLockLeasesB\x06\n" +
 	"\x04body\"\xc4\x01\n" +
 	"\n" +
 	"CreateFile\x12\x12\n" +
@@ -8398,7 +8467,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\x03dir\x18\x01 \x01(\x03R\x03dir\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\x03R\x03ids\"\x1f\n" +
 	"\aRelease\x12\x14\n" +
-	"\x05files\x18\x01 \x03(\x03R\x05files\"\x1f\n" +
+	"\x05files\x18\x01 \x03(\x03R\x05files\"!\n" +
+	"\rSetLockLeases\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\x06R\x03ids\"\x1f\n" +
 	"\vSetSessions\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x06R\x03ids\"T\n" +
 	"\n" +
@@ -8629,7 +8700,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05errno\x18\x03 \x01(\x05R\x05errno\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\xa8\x05\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\"\xc9\x05\n" +
 	"\x05State\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x1a\n" +
@@ -8657,7 +8728,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\rmount_changes\x18\x14 \x01(\x04R\fmountChanges\x12\x16\n" +
 	"\x06sealed\x18\x15 \x01(\bR\x06sealed\x12\x16\n" +
 	"\x06purges\x18\x16 \x01(\x04R\x06purges\x120\n" +
-	"\x06grants\x18\x17 \x03(\v2\x18.goosefs.metastore.GrantR\x06grants\"\x8e\x01\n" +
+	"\x06grants\x18\x17 \x03(\v2\x18.goosefs.metastore.GrantR\x06grants\x12\x1f\n" +
+	"\vlock_leases\x18\x18 \x03(\x06R\n" +
+	"lockLeases\"\x8e\x01\n" +
 	"\tApplyList\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x129\n" +
 	"\achanges\x18\x02 \x03(\v2\x1f.goosefs.metastore.ListedChangeR\achanges\x12\x14\n" +
@@ -8759,7 +8832,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -8815,37 +8888,38 @@ var file_metastore_proto_goTypes = []any{
 	(*SharedFile)(nil),      // 51: goosefs.metastore.SharedFile
 	(*Forget)(nil),          // 52: goosefs.metastore.Forget
 	(*Release)(nil),         // 53: goosefs.metastore.Release
-	(*SetSessions)(nil),     // 54: goosefs.metastore.SetSessions
-	(*ListRecord)(nil),      // 55: goosefs.metastore.ListRecord
-	(*SourceRecord)(nil),    // 56: goosefs.metastore.SourceRecord
-	(*JobOptions)(nil),      // 57: goosefs.metastore.JobOptions
-	(*JobProgress)(nil),     // 58: goosefs.metastore.JobProgress
-	(*JobFailure)(nil),      // 59: goosefs.metastore.JobFailure
-	(*SetNamespace)(nil),    // 60: goosefs.metastore.SetNamespace
-	(*LoadEntries)(nil),     // 61: goosefs.metastore.LoadEntries
-	(*Entry)(nil),           // 62: goosefs.metastore.Entry
-	(*EntryAttributes)(nil), // 63: goosefs.metastore.EntryAttributes
-	(*Gone)(nil),            // 64: goosefs.metastore.Gone
-	(*Reap)(nil),            // 65: goosefs.metastore.Reap
-	(*CreateSymlink)(nil),   // 66: goosefs.metastore.CreateSymlink
-	(*SetACL)(nil),          // 67: goosefs.metastore.SetACL
-	(*ACLEntry)(nil),        // 68: goosefs.metastore.ACLEntry
-	(*Pair)(nil),            // 69: goosefs.metastore.Pair
-	(*InodeRecord)(nil),     // 70: goosefs.metastore.InodeRecord
-	(*ReservedRecord)(nil),  // 71: goosefs.metastore.ReservedRecord
-	(*MountRecord)(nil),     // 72: goosefs.metastore.MountRecord
-	(*Intent)(nil),          // 73: goosefs.metastore.Intent
-	(*JobRecord)(nil),       // 74: goosefs.metastore.JobRecord
-	(*OpRecord)(nil),        // 75: goosefs.metastore.OpRecord
-	(*ResultRecord)(nil),    // 76: goosefs.metastore.ResultRecord
-	(*ErrorRecord)(nil),     // 77: goosefs.metastore.ErrorRecord
-	(*State)(nil),           // 78: goosefs.metastore.State
-	(*ApplyList)(nil),       // 79: goosefs.metastore.ApplyList
-	(*ListedChange)(nil),    // 80: goosefs.metastore.ListedChange
-	(*Expectation)(nil),     // 81: goosefs.metastore.Expectation
-	(*RevokeGrants)(nil),    // 82: goosefs.metastore.RevokeGrants
-	(*Grant)(nil),           // 83: goosefs.metastore.Grant
-	(*QueueRecord)(nil),     // 84: goosefs.metastore.QueueRecord
+	(*SetLockLeases)(nil),   // 54: goosefs.metastore.SetLockLeases
+	(*SetSessions)(nil),     // 55: goosefs.metastore.SetSessions
+	(*ListRecord)(nil),      // 56: goosefs.metastore.ListRecord
+	(*SourceRecord)(nil),    // 57: goosefs.metastore.SourceRecord
+	(*JobOptions)(nil),      // 58: goosefs.metastore.JobOptions
+	(*JobProgress)(nil),     // 59: goosefs.metastore.JobProgress
+	(*JobFailure)(nil),      // 60: goosefs.metastore.JobFailure
+	(*SetNamespace)(nil),    // 61: goosefs.metastore.SetNamespace
+	(*LoadEntries)(nil),     // 62: goosefs.metastore.LoadEntries
+	(*Entry)(nil),           // 63: goosefs.metastore.Entry
+	(*EntryAttributes)(nil), // 64: goosefs.metastore.EntryAttributes
+	(*Gone)(nil),            // 65: goosefs.metastore.Gone
+	(*Reap)(nil),            // 66: goosefs.metastore.Reap
+	(*CreateSymlink)(nil),   // 67: goosefs.metastore.CreateSymlink
+	(*SetACL)(nil),          // 68: goosefs.metastore.SetACL
+	(*ACLEntry)(nil),        // 69: goosefs.metastore.ACLEntry
+	(*Pair)(nil),            // 70: goosefs.metastore.Pair
+	(*InodeRecord)(nil),     // 71: goosefs.metastore.InodeRecord
+	(*ReservedRecord)(nil),  // 72: goosefs.metastore.ReservedRecord
+	(*MountRecord)(nil),     // 73: goosefs.metastore.MountRecord
+	(*Intent)(nil),          // 74: goosefs.metastore.Intent
+	(*JobRecord)(nil),       // 75: goosefs.metastore.JobRecord
+	(*OpRecord)(nil),        // 76: goosefs.metastore.OpRecord
+	(*ResultRecord)(nil),    // 77: goosefs.metastore.ResultRecord
+	(*ErrorRecord)(nil),     // 78: goosefs.metastore.ErrorRecord
+	(*State)(nil),           // 79: goosefs.metastore.State
+	(*ApplyList)(nil),       // 80: goosefs.metastore.ApplyList
+	(*ListedChange)(nil),    // 81: goosefs.metastore.ListedChange
+	(*Expectation)(nil),     // 82: goosefs.metastore.Expectation
+	(*RevokeGrants)(nil),    // 83: goosefs.metastore.RevokeGrants
+	(*Grant)(nil),           // 84: goosefs.metastore.Grant
+	(*QueueRecord)(nil),     // 85: goosefs.metastore.QueueRecord
 }
 var file_metastore_proto_depIdxs = []int32{
 	9,   // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
@@ -8857,10 +8931,10 @@ var file_metastore_proto_depIdxs = []int32{
 	15,  // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
 	16,  // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
 	17,  // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	61,  // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	65,  // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	66,  // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	67,  // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	62,  // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	66,  // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	67,  // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	68,  // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
 	20,  // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
 	21,  // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
 	22,  // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
@@ -8868,14 +8942,14 @@ var file_metastore_proto_depIdxs = []int32{
 	24,  // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
 	32,  // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
 	33,  // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	60,  // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	61,  // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
 	25,  // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
 	26,  // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
 	30,  // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
 	37,  // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
 	39,  // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
 	53,  // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
-	54,  // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
+	55,  // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
 	18,  // 28: goosefs.metastore.Command.replace_secrets:type_name -> goosefs.metastore.ReplaceSecrets
 	40,  // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
 	41,  // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
@@ -8890,69 +8964,70 @@ var file_metastore_proto_depIdxs = []int32{
 	50,  // 39: goosefs.metastore.Command.share_files:type_name -> goosefs.metastore.ShareFiles
 	36,  // 40: goosefs.metastore.Command.set_withholding:type_name -> goosefs.metastore.SetWithholding
 	35,  // 41: goosefs.metastore.Command.retire_id:type_name -> goosefs.metastore.RetireID
-	79,  // 42: goosefs.metastore.Command.apply_list:type_name -> goosefs.metastore.ApplyList
-	82,  // 43: goosefs.metastore.Command.revoke_grants:type_name -> goosefs.metastore.RevokeGrants
-	4,   // 44: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
-	4,   // 45: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	69,  // 46: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	69,  // 47: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
-	5,   // 48: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,   // 49: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	69,  // 50: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
-	19,  // 51: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
-	49,  // 52: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
-	69,  // 53: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
-	0,   // 54: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	57,  // 55: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	58,  // 56: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
-	1,   // 57: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
-	28,  // 58: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
-	27,  // 59: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
-	38,  // 60: goosefs.metastore.PatchFile.early:type_name -> goosefs.metastore.EarlyParts
-	46,  // 61: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
-	49,  // 62: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
-	51,  // 63: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
-	70,  // 64: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
-	5,   // 65: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,   // 66: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	59,  // 67: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	69,  // 68: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,   // 69: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,   // 70: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,   // 71: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	62,  // 72: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	64,  // 73: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	63,  // 74: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
-	69,  // 75: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
-	2,   // 76: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	68,  // 77: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,   // 78: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,   // 79: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	69,  // 80: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	68,  // 81: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	68,  // 82: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	69,  // 83: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,   // 84: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,   // 85: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,   // 86: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	73,  // 87: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,   // 88: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	57,  // 89: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,   // 90: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	58,  // 91: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	76,  // 92: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	77,  // 93: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	70,  // 94: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	72,  // 95: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	83,  // 96: goosefs.metastore.State.grants:type_name -> goosefs.metastore.Grant
-	80,  // 97: goosefs.metastore.ApplyList.changes:type_name -> goosefs.metastore.ListedChange
-	8,   // 98: goosefs.metastore.ListedChange.command:type_name -> goosefs.metastore.Command
-	81,  // 99: goosefs.metastore.ListedChange.expected:type_name -> goosefs.metastore.Expectation
-	100, // [100:100] is the sub-list for method output_type
-	100, // [100:100] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	80,  // 42: goosefs.metastore.Command.apply_list:type_name -> goosefs.metastore.ApplyList
+	83,  // 43: goosefs.metastore.Command.revoke_grants:type_name -> goosefs.metastore.RevokeGrants
+	54,  // 44: goosefs.metastore.Command.set_lock_leases:type_name -> goosefs.metastore.SetLockLeases
+	4,   // 45: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
+	4,   // 46: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
+	70,  // 47: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	70,  // 48: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	5,   // 49: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,   // 50: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	70,  // 51: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	19,  // 52: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
+	49,  // 53: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
+	70,  // 54: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
+	0,   // 55: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
+	58,  // 56: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	59,  // 57: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	1,   // 58: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
+	28,  // 59: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
+	27,  // 60: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
+	38,  // 61: goosefs.metastore.PatchFile.early:type_name -> goosefs.metastore.EarlyParts
+	46,  // 62: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
+	49,  // 63: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
+	51,  // 64: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
+	71,  // 65: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
+	5,   // 66: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,   // 67: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	60,  // 68: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	70,  // 69: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,   // 70: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,   // 71: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,   // 72: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	63,  // 73: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	65,  // 74: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	64,  // 75: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
+	70,  // 76: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
+	2,   // 77: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	69,  // 78: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,   // 79: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,   // 80: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	70,  // 81: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	69,  // 82: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	69,  // 83: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	70,  // 84: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,   // 85: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,   // 86: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,   // 87: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	74,  // 88: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,   // 89: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	58,  // 90: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,   // 91: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	59,  // 92: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	77,  // 93: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	78,  // 94: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	71,  // 95: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	73,  // 96: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	84,  // 97: goosefs.metastore.State.grants:type_name -> goosefs.metastore.Grant
+	81,  // 98: goosefs.metastore.ApplyList.changes:type_name -> goosefs.metastore.ListedChange
+	8,   // 99: goosefs.metastore.ListedChange.command:type_name -> goosefs.metastore.Command
+	82,  // 100: goosefs.metastore.ListedChange.expected:type_name -> goosefs.metastore.Expectation
+	101, // [101:101] is the sub-list for method output_type
+	101, // [101:101] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -9005,6 +9080,7 @@ func file_metastore_proto_init() {
 		(*Command_RetireId)(nil),
 		(*Command_ApplyList)(nil),
 		(*Command_RevokeGrants)(nil),
+		(*Command_SetLockLeases)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -9012,7 +9088,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   77,
+			NumMessages:   78,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -28,41 +28,68 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 		return nil, err
 	}
 	want, file := wire.LockOf(req.GetLock()), string(req.GetLock().GetFile())
+	mount := want.Session
+	want.Session = leaseOf(ctx, mount)
 	if req.GetAction() == clusterpb.SetLockRequest_GIVE_UP {
 		t.Locks.GiveUp(file, want)
 		return &clusterpb.SetLockReply{}, nil
 	}
-	until := time.Now().Add(min(time.Duration(req.GetWaitMs())*time.Millisecond, locks.MaxWait))
-	for {
-		if err := s.core.Confirm(ctx); err != nil { // another master may lead by now
-			return nil, err
-		}
-		name, err := lockedFile(s.core, req.GetPath(), req.GetNumber())
-		if err != nil {
-			return nil, err
-		}
-		file = cmp.Or(file, name)
-		now := time.Now()
-		answer := t.Locks.Take(file, want, req.GetAction() == clusterpb.SetLockRequest_TEST, now)
-		if (answer.Conflict != nil || answer.Starting) && now.Before(until) {
-			wait, stop := context.WithDeadline(ctx, until)
-			select {
-			case <-answer.Changed:
-			case <-wait.Done():
-			}
-			stop()
-			continue
-		}
-		reply := &clusterpb.SetLockReply{File: []byte(file), Starting: answer.Starting}
-		if answer.Conflict != nil {
-			reply.Conflict = wire.LockMessage(file, *answer.Conflict)
-		}
-		if answer.Fence != 0 {
-			reply.Fence = fmt.Sprintf("\x00fence/%x", answer.Fence)
-			t.Keeper.Table.Fence(want.Session, reply.Fence)
-		}
-		return reply, nil
+	r := locks.Request{File: file, Lock: want, Test: req.GetAction() == clusterpb.SetLockRequest_TEST, Continues: req.GetContinues()}
+	if err := s.core.Confirm(ctx); err != nil { // another master may lead by now
+		return nil, err
 	}
+	name, err := lockedFile(s.core, req.GetPath(), req.GetNumber())
+	if err != nil {
+		return nil, err
+	}
+	r.File = cmp.Or(r.File, name)
+	if req.GetBlocks() {
+		end, deadlock := t.Locks.BeginWait(ctx, r, time.Now())
+		if deadlock {
+			return &clusterpb.SetLockReply{Deadlock: true}, nil
+		}
+		defer end()
+	}
+	wait, stop := context.WithTimeout(ctx, min(time.Duration(req.GetWaitMs())*time.Millisecond, locks.MaxWait))
+	defer stop()
+	answer := t.Locks.Take(r, time.Now())
+	for (answer.Conflict != nil || answer.Starting) && wait.Err() == nil {
+		select {
+		case <-answer.Changed:
+		case <-wait.Done():
+		}
+		if err := s.core.Confirm(ctx); err != nil {
+			return nil, err
+		}
+		answer = t.Locks.Take(r, time.Now())
+	}
+	if err := s.record(t); err != nil {
+		return nil, err
+	}
+	reply := &clusterpb.SetLockReply{File: []byte(r.File), Starting: answer.Starting, Revoked: answer.Revoked}
+	if answer.Conflict != nil {
+		reply.Conflict = wire.LockMessage(r.File, *answer.Conflict)
+		if reply.Conflict.Session == want.Session {
+			reply.Conflict.Session = mount
+		}
+	}
+	if answer.Fence != 0 {
+		reply.Fence = fmt.Sprintf("\x00fence/%x", answer.Fence)
+		t.Keeper.Table.Fence(mount, reply.Fence)
+	}
+	return reply, nil
+}
+
+// leaseOf returns the session under which the table has the locks of a mount. A mount that has lost its lease names another one.
+func leaseOf(ctx context.Context, mount uint64) uint64 { return cmp.Or(wire.LockLeaseOf(ctx), mount) }
+
+// record puts the leases into the journal, unless the leadership ends.
+func (s *locksService) record(t *core.Term) error {
+	err := t.Locks.Record(t.Ctx)
+	if t.Ctx.Err() != nil {
+		return s.core.NotLeader()
+	}
+	return err
 }
 
 // lockedFile returns the key of a file's locks: its number, or a hash of the path if the caller names no number and no file is there.
@@ -92,17 +119,14 @@ func (s *locksService) KeepLocks(ctx context.Context, req *clusterpb.KeepLocksRe
 	if err != nil {
 		return nil, err
 	}
-	locks := make(map[string][]filelock.Lock)
+	session, locks := leaseOf(ctx, req.GetSession()), make(map[string][]filelock.Lock)
 	for _, l := range req.GetLocks() {
 		lock := wire.LockOf(l)
-		lock.Session = req.GetSession()
+		lock.Session = session
 		locks[string(l.GetFile())] = append(locks[string(l.GetFile())], lock)
 	}
-	reply := &clusterpb.KeepLocksReply{}
-	for file, lost := range t.Locks.Keep(req.GetSession(), locks, time.Now()) {
-		for _, l := range lost {
-			reply.Lost = append(reply.Lost, wire.LockMessage(file, l))
-		}
+	if !t.Locks.Keep(session, locks, time.Now()) {
+		return &clusterpb.KeepLocksReply{Revoked: true, Lost: req.GetLocks()}, nil
 	}
-	return reply, nil
+	return &clusterpb.KeepLocksReply{}, s.record(t)
 }

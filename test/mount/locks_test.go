@@ -256,3 +256,39 @@ func TestUnlockReportsUnpublishedWrites(t *testing.T) {
 	check(t, os.Remove(h.dirs[0]+"/only-cached"), f.Close())
 	stored(t, h, "/f", want)
 }
+
+// Locks convert, end and find deadlocks as in a local directory, on one host and between two.
+func TestLocksBehaveAsOnLinux(t *testing.T) {
+	need.Installed(t, "python3")
+	need.Root(t) // to see which threads wait for OFD locks
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	run := func(here, there string) string {
+		check(t, os.Mkdir(here, 0o755))
+		out, err := exec.Command("python3", "-u", "testdata/locks.py", here, there).CombinedOutput()
+		if err != nil {
+			t.Fatalf("in %s and %s: %v\n%s", here, there, err, out)
+		}
+		return string(out)
+	}
+	local := t.TempDir() + "/d"
+	want := run(local, local)
+	t.Log(want)
+	for i, name := range []string{"/one", "/two"} {
+		if got := run(h.dirs[0]+name, h.dirs[i]+name); got != want {
+			t.Errorf("with %d host(s):\n%s", i+1, got)
+		}
+	}
+}
+
+// A reader in a read-only mount holds up writers no longer than on Linux.
+func TestCloseEndsALockInAReadOnlyMount(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	writer := openToLock(t, h.dirs[0]+"/f")
+	dir, _ := show(t, h.Client())
+	reader := open(t, dir+"/f")
+	check(t, unix.FcntlFlock(reader.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_RDLCK}))
+	lock := func() error { return unix.FcntlFlock(writer.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}) }
+	failsWith(t, syscall.EAGAIN, lock())
+	second, err := unix.Dup(int(reader.Fd()))
+	check(t, err, unix.Close(second), lock())
+}

@@ -177,6 +177,8 @@ type SetLockRequest struct {
 	Lock          *FileLock              `protobuf:"bytes,3,opt,name=lock,proto3" json:"lock,omitempty"`                    // without file, which path says then
 	WaitMs        int64                  `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"` // TAKE waits for others for so long
 	Number        int64                  `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`               // of the file, which counts before path; 0: not known
+	Continues     bool                   `protobuf:"varint,6,opt,name=continues,proto3" json:"continues,omitempty"`         // the session has been granted a lock before, so TAKE needs its lease
+	Blocks        bool                   `protobuf:"varint,7,opt,name=blocks,proto3" json:"blocks,omitempty"`               // a process waits in F_SETLKW, which fails in a deadlock
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,12 +248,28 @@ func (x *SetLockRequest) GetNumber() int64 {
 	return 0
 }
 
+func (x *SetLockRequest) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
+}
+
+func (x *SetLockRequest) GetBlocks() bool {
+	if x != nil {
+		return x.Blocks
+	}
+	return false
+}
+
 type SetLockReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	File          []byte                 `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
 	Conflict      *FileLock              `protobuf:"bytes,2,opt,name=conflict,proto3" json:"conflict,omitempty"`  // somebody has this one: nothing was taken
 	Starting      bool                   `protobuf:"varint,3,opt,name=starting,proto3" json:"starting,omitempty"` // the leader does not know all locks yet: nothing was taken
 	Fence         string                 `protobuf:"bytes,4,opt,name=fence,proto3" json:"fence,omitempty"`        // when the session has brought this as a path, it has brought all that changed before the lock was taken
+	Revoked       bool                   `protobuf:"varint,5,opt,name=revoked,proto3" json:"revoked,omitempty"`   // the session has lost its lease, and so all its locks: nothing was taken
+	Deadlock      bool                   `protobuf:"varint,6,opt,name=deadlock,proto3" json:"deadlock,omitempty"` // the wait would never end
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -314,10 +332,24 @@ func (x *SetLockReply) GetFence() string {
 	return ""
 }
 
+func (x *SetLockReply) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
+func (x *SetLockReply) GetDeadlock() bool {
+	if x != nil {
+		return x.Deadlock
+	}
+	return false
+}
+
 type KeepLocksRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Locks         []*FileLock            `protobuf:"bytes,2,rep,name=locks,proto3" json:"locks,omitempty"` // all of them; none: the session ends
+	Locks         []*FileLock            `protobuf:"bytes,2,rep,name=locks,proto3" json:"locks,omitempty"` // all of them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -368,7 +400,8 @@ func (x *KeepLocksRequest) GetLocks() []*FileLock {
 
 type KeepLocksReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Lost          []*FileLock            `protobuf:"bytes,1,rep,name=lost,proto3" json:"lost,omitempty"` // others have taken them, after the session had been silent for too long
+	Lost          []*FileLock            `protobuf:"bytes,1,rep,name=lost,proto3" json:"lost,omitempty"`        // all of them, if the lease is revoked. Release 0.7 has only this field
+	Revoked       bool                   `protobuf:"varint,2,opt,name=revoked,proto3" json:"revoked,omitempty"` // the session has been silent for too long, and has lost its lease
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -410,6 +443,13 @@ func (x *KeepLocksReply) GetLost() []*FileLock {
 	return nil
 }
 
+func (x *KeepLocksReply) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
 var File_cluster_locks_proto protoreflect.FileDescriptor
 
 const file_cluster_locks_proto_rawDesc = "" +
@@ -423,27 +463,32 @@ const file_cluster_locks_proto_rawDesc = "" +
 	"\texclusive\x18\x05 \x01(\bR\texclusive\x12\x14\n" +
 	"\x05first\x18\x06 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\a \x01(\x04R\x04last\x12\x10\n" +
-	"\x03pid\x18\b \x01(\rR\x03pid\"\xf5\x01\n" +
+	"\x03pid\x18\b \x01(\rR\x03pid\"\xab\x02\n" +
 	"\x0eSetLockRequest\x12A\n" +
 	"\x06action\x18\x01 \x01(\x0e2).goosefs.cluster.v1.SetLockRequest.ActionR\x06action\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x120\n" +
 	"\x04lock\x18\x03 \x01(\v2\x1c.goosefs.cluster.v1.FileLockR\x04lock\x12\x17\n" +
 	"\await_ms\x18\x04 \x01(\x03R\x06waitMs\x12\x16\n" +
-	"\x06number\x18\x05 \x01(\x03R\x06number\")\n" +
+	"\x06number\x18\x05 \x01(\x03R\x06number\x12\x1c\n" +
+	"\tcontinues\x18\x06 \x01(\bR\tcontinues\x12\x16\n" +
+	"\x06blocks\x18\a \x01(\bR\x06blocks\")\n" +
 	"\x06Action\x12\b\n" +
 	"\x04TEST\x10\x00\x12\b\n" +
 	"\x04TAKE\x10\x01\x12\v\n" +
-	"\aGIVE_UP\x10\x02\"\x8e\x01\n" +
+	"\aGIVE_UP\x10\x02\"\xc4\x01\n" +
 	"\fSetLockReply\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x128\n" +
 	"\bconflict\x18\x02 \x01(\v2\x1c.goosefs.cluster.v1.FileLockR\bconflict\x12\x1a\n" +
 	"\bstarting\x18\x03 \x01(\bR\bstarting\x12\x14\n" +
-	"\x05fence\x18\x04 \x01(\tR\x05fence\"`\n" +
+	"\x05fence\x18\x04 \x01(\tR\x05fence\x12\x18\n" +
+	"\arevoked\x18\x05 \x01(\bR\arevoked\x12\x1a\n" +
+	"\bdeadlock\x18\x06 \x01(\bR\bdeadlock\"`\n" +
 	"\x10KeepLocksRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x122\n" +
-	"\x05locks\x18\x02 \x03(\v2\x1c.goosefs.cluster.v1.FileLockR\x05locks\"B\n" +
+	"\x05locks\x18\x02 \x03(\v2\x1c.goosefs.cluster.v1.FileLockR\x05locks\"\\\n" +
 	"\x0eKeepLocksReply\x120\n" +
-	"\x04lost\x18\x01 \x03(\v2\x1c.goosefs.cluster.v1.FileLockR\x04lost2\xaf\x01\n" +
+	"\x04lost\x18\x01 \x03(\v2\x1c.goosefs.cluster.v1.FileLockR\x04lost\x12\x18\n" +
+	"\arevoked\x18\x02 \x01(\bR\arevoked2\xaf\x01\n" +
 	"\x05Locks\x12O\n" +
 	"\aSetLock\x12\".goosefs.cluster.v1.SetLockRequest\x1a .goosefs.cluster.v1.SetLockReply\x12U\n" +
 	"\tKeepLocks\x12$.goosefs.cluster.v1.KeepLocksRequest\x1a\".goosefs.cluster.v1.KeepLocksReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"

@@ -32,7 +32,7 @@ const (
 type LocksClient interface {
 	// SetLock takes a lock or gives it up.
 	SetLock(ctx context.Context, in *SetLockRequest, opts ...grpc.CallOption) (*SetLockReply, error)
-	// KeepLocks says that a mount lives, and which locks its programs have. Without it they end after a while.
+	// KeepLocks says that a mount lives, and which locks its programs have. Without it others may take them after a while.
 	KeepLocks(ctx context.Context, in *KeepLocksRequest, opts ...grpc.CallOption) (*KeepLocksReply, error)
 }
 
@@ -73,7 +73,7 @@ func (c *locksClient) KeepLocks(ctx context.Context, in *KeepLocksRequest, opts 
 type LocksServer interface {
 	// SetLock takes a lock or gives it up.
 	SetLock(context.Context, *SetLockRequest) (*SetLockReply, error)
-	// KeepLocks says that a mount lives, and which locks its programs have. Without it they end after a while.
+	// KeepLocks says that a mount lives, and which locks its programs have. Without it others may take them after a while.
 	KeepLocks(context.Context, *KeepLocksRequest) (*KeepLocksReply, error)
 	mustEmbedUnimplementedLocksServer()
 }

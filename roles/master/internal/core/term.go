@@ -85,7 +85,7 @@ func (co *Core) Confirm(ctx context.Context) error {
 func (co *Core) BeginTerm(number uint64) *Term {
 	wait := locks.Wait(number, co.Options.NewMountsOnly && len(co.Store.Sessions()) == 0)
 	co.Log.Info("leading", "term", number, "locksWait", wait)
-	t := &Term{number: number, reap: make(chan struct{}, 1), Locks: locks.New(number, time.Now().Add(wait)), began: time.Now()}
+	t := &Term{number: number, reap: make(chan struct{}, 1), Locks: locks.New(number, wait, lockJournal{co.Store, co}), began: time.Now()}
 	t.Ctx, t.end = context.WithCancel(co.ctx)
 	t.Keeper = co.newKeeper()
 	t.Recalls = co.newRecalls(t)
@@ -152,6 +152,7 @@ func (co *Core) TermContext() (context.Context, error) {
 
 // MarkReady ends the safe mode of a leadership.
 func (co *Core) MarkReady(t *Term) {
+	t.Locks.Start(time.Now())
 	co.leadership.mu.Lock()
 	defer co.leadership.mu.Unlock()
 	t.ready = true

@@ -74,6 +74,11 @@ func (co *Core) Change(ctx context.Context, c writeback.Change) (result *metasto
 	if err := co.CheckExpected(ctx); err != nil && !co.Applied(c.Header.OpID) {
 		return nil, err
 	}
+	release, err := co.holdLocks(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	t := co.CurrentTerm()
 	defer t.beginMove(c.Command(c.Header))()
 	err = co.WithLog(func(l *writeback.Log) error {

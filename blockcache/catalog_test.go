@@ -411,3 +411,24 @@ func BenchmarkStart(b *testing.B) {
 	}
 	c.Close()
 }
+
+// Whatever a catalog says, also with valid checksums, the cache opens and returns no wrong byte.
+func FuzzCatalog(f *testing.F) {
+	f.Add(uint16(40), []byte{0xff}, []byte{})
+	f.Add(uint16(0), []byte{}, (&savedBlock{info: tiny(3), place: 1}).append(nil, entryPacked))
+	f.Fuzz(func(t *testing.T, at uint16, damage, entries []byte) {
+		path := t.TempDir()
+		o := packing(path, 16*mib)
+		c := mustOpen(t, o)
+		fetchTiny(t, c, numbers(1, 5))
+		c.Close()
+		file := filepath.Join(path, catalogName)
+		b, _ := os.ReadFile(file)
+		b = append(b, frameOf(entries)...)
+		copy(b[int(at)%len(b):], damage)
+		if err := os.WriteFile(file, b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		fetchTiny(t, mustOpen(t, o), numbers(1, 5))
+	})
+}

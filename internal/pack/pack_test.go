@@ -276,3 +276,26 @@ func TestIndex(t *testing.T) {
 		}
 	}
 }
+
+// Whatever overwrites a part of a pack, a read returns the file's bytes or fails, and the records behind the damage are still found.
+func FuzzPack(f *testing.F) {
+	f.Add(uint16(Page+9), []byte{1})
+	f.Add(uint16(Page+DataOffset), make([]byte, Page))
+	f.Fuzz(func(t *testing.T, from uint16, damage []byte) {
+		lengths := []int64{100, 2 * Page, 1}
+		m, r, at := packOf(t, lengths...)
+		start := int(from) % len(m.b)
+		end := int64(start + copy(m.b[start:], damage))
+		if h, err := ReadHeader(m); err == nil && h != header() {
+			t.Errorf("the header is %+v", h)
+		}
+		for i, length := range lengths {
+			id, got := int64(i+1), make([]byte, length)
+			_, unfound := header().RecordAt(m, at[i], int64(len(m.b)))
+			err := errors.Join(unfound, r.Read(at[i], id, length, got, 0))
+			if err == nil && !bytes.Equal(got, content(id, length)) || err != nil && at[i] >= end {
+				t.Errorf("file %d: %v", id, err)
+			}
+		}
+	})
+}

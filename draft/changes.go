@@ -42,6 +42,8 @@ type changes struct {
 
 	// Records are where some of the appended writes begin, in order. Another host's bytes may come between two pieces, so those end there.
 	Records []int64 `json:",omitempty"`
+
+	saves
 }
 
 // kept is how many bytes from its start on are left of a version that is so long.
@@ -83,10 +85,11 @@ func (c *changes) byMapping(s extent.Span) {
 	}
 }
 
-// resize notes that a file that is so long gets another length.
+// resize notes that a file that is so long gets another length. It leaves copies of the changes alone.
 func (c *changes) resize(to, length int64) {
 	if to < length {
-		c.Cut, c.Written, c.OnlyMapped = new(c.kept(to)), c.Written.Cut(to), c.OnlyMapped.Cut(to)
+		c.saves = c.saves.within(0, to)
+		c.Cut, c.Written, c.OnlyMapped = new(c.kept(to)), c.Written.Within(0, to), c.OnlyMapped.Within(0, to)
 		c.Records, c.Released = c.Records[:c.recordsBelow(to)], c.Released.Within(0, to)
 	}
 	if c.Tail != nil && to <= *c.Tail {
@@ -164,6 +167,7 @@ func (c *changes) rest(from int64) changes {
 	left := changes{Written: c.Written.Within(from, noEnd), OnlyMapped: c.OnlyMapped.Within(from, noEnd)}
 	left.Unchanged = c.Unchanged.near(left.Written...)
 	if left.Dirty = len(left.Written) > 0; left.Dirty {
+		left.saves = c.saves.after(from)
 		left.Edited = len(left.Written) > 1 || left.Written[0].From != from
 		if c.Tail != nil {
 			left.Tail, left.Records = new(max(*c.Tail, from)), c.Records[c.recordsBelow(from):]

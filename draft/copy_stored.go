@@ -3,6 +3,7 @@ package draft
 import (
 	"context"
 	"errors"
+	"time"
 
 	"goosefs/client"
 )
@@ -70,7 +71,7 @@ func (f *File) copyInTurn(ctx context.Context, from client.Info, off, end int64)
 	f.changes, f.rewriting, f.copied = changes{}, nil, storedCopy{from.ID, info.ID}
 	f.step(f.noteWithholding(client.NotWithheld, publishedLast))
 	if f.adopt(info, false); end < info.Length {
-		f.touch()
+		f.touch(time.Now())
 		f.resize(end, info.Length)
 	}
 	f.noteIfPossible()

@@ -3,7 +3,7 @@
 // A [File] is a published version, and the changes that nobody else sees yet. Their bytes are in a folder of this host. [File.Publish] sends
 // those to workers, or along if they are few, and has the masters apply them in one step to whichever version the file has by then.
 //
-//	changes.go, write.go   what programs have done, and when they have to wait
+//	changes.go, write.go   what programs have done, and when they have to wait; undo.go takes back a write that fails
 //	truncate.go            changes of the length; superseded.go and overtaken.go are for those that come late
 //	under_lock.go          changes that need a lock of their file
 //	rival.go               two hosts that each write all of a file
@@ -18,7 +18,8 @@
 //	mapped.go              what mappings write; shared_pages.go and unclear.go are for pages that other hosts write too
 //	timer.go, yield.go     open files that are published without being asked
 //	withhold.go, stage.go  which versions the source gets
-//	journal.go, resume.go  what outlives the process; old_journal.go recognizes what it cannot take over
+//	journal.go, resume.go  what outlives the process; read_journal.go finds damage, and old_journal.go what it cannot take over
+//	save.go, recover.go    what outlives the mount and its host; park.go keeps what cannot be published
 //
 // # Decisions
 //
@@ -45,6 +46,7 @@
 //   - written in place: also at a shortening, the end of a lock, another host's write, or when its records move.
 //   - emptied to be written anew, as by O_TRUNC: also when another host writes to it. It keeps its old contents until then.
 //   - open when the mount stops: with the writes so far, as on a local disk. One that was emptied keeps its old contents.
+//   - unpublished for 20 s when the mount ends or dies: by the next writable mount, as far as it was saved.
 //   - too large for TMPDIR or the cache: in pieces, unless it goes through to a bucket.
 //
 // # Calls

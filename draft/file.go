@@ -53,6 +53,9 @@ type File struct {
 	mapped    bool      // pages of a mapping were written, see [File.Mapped]
 	appended  uint64    // the last request that has appended, see [File.Append]
 
+	saving bool   // see save.go
+	pledge pledge // of the last state in the journal
+
 	cached   cached
 	given    given       // of the pages that other hosts write too
 	dropped  bool        // some of them were not published, see unclear.go

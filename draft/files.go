@@ -16,6 +16,8 @@ type Options struct {
 	Dir  string           // holds what is not published yet; the system's folder for temporary files by default
 	Type client.WriteType // where bytes go if the namespace says nothing; [client.AsyncThrough] by default
 
+	Origin func() Origin // nil: not known
+
 	Queue Queue // nil: each new file and each publication is a call
 
 	// LockLease returns the lease under which a file is locked on this host, or 0. It may be nil.

@@ -3,10 +3,7 @@ package draft
 import (
 	"cmp"
 	"context"
-	"os"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"goosefs/client"
@@ -78,49 +75,37 @@ func (s *state) left() (unused, inDoubt fillings) {
 const successorWithin = 10 * time.Second
 
 // FreeAbandoned gives back, in the background, the room in the cache that a mount has left which had no successor. dir is its folder of
-// drafts, and stays as it is. Nothing happens if a process uses that, or if it is another user's.
+// drafts, and stays as it is, unless it has saved drafts of this mount's point: then it is left to [Files.Recover]. Nothing happens if a
+// process uses it, or if it is another user's.
 func (x *Files) FreeAbandoned(dir string) {
-	files, _ := readAbandoned(dir)
-	free := func(all fillings) {
-		for _, f := range all {
-			if f.Cluster != "" { // another cluster refuses it
-				_ = x.free(f)
-			}
+	c, _ := readAbandoned(dir)
+	for _, s := range c.saved() {
+		if s.Origin.Point == x.origin().Point && abandon(dir) == nil {
+			return
 		}
 	}
-	for _, s := range files {
+	for _, s := range c.files {
 		unused, inDoubt := s.left()
 		if len(unused)+len(inDoubt) == 0 {
 			continue
 		}
 		go func() {
-			free(unused)
+			x.freeAll(unused)
 			if len(inDoubt) == 0 {
 				return
 			}
 			time.Sleep(successorWithin)
 			if _, inUse := readAbandoned(dir); !inUse {
-				free(inDoubt)
+				x.freeAll(inDoubt)
 			}
 		}()
 	}
 }
 
-// readAbandoned returns what the journal in a folder of this user says, unless that is in use.
-func readAbandoned(dir string) (files map[int64]*state, inUse bool) {
-	lock, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
-	if err != nil {
-		return nil, !os.IsNotExist(err)
+func (x *Files) freeAll(all fillings) {
+	for _, f := range all {
+		if f.Cluster != "" { // another cluster refuses it
+			_ = x.free(f)
+		}
 	}
-	defer lock.Close()
-	var st syscall.Stat_t
-	if syscall.Fstat(int(lock.Fd()), &st) != nil || int(st.Uid) != os.Geteuid() || syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
-		return nil, true
-	}
-	text, _ := os.ReadFile(filepath.Join(dir, journalName)) // it has left nothing without one
-	files = map[int64]*state{}
-	for _, lines := range linesByFile(wholeLines(text)) {
-		_ = replay(lines, files) // the other files may be readable
-	}
-	return files, false
 }

@@ -1,9 +1,7 @@
 package draft
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"os"
 	"path"
@@ -15,25 +13,29 @@ import (
 	"goosefs/client"
 	"goosefs/draft/internal/upload"
 	"goosefs/internal/extent"
+	"goosefs/internal/salvage"
 )
 
 // A process may be killed while files are written. What they are is in a journal, and their bytes in files with names, so that the next
-// process goes on with them, see [Files.Resume]. Both are to outlive a process, not the host: nothing is synced.
+// process goes on with them, see [Files.Resume]. That needs no sync. What is to outlive the host too is synced by save.go.
 
 const (
 	journalName = "journal"
-	journalMost = 8 << 20 // bytes that it gets before it is written anew
+	markName    = "synced" // has the length of the journal at the last save, as a mark of package salvage
+	journalMost = 8 << 20  // bytes that it gets before it is written anew
 )
 
 // journal notes each change of a file, after the bytes were written and before anybody is told. Its methods do nothing if it is nil.
+// read_journal.go has the form of its lines.
 type journal struct {
 	path string
 	dir  *os.File // locked, so that nobody removes it for its age
 
-	mu   sync.Mutex
-	file *os.File
-	size int64
-	most int64
+	mu      sync.Mutex
+	file    *os.File
+	size    int64
+	most    int64
+	durable bool // it has been synced, and so must be the one that replaces it
 }
 
 // entry is a line of the journal.
@@ -68,6 +70,7 @@ type state struct {
 	Fillings fillings      `json:",omitempty"`
 	Streamed *upload.Saved `json:",omitempty"`
 	Length   int64         `json:",omitempty"` // of the file
+	Origin   Origin        `json:",omitzero"`  // if it is saved
 
 	form
 }
@@ -121,108 +124,67 @@ func (e entry) apply(files map[int64]*state) {
 			s.byCall(*e.Written)
 		}
 		s.write(*e.Written, s.Length, e.Appended)
+		if s.Unsaved.IsZero() {
+			s.Unsaved = e.Time
+		}
 		s.Length, s.Time, s.Appended = max(s.Length, e.Written.To), e.Time, cmp.Or(e.Request, s.Appended)
 	}
 }
 
-// openJournal opens the journal of a folder, and tells what it says.
-func openJournal(dir string) (*journal, map[int64]*state, error) {
-	lock, err := os.Open(dir)
+// openJournal opens the journal of a folder, and tells what it says. A damaged one is left as it is.
+func openJournal(dir string) (j *journal, c contents, err error) {
+	j = &journal{path: filepath.Join(dir, journalName)}
+	if j.dir, err = os.Open(dir); err != nil {
+		return nil, c, err
+	}
+	if err = syscall.Flock(int(j.dir.Fd()), syscall.LOCK_SH); err == nil {
+		j.file, err = os.OpenFile(j.path, os.O_CREATE|os.O_WRONLY, 0o600)
+	}
+	var text []byte
+	if err == nil {
+		text, err = readText(j.path)
+	}
 	if err != nil {
-		return nil, nil, err
+		j.close()
+		return nil, c, err
 	}
-	j := &journal{path: filepath.Join(dir, journalName), dir: lock}
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_SH); err != nil {
-		return nil, nil, err
-	}
-	if j.file, err = os.OpenFile(j.path, os.O_CREATE|os.O_WRONLY, 0o600); err != nil {
-		return nil, nil, err
-	}
-	text, err := os.ReadFile(j.path)
-	if err != nil {
-		return nil, nil, err
-	}
-	text = wholeLines(text)
-	files, needed := make(map[int64]*state), int64(0)
-	for _, lines := range linesByFile(text) {
-		if err := replay(lines, files); err != nil {
-			return nil, nil, err
-		}
-		needed += int64(len(lines[0]))
-	}
-	j.size, j.most = int64(len(text)), max(journalMost, 2*needed)
-	return j, files, j.file.Truncate(j.size)
-}
-
-// wholeLines cuts off a last line that is half written. Nobody was told of that change.
-func wholeLines(text []byte) []byte { return text[:bytes.LastIndexByte(text, '\n')+1] }
-
-// linesByFile are the lines that still count: of each file the last state, what was written since, and how often it is open, if it is. They
-// are told apart by their beginnings, which is many times faster than to decode them.
-func linesByFile(text []byte) (files [][][]byte) {
-	type kept struct {
-		lines [][]byte
-		opens []byte
-	}
-	all := make(map[string]*kept)
-	for line := range bytes.Lines(text) {
-		file, rest, _ := bytes.Cut(line, []byte(","))
-		isState := bytes.HasPrefix(rest, []byte(`"Now"`)) || bytes.HasPrefix(rest, []byte(`"New"`))
-		switch k := all[string(file)]; {
-		case isState && k == nil:
-			all[string(file)] = &kept{lines: [][]byte{line}}
-		case k == nil:
-		case isState:
-			k.lines = append(k.lines[:0], line)
-		case bytes.HasPrefix(rest, []byte(`"Forgotten"`)):
-			delete(all, string(file))
-		case bytes.HasPrefix(rest, []byte(`"Opens":0`)):
-			k.opens = nil
-		case bytes.HasPrefix(rest, []byte(`"Opens"`)):
-			k.opens = line
-		default:
-			k.lines = append(k.lines, line)
-		}
-	}
-	for _, k := range all {
-		if k.opens != nil {
-			k.lines = append(k.lines, k.opens)
-		}
-		files = append(files, k.lines)
-	}
-	return files
-}
-
-func replay(lines [][]byte, files map[int64]*state) error {
-	for _, line := range lines {
-		var e entry
-		if err := json.Unmarshal(line, &e); err != nil {
-			return err
-		}
-		e.apply(files)
-	}
-	return nil
+	text = withoutHalfLine(text)
+	c = readJournal(text, len(text))
+	j.size, j.most, j.durable = int64(len(text)), max(journalMost, 2*c.needed), len(c.saved()) > 0
+	return j, c, j.file.Truncate(j.size)
 }
 
 // rewrite puts a journal in the place of the one that is there, which says only what files are now.
 func (j *journal) rewrite() error {
-	before, err := os.ReadFile(j.path)
+	before, err := readText(j.path)
 	if err != nil {
 		return err
 	}
-	var text bytes.Buffer
+	var text []byte
 	open := make(map[int64]*state)
-	for _, lines := range linesByFile(before) {
-		if len(lines) == 1 {
-			text.Write(lines[0])
-		} else if err := replay(lines, open); err != nil {
+	all, damaged := linesByFile(before, len(before))
+	if damaged {
+		return errDamagedJournal // which the next process must find
+	}
+	for _, of := range all {
+		if len(of.lines) == 1 {
+			text = append(text, of.lines[0]...)
+		} else if err := replay(of.lines, open); err != nil {
 			return err
 		}
 	}
-	lines := json.NewEncoder(&text)
-	for number, s := range open {
-		if err := errors.Join(lines.Encode(entry{File: number, Now: s}), lines.Encode(entry{File: number, Opens: &s.Opens})); err != nil {
-			return err
+	return j.replace(text, open)
+}
+
+// replace makes the journal some lines, and the states of some files.
+func (j *journal) replace(text []byte, files map[int64]*state) (err error) {
+	for number, s := range files {
+		for _, e := range []entry{{File: number, Now: s}, {File: number, Opens: &s.Opens}} {
+			line, err := e.line()
+			if err != nil {
+				return err
+			}
+			text = append(text, line...)
 		}
 	}
 	next := j.path + ".next"
@@ -230,7 +192,9 @@ func (j *journal) rewrite() error {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(text.Bytes())
+	if _, err = file.Write(text); err == nil {
+		err = j.prepareSuccessor(file)
+	}
 	if err == nil {
 		err = os.Rename(next, j.path)
 	}
@@ -238,25 +202,39 @@ func (j *journal) rewrite() error {
 		return errors.Join(err, file.Close())
 	}
 	j.file.Close()
-	j.file, j.size = file, int64(text.Len())
+	j.file, j.size = file, int64(len(text))
 	j.most = max(journalMost, 2*j.size)
+	if j.durable && j.dir.Sync() == nil {
+		_ = j.mark(j.size) // or the next save does
+	}
 	return nil
+}
+
+// prepareSuccessor makes it safe to lose power during the rename. The mark must not be ahead of either journal.
+func (j *journal) prepareSuccessor(next *os.File) error {
+	if !j.durable {
+		if err := os.Remove(j.markPath()); !errors.Is(err, os.ErrNotExist) { // an earlier process may have left one
+			return err
+		}
+		return nil
+	}
+	return errors.Join(next.Sync(), j.mark(0))
 }
 
 func (j *journal) note(e entry) error {
 	if j == nil {
 		return nil
 	}
-	line, err := json.Marshal(e)
+	line, err := e.line()
 	if err != nil {
 		return err
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if _, err := j.file.WriteAt(append(line, '\n'), j.size); err != nil {
+	if _, err := j.file.WriteAt(line, j.size); err != nil {
 		return errors.Join(err, j.file.Truncate(j.size))
 	}
-	j.size += int64(len(line)) + 1
+	j.size += int64(len(line))
 	if j.size < j.most {
 		return nil
 	}
@@ -264,6 +242,35 @@ func (j *journal) note(e entry) error {
 		j.most = 2 * j.size // the one that is there is as good
 	}
 	return nil
+}
+
+// sync returns when the disk has all entries so far. Others are noted meanwhile.
+func (j *journal) sync() error {
+	j.mu.Lock()
+	file, size := j.file, j.size
+	j.durable = true
+	j.mu.Unlock()
+	err := file.Sync()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if file != j.file { // its successor is synced
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return j.mark(size)
+}
+
+func (j *journal) markPath() string { return filepath.Join(filepath.Dir(j.path), markName) }
+
+func (j *journal) mark(size int64) error {
+	file, err := os.OpenFile(j.markPath(), os.O_CREATE|os.O_WRONLY|syscall.O_DSYNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(salvage.Mark(nil, uint64(size)))
+	return errors.Join(err, file.Close())
 }
 
 func (j *journal) close() error {

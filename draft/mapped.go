@@ -14,27 +14,25 @@ func (f *File) WriteInside(p []byte, off int64) error {
 	if p = inside(); len(p) == 0 {
 		return nil
 	}
-	var compared extent.Spans
-	var was []byte
-	err := f.withRoom(&off, int64(len(p)), func() (err error) {
+	return f.withRoom(&off, int64(len(p)), func() error {
 		if p = inside(); len(p) == 0 { // the wait may have brought a later version
 			return nil
 		}
-		if compared, was, err = f.sharedBefore(off, int64(len(p))); err != nil {
+		compared, was, err := f.sharedBefore(off, int64(len(p)))
+		if err != nil {
 			return err
 		}
-		return f.writeData(p, off)
-	})
-	if err != nil || len(p) == 0 {
+		written := extent.Span{From: off, To: off + int64(len(p))}
+		before := f.Unchanged.near(written).clone()
+		for _, s := range compared {
+			f.markUnchanged(s, p[s.From-off:], was[s.From-off:])
+		}
+		if err = f.commit(p, entry{Written: &written, Mapped: true, Unchanged: f.Unchanged.near(written)}); err != nil {
+			f.Unchanged.clear(written.From, written.To)
+			f.Unchanged.update(before)
+		}
 		return err
-	}
-	for _, s := range compared {
-		f.markUnchanged(s, p[s.From-off:], was[s.From-off:])
-	}
-	written := extent.Span{From: off, To: off + int64(len(p))}
-	f.byMapping(written)
-	f.rewriting = nil
-	return f.wrote(p, entry{Written: &written, Mapped: true, Unchanged: f.Unchanged.near(written)})
+	})
 }
 
 // sharedBefore reads what the kernel had in the shared pages of a range. was has the length of the range.

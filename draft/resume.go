@@ -22,13 +22,19 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 	if err != nil {
 		return err
 	}
-	j, files, err := openJournal(dir)
+	j, c, err := openJournal(dir)
 	if err != nil {
 		return err
 	}
+	files := c.files
 	for number, s := range files {
 		if known[number] && s.isOld() && (s.Opens > 0 || s.Dirty || s.Removed) {
 			return errors.Join(fmt.Errorf("%s: %w", s.Published.Path, ErrOldDraft), j.close())
+		}
+	}
+	if c.damaged {
+		if err := x.parkDamaged(dir, j, c, names); err != nil {
+			return errors.Join(err, j.close())
 		}
 	}
 	x.opts.Dir, x.journal = dir, j
@@ -72,6 +78,7 @@ func (x *Files) resume(number int64, s *state, names []string) (*File, error) {
 	if f.status = s.Time; s.Time.After(time.Now()) { // a program has set it
 		f.status = time.Now()
 	}
+	f.pledge = s.pledge()
 	f.mappable.Store(f.resumed) // it may be
 	f.cached.addAll()
 	if f.Anew {
@@ -93,7 +100,7 @@ func (x *Files) resume(number int64, s *state, names []string) (*File, error) {
 // Resumed says whether an earlier process had the file open, and this one goes on with it.
 func (f *File) Resumed() bool { return f.resumed }
 
-// End removes what [Files.Resume] would go on with: no program has a file open any more.
+// End removes what [Files.Resume] would go on with: no program has a file open any more. Saved drafts stay for the next mount.
 func (x *Files) End() error {
 	if x.journal == nil {
 		return nil
@@ -103,7 +110,11 @@ func (x *Files) End() error {
 	for _, data := range x.mu.spares {
 		data.Close()
 	}
-	return errors.Join(x.journal.close(), os.RemoveAll(x.opts.Dir))
+	err := x.journal.close()
+	if c, _ := readAbandoned(x.opts.Dir); len(c.saved()) > 0 {
+		return errors.Join(err, abandon(x.opts.Dir))
+	}
+	return errors.Join(err, os.RemoveAll(x.opts.Dir))
 }
 
 // note has the next process know what the file is now.
@@ -114,12 +125,30 @@ func (f *File) noteAs(info client.Info, c changes) error {
 	if f.files.journal == nil {
 		return nil
 	}
+	return f.noteState(f.stateAs(info, c))
+}
+
+func (f *File) stateAs(info client.Info, c changes) *state {
 	s := &state{
 		Published: versionOf(info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Dropped: f.dropped, Time: f.time,
 		changes: c, Doubt: f.doubt, Appended: f.appended, Length: c.length(info.Length), form: form{Patches: true},
 		Fillings: f.fillings, Streamed: f.upload.Save(c.Released),
 	}
-	return f.files.journal.note(entry{File: f.number, Now: s})
+	if c.Saved {
+		s.Origin = f.files.origin()
+	}
+	return s
+}
+
+func (f *File) noteState(s *state) error {
+	if err := f.files.journal.note(entry{File: f.number, Now: s}); err != nil {
+		return err
+	}
+	if f.pledge.isBrokenBy(s.pledge()) {
+		_ = f.files.journal.sync() // or a power cut has the draft parked
+	}
+	f.pledge = s.pledge()
+	return nil
 }
 
 // noteIfPossible is for changes that cannot be taken back. If the journal is not written, they are lost only if this process is killed.

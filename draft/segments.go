@@ -30,13 +30,17 @@ type dataFile struct {
 
 	mu       sync.RWMutex
 	segments []*segment
-	split    bool // the names of segments have their offsets, see data_file.go
+	split    bool  // the names of segments have their offsets, see data_file.go
+	synced   bool  // see [dataFile.sync]
+	unsynced error // of a sync: what the disk has is not known from then on
+	torn     error // a failed write could not be undone, so nothing is read any more
 }
 
 type segment struct {
 	file       *os.File
 	start, end int64 // in the draft; the file may be longer
 	frozen     bool
+	synced     bool // it has not been written since
 }
 
 func (x *Files) newData(number, blockSize int64) *dataFile {
@@ -69,7 +73,7 @@ func (d *dataFile) ReadAt(p []byte, off int64) (n int, err error) {
 	}
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	for n < len(p) && err == nil {
+	for err = d.torn; n < len(p) && err == nil; {
 		s, _ := d.find(off)
 		if s == nil || off >= s.end {
 			return n, io.EOF
@@ -88,6 +92,7 @@ func (d *dataFile) WriteAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		s, length, err := d.writable(off, int64(len(p)-n))
 		if err == nil {
+			s.synced = false
 			_, err = s.file.WriteAt(p[n:][:length], off-s.start)
 		}
 		if err != nil {
@@ -157,6 +162,9 @@ func (d *dataFile) thaw(s *segment) error {
 	if _, err = s.file.Seek(0, io.SeekStart); err == nil {
 		_, err = io.CopyN(file, s.file, s.end-s.start)
 	}
+	if err == nil && d.synced {
+		err = file.Sync()
+	}
 	if err == nil && named {
 		err = unix.Rename(name+copySuffix, name)
 	}
@@ -183,7 +191,7 @@ func (d *dataFile) offer(off, n int64) client.LentBlock {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s, _ := d.find(off)
-	if s == nil || off+n > s.end {
+	if s == nil || off+n > s.end || d.torn != nil {
 		return client.LentBlock{Length: n}
 	}
 	file, _ := duplicate(s.file)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -15,7 +16,7 @@ import (
 // publishAfter is how long bytes that were appended to an open file stay on this host.
 const publishAfter = 2 * time.Second
 
-// Run publishes the open files that are appended to, every few seconds, until ctx ends. failed is told why one could not be.
+// Run publishes the open files that are appended to, every few seconds, and saves the others, until ctx ends. failed is told why one could not be.
 func (x *Files) Run(ctx context.Context, failed func(path string, err error)) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -33,7 +34,7 @@ func (x *Files) Run(ctx context.Context, failed func(path string, err error)) {
 		}
 		for _, f := range x.openFiles() {
 			running.Go(func() {
-				if err := cmp.Or(f.publishIfDue(ctx), f.reopenIfDue(ctx)); err != nil && ctx.Err() == nil && !errors.Is(err, errReplaced) {
+				if err := cmp.Or(f.saveIfDue(), f.publishIfDue(ctx), f.reopenIfDue(ctx)); err != nil && ctx.Err() == nil && !errors.Is(err, errReplaced) {
 					failed(f.Published().Path, err)
 				}
 			})
@@ -104,6 +105,9 @@ func (x *Files) PublishOpen(ctx context.Context, failed func(path string, err er
 				err = f.publish(ctx, "", closing)
 			} else {
 				f.reportPublication("", closing, err)
+			}
+			if f.Saved && f.save() == nil && err != nil {
+				err = fmt.Errorf("%w; the next writable mount publishes its draft", err)
 			}
 			path := f.info.Path
 			if f.mu.Unlock(); err != nil {

@@ -18,15 +18,20 @@ func (f *File) Truncate(length int64) error {
 	if err := f.awaitResizable(length); err != nil {
 		return err
 	}
-	if length == 0 {
-		f.endUpload()
-		f.Anew, f.AnewAt, f.emptying = true, f.latest().Revision, emptying{began: time.Now()}
-		f.whole, f.mapped, f.rewriting = true, false, &rewriting{}
-	}
 	if length == f.size() && f.Cut == nil {
+		if length == 0 {
+			f.beginAnew()
+		}
 		return nil
 	}
 	return f.setLength(length)
+}
+
+// beginAnew notes that a program writes all of the file.
+func (f *File) beginAnew() {
+	f.endUpload()
+	f.Anew, f.AnewAt, f.emptying = true, f.latest().Revision, emptying{began: time.Now()}
+	f.whole, f.mapped, f.rewriting = true, false, &rewriting{}
 }
 
 // Extend gives the file zeros up to a length, if it is shorter. It takes nothing away, whatever others write meanwhile.
@@ -66,26 +71,50 @@ func (f *File) awaitResizable(length int64) error {
 	return nil
 }
 
+// setLength changes nothing unless the journal has taken note.
 func (f *File) setLength(length int64) error {
-	was := f.size()
-	f.touch()
+	was, now, behind := f.size(), time.Now(), f.newer != nil
+	s := f.stateAs(f.info, f.changes)
+	if length == 0 {
+		s.Anew, s.AnewAt, s.Whole, s.Streamed = true, f.latest().Revision, true, nil
+	}
+	s.resize(length, was)
+	s.reviewCut(f.info.Length, behind)
+	if s.Time, s.Length = now, s.length(f.info.Length); s.Unsaved.IsZero() {
+		s.Unsaved = now
+	}
+	if err := f.noteState(s); err != nil {
+		return err
+	}
+	if length == 0 {
+		f.beginAnew()
+	}
+	f.touch(now)
 	f.upload.Change(min(length, was), noEnd)
 	f.resize(length, was)
 	f.countCut(was)
-	switch f.catchUp(); {
-	case f.Cut == nil:
-	case *f.Cut >= f.info.Length && f.newer == nil: // it takes only bytes that were written here
-		f.Cut = nil
-	case *f.Cut > 0:
-		f.Anew = false
-	}
+	f.catchUp()
+	f.reviewCut(f.info.Length, f.newer != nil)
 	f.given.have = f.given.have.Cut(length)
 	f.sums.cut(length)
 	f.sendAhead(length)
 	f.showUpload()
-	err := f.note()
-	if f.data != nil {
-		err = errors.Join(err, f.data.Truncate(length))
+	if behind || f.upload != nil { // those may have changed as well
+		f.noteIfPossible()
 	}
-	return err
+	if f.data != nil {
+		_ = f.data.Truncate(length) // what stays is outside of the written ranges
+	}
+	return nil
+}
+
+// reviewCut follows a change of the length, over a version that is so long. behind says that there is a later version.
+func (c *changes) reviewCut(length int64, behind bool) {
+	switch {
+	case c.Cut == nil:
+	case *c.Cut >= length && !behind: // it takes only bytes that were written here
+		c.Cut = nil
+	case *c.Cut > 0:
+		c.Anew = false
+	}
 }

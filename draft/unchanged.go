@@ -58,6 +58,14 @@ func (u unchanged) near(spans ...extent.Span) (part unchanged) {
 	return part
 }
 
+func (u unchanged) clone() unchanged {
+	copied := maps.Clone(u)
+	for start, m := range copied {
+		copied[start] = slices.Clone(m)
+	}
+	return copied
+}
+
 // around are the parts of a range that are near marks.
 func (u unchanged) around(from, to int64) (near extent.Spans) {
 	for start := from / marksSize * marksSize; start < to && len(u) > 0; start += marksSize {

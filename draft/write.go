@@ -36,16 +36,12 @@ func (f *File) store(p []byte, at *int64, request uint64) (off int64, err error)
 		if off = f.size(); at != nil {
 			off = *at
 		}
-		return f.writeData(p, off)
+		return f.commit(p, entry{Written: &extent.Span{From: off, To: off + int64(len(p))}, Appended: at == nil, Request: request})
 	})
 	if err != nil {
 		return 0, err
 	}
-	written := extent.Span{From: off, To: off + int64(len(p))}
-	if f.byCall(written); at == nil {
-		f.appended = request
-	}
-	return off, f.wrote(p, entry{Written: &written, Appended: at == nil, Request: request})
+	return off, nil
 }
 
 // withRoom calls write when n bytes may be written, see [File.awaitWritable]. If the folder is full, it makes room and does so once more.
@@ -63,16 +59,38 @@ func (f *File) withRoom(at *int64, n int64, write func() error) error {
 	}
 }
 
-// wrote makes bytes of the data file part of the file.
-func (f *File) wrote(p []byte, e entry) error {
-	f.touch()
-	f.write(*e.Written, f.size(), e.Appended)
-	f.noteGiven(p, e.Written.From)
-	e.File, e.Time = f.number, f.time
-	if err := f.files.journal.note(e); err != nil {
+// commit writes bytes to the data file, notes them in the journal, and only then makes them part of the file. If it fails, the file is as
+// it was: bytes that it has overwritten are put back, and the others lie outside of the written ranges.
+func (f *File) commit(p []byte, e entry) error {
+	span := *e.Written
+	before, err := f.data.copyOf(f.Written.Within(span.From, span.To))
+	if err != nil {
 		return err
 	}
-	f.sendAhead(e.Written.From)
+	e.File, e.Time = f.number, time.Now()
+	if err = f.writeData(p, span.From); err == nil {
+		err = f.files.journal.note(e)
+	}
+	if err != nil {
+		f.sums.cut(span.From)
+		if f.data.restore(before); f.transfer != nil { // it may have read the other bytes
+			f.sendAhead(span.From)
+		}
+		return err
+	}
+	if e.Mapped {
+		f.byMapping(span)
+		f.rewriting = nil
+	} else {
+		f.byCall(span)
+	}
+	if e.Appended {
+		f.appended = e.Request
+	}
+	f.touch(e.Time)
+	f.write(span, f.size(), e.Appended)
+	f.noteGiven(p, span.From)
+	f.sendAhead(span.From)
 	f.considerUpload()
 	return nil
 }
@@ -118,11 +136,13 @@ func (f *File) writeData(p []byte, off int64) error {
 }
 
 // touch is called before a change of the bytes.
-func (f *File) touch() {
-	if f.time = time.Now(); !f.Dirty {
-		f.since = f.time
+func (f *File) touch(now time.Time) {
+	if f.time, f.lastWrite = now, now; !f.Dirty {
+		f.since = now
 	}
-	f.lastWrite = f.time
+	if f.Unsaved.IsZero() {
+		f.Unsaved = now
+	}
 	f.raiseStatus(f.time)
 }
 

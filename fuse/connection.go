@@ -152,18 +152,20 @@ func Serve(ctx context.Context, tree Tree, c *Connection, o Options) (*Mounted, 
 // takeOver learns what other processes told the kernel. The first one finds the root.
 func (m *view) takeOver(ctx context.Context) error {
 	m.freeAbandonedDrafts()
-	m.removeOutdatedDrafts()
+	m.abandonOutdatedDrafts()
 	if err := m.resumeDrafts(); err != nil {
 		return err
 	}
 	for _, node := range m.nodes.nodes() {
 		m.inodes.remember(node)
 	}
-	if m.handles.process == 1 {
-		return m.findRoot(ctx)
+	if m.handles.process > 1 {
+		m.inherit(ctx) // masters may be away
+	} else if err := m.findRoot(ctx); err != nil {
+		return err
 	}
-	m.inherit(ctx)
-	return nil // masters may be away
+	m.recoverDrafts(ctx)
+	return nil
 }
 
 // helperOf is the program that unmounts for a user; root needs none.

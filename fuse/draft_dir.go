@@ -2,18 +2,21 @@ package fuse
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"goosefs/draft"
 
 	"golang.org/x/sys/unix"
 )
 
-const draftsPrefix = "goosefs-drafts-"
+// draftsFolder has the folders of drafts.
+func (m *Mounted) draftsFolder() string { return cmp.Or(m.opts.DraftDir, os.TempDir()) }
 
 // draftDirName returns the name of the folder that has the view's drafts, and the prefix of those of all its mount's views. They are named
 // after the shared memory, which is the mount's as long as there is one.
@@ -22,7 +25,7 @@ func (m *view) draftDirName() (name, ofMount string, err error) {
 	if err := unix.Statx(int(m.nodes.file.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
 		return "", "", err
 	}
-	ofMount = fmt.Sprintf("%s%d-%d.%09d", draftsPrefix, st.Ino, st.Btime.Sec, st.Btime.Nsec)
+	ofMount = fmt.Sprintf("%s%d-%d.%09d", draft.FolderPrefix, st.Ino, st.Btime.Sec, st.Btime.Nsec)
 	if m.inodes.history == 0 {
 		return ofMount, ofMount, nil
 	}
@@ -50,7 +53,7 @@ func (m *view) draftDir(name string) string {
 // resumeDrafts has the view's drafts outlive this process, and goes on with those of an earlier one. An error leaves the mount to the
 // previous program.
 func (m *view) resumeDrafts() error {
-	if m.changes == nil || !m.outlives {
+	if m.changes == nil {
 		return nil
 	}
 	known := make(map[int64]bool)
@@ -75,32 +78,57 @@ func (m *view) freeAbandonedDrafts() {
 	if m.changes == nil || m.handles.process > 1 {
 		return
 	}
-	dir := cmp.Or(m.opts.DraftDir, os.TempDir())
+	dir := m.draftsFolder()
 	left, _ := os.ReadDir(dir)
 	for _, e := range left {
-		if strings.HasPrefix(e.Name(), draftsPrefix) {
+		if strings.HasPrefix(e.Name(), draft.FolderPrefix) {
 			m.changes.files.FreeAbandoned(filepath.Join(dir, e.Name()))
 		}
 	}
 }
 
-// removeOutdatedDrafts removes the drafts that earlier processes have left of earlier histories. A driver ends its mounts while no process
+// abandonOutdatedDrafts gives up the drafts that earlier processes have left of earlier histories. A driver ends its mounts while no process
 // serves them, so in its folder those of earlier mounts go too.
-func (m *view) removeOutdatedDrafts() {
+func (m *view) abandonOutdatedDrafts() {
 	name, outdated, err := m.draftDirName()
 	if err != nil || m.changes == nil {
 		return
 	}
 	if m.opts.DraftDir != "" && m.opts.Backing != nil {
-		outdated = draftsPrefix
+		outdated = draft.FolderPrefix
 	} else if m.inodes.history == 0 {
 		return
 	}
-	dir := cmp.Or(m.opts.DraftDir, os.TempDir())
+	dir := m.draftsFolder()
 	left, _ := os.ReadDir(dir)
 	for _, e := range left {
 		if e.Name() != name && strings.HasPrefix(e.Name(), outdated) {
-			os.RemoveAll(filepath.Join(dir, e.Name())) // what stays costs only space
+			draft.Abandon(filepath.Join(dir, e.Name()))
+		}
+	}
+}
+
+// recoverWait is how long a new mount keeps programs waiting for the files of a dead one. Until they are published, they count as dropped.
+const recoverWait = 30 * time.Second
+
+// recoverDrafts publishes what dead mounts have saved.
+func (m *view) recoverDrafts(ctx context.Context) {
+	if m.changes == nil {
+		return
+	}
+	done := make(chan struct{})
+	m.running.Go(func() {
+		defer close(done)
+		m.changes.files.Recover(m.serving, m.draftsFolder(), m.opts.Root, func(path string) {
+			m.log.Info("published what an earlier mount had saved of an open file", "path", path)
+			m.undo([]string{path})
+		})
+	})
+	if m.handles.process == 1 {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		case <-time.After(recoverWait):
 		}
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"os"
 	"path"
 	"slices"
 	"syscall"
@@ -34,7 +32,7 @@ func (m *view) newQueue(fs *client.FS) (*queue.Queue, *exclusive.Holder) {
 			err := m.learnHistory(ctx)
 			return m.binding.Name(), err
 		},
-		Undo: m.undo, Parked: m.reportParked,
+		Undo: m.undo, Parked: func(p queue.Parked) { m.reportParked(p.Reports()) },
 	}
 	if m.opts.LazySync {
 		o.Policy = queue.Lazy
@@ -54,18 +52,27 @@ func (m *view) undo(paths []string) {
 	m.invalidator.forget(withParents, nil, false)
 }
 
-// mostParkedReports bounds the directories that are reported of one queue.
-const mostParkedReports = 100
+// reportParked has fs flush and status name what is parked. The view itself may have ended with its history.
+func (m *view) reportParked(p dropped.Parked) {
+	ledger := cmp.Or(m.views.current.Load(), m).session.Dropped()
+	ledger.Report(p, m.opts.Root)
+	ledger.Deliver()
+}
 
-// reportParked has fs flush and status name the directories that lack changes. The view itself may have ended with its history.
-func (m *view) reportParked(p queue.Parked) {
-	current := cmp.Or(m.views.current.Load(), m)
-	dirs := slices.Sorted(maps.Keys(p.Bytes))
-	for _, dir := range dirs[:min(len(dirs), mostParkedReports)] {
-		const noDraft = -1
-		current.session.Dropped().Drop(noDraft, dropped.Write{Path: dir, Bytes: p.Bytes[dir], Reason: p.String()})
+// reportParkedEarlier does so for what earlier mounts have parked, until a user accepts the loss. Other clusters may share the drafts folder.
+func (m *view) reportParkedEarlier() {
+	var all []dropped.Parked
+	if m.opts.QueueDir != "" {
+		all = dropped.Unaccepted(m.opts.QueueDir)
 	}
-	current.session.Dropped().Deliver()
+	if m.changes != nil || m.opts.QueueDir != "" {
+		all = append(all, slices.DeleteFunc(dropped.Unaccepted(m.draftsFolder()), func(p dropped.Parked) bool {
+			return p.Cluster != "" && p.Cluster != m.binding.Name().Cluster()
+		})...)
+	}
+	for _, p := range all {
+		m.session.Dropped().Report(p, m.opts.Root)
+	}
 }
 
 // closeQueue gives the masters all changes and trees, if they answer soon.
@@ -80,7 +87,7 @@ func (m *view) closeQueue() {
 	}
 }
 
-func (m *view) queueDir() string { return cmp.Or(m.opts.QueueDir, m.opts.DraftDir, os.TempDir()) }
+func (m *view) queueDir() string { return cmp.Or(m.opts.QueueDir, m.draftsFolder()) }
 
 // unsentError is for a mount that has ended. Whoever has given it a QueueDir replays that.
 func (m *view) unsentError() error {

@@ -117,6 +117,7 @@ func (m *view) learnHistory(ctx context.Context) error {
 
 // start runs the goroutines of the view: the stream of invalidations, what acts on it, and the timers.
 func (m *view) start() {
+	m.reportParkedEarlier()
 	m.running.Go(func() { m.invalidator.run(m.serving) })
 	m.running.Go(func() { m.forgetNodes(m.serving) })
 	m.running.Go(func() { m.watch(m.serving) })

@@ -48,6 +48,7 @@ type changes struct {
 func (m *view) newChanges(w writer) *changes {
 	c := &changes{fs: w.Writer()}
 	o := draft.Options{Dir: m.opts.DraftDir, Type: m.opts.WriteType, LockLease: m.locks.leaseOf}
+	o.Origin = func() draft.Origin { return draft.Origin{Point: m.at.point, History: m.binding.Name()} }
 	if m.binding != nil {
 		c.queue, c.holder = m.newQueue(c.fs)
 		o.Queue = queuedFiles{c.queue, m}

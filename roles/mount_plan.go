@@ -12,7 +12,6 @@ import (
 	"goosefs/conf"
 	"goosefs/draft"
 	"goosefs/fuse"
-	"goosefs/internal/queue"
 	"goosefs/raftlog"
 	"goosefs/roles/master"
 	"goosefs/roles/standalone"
@@ -106,15 +105,11 @@ func spaceOf(source string) string {
 	return folder
 }
 
-// clearDrafts returns the drafts folder of a mount's folder, without the files that a killed mount had open: their writers were never
-// told that they are stored. A mount that is resumed keeps them.
-func clearDrafts(dir string, resumed bool) string {
+// takeDrafts returns the drafts folder of a mount's folder. No other mount uses it, so what is in it is abandoned, unless the mount is resumed.
+func takeDrafts(dir string, resumed bool) string {
 	drafts := filepath.Join(dir, "drafts")
-	left, _ := os.ReadDir(drafts)
-	for _, e := range left {
-		if !resumed && !queue.Keeps(e.Name()) {
-			os.RemoveAll(filepath.Join(drafts, e.Name())) // what stays costs only space
-		}
+	if !resumed {
+		draft.AbandonAll(drafts)
 	}
 	return drafts
 }
@@ -122,5 +117,5 @@ func clearDrafts(dir string, resumed bool) string {
 // prepareFolder makes the drafts folder, and writes the properties by which commands reach the cluster.
 func prepareFolder(dir string, properties []string, resumed bool) error {
 	text := strings.ReplaceAll(strings.Join(properties, "\n"), `\`, `\\`) + "\n"
-	return errors.Join(os.MkdirAll(clearDrafts(dir, resumed), 0o700), os.WriteFile(filepath.Join(dir, conf.SiteFile), []byte(text), 0o600))
+	return errors.Join(os.MkdirAll(takeDrafts(dir, resumed), 0o700), os.WriteFile(filepath.Join(dir, conf.SiteFile), []byte(text), 0o600))
 }

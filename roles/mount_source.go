@@ -45,7 +45,6 @@ type sourceMount struct {
 	starter  *standalone.Starter              // nil in the foreground
 	store    connectionStore                  // nil: the service manager
 	resumed  bool                             // the mount of a process that died is still there, with its open files and locks
-	parked   error                            // see [sourceMount.replayQueue]
 	leftOpen bool                             // files were still open when the mount ended
 }
 
@@ -115,7 +114,7 @@ func (s *sourceMount) planInCluster(ctx context.Context, e Env, cfg *conf.Conf) 
 		}
 	}
 	if cfg.String(draftsProperty) == "" && !strings.Contains(s.folder.Dir, "${") { // a property cannot have that
-		e.Properties = append(e.Properties, "-D"+draftsProperty+"="+clearDrafts(s.folder.Dir, s.resumed))
+		e.Properties = append(e.Properties, "-D"+draftsProperty+"="+takeDrafts(s.folder.Dir, s.resumed))
 	}
 	return e, nil
 }
@@ -201,6 +200,9 @@ func (s *sourceMount) setAccess(ctx context.Context, masters *client.FS) error {
 	defer s.checkWritable(ctx, masters, s.attached)
 	if err := s.replayQueue(ctx, masters); err != nil {
 		return err
+	}
+	if err := s.parked(); err != nil {
+		s.say("warning: %v", err)
 	}
 	left, err := masters.Backlog(ctx, "/", 0)
 	if err != nil {
@@ -310,7 +312,7 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 	if s.Writable && lives.Err() == nil {
 		lost = s.checkDropped(lives, masters, dropped.Query{Path: "/"})
 	}
-	lost = errors.Join(lost, s.parked)
+	lost = cmp.Or(lost, s.parked())
 	record.Status, record.Pending = "", record.Pending && err != nil
 	switch {
 	case record.Pending:

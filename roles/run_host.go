@@ -44,14 +44,13 @@ type jobHost struct {
 	group      *job.Group
 	succession *succession
 
-	masterHost    int
-	cluster       localCluster
-	masters       *client.FS
-	holder        Env
-	patience      time.Duration // see [job.Offer]
-	parkedAtStart error         // [sourceMount.parked] when the programs may start
-	stuck         bool          // the latest flush of step 5 has failed
-	cleanups      []func()
+	masterHost int
+	cluster    localCluster
+	masters    *client.FS
+	holder     Env
+	patience   time.Duration // see [job.Offer]
+	stuck      bool          // the latest flush of step 5 has failed
+	cleanups   []func()
 }
 
 // serveTasks is the life of a host's server.
@@ -172,7 +171,6 @@ func (h *jobHost) serve(ctx context.Context, offered offered) error {
 	if n := len(h.group.Hosts); n > 1 && h.hasMaster() {
 		h.say("%d hosts share one cache; its master is on %s", n, h.group.Hosts[h.masterHost])
 	}
-	h.parkedAtStart = h.parked
 	mayBePending := h.Writable || h.folder.Record.Pending
 	flush := func(say func(string, ...any)) error {
 		if !mayBePending {

@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,7 @@ func (h *jobHost) reportLosses(ctx context.Context) {
 
 // checkLoss fails if writes were dropped or parked, and tells all tasks.
 func (h *jobHost) checkLoss(ctx context.Context) error {
-	err := errors.Join(h.checkWrites(ctx), h.parkedAtStart)
+	err := cmp.Or(h.checkWrites(ctx), h.parked())
 	if ctx.Err() == nil {
 		h.tasks.ReportLoss(err)
 	}
@@ -103,7 +104,7 @@ func (h *jobHost) store(ctx context.Context) error {
 		if own.Stored = err == nil; err != nil {
 			own.Failure = err.Error()
 		}
-		if err := errors.Join(h.checkWrites(ctx), h.parked, h.checkCacheOnly(ctx)); err != nil {
+		if err := errors.Join(cmp.Or(h.checkWrites(ctx), h.parked()), h.checkCacheOnly(ctx)); err != nil {
 			own.Dropped = err.Error()
 		}
 	}

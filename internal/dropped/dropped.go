@@ -8,6 +8,7 @@
 //   - The mount's [Ledger] has its reports for as long as it lives. Its session takes them to each new leader.
 //   - The leader keeps them in memory, also after the session. It ends a report when the file is removed or written anew, or when a user
 //     acknowledges it, and tells the mount so (roles/master/dropped_writes.go).
+//   - What is [Parked] stays on the mount's disk, so its reports outlive both the mount and the leader.
 package dropped
 
 import (

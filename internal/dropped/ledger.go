@@ -35,6 +35,8 @@ type report struct {
 	ID    uint64
 	Draft int64 // the number of the draft that still has the bytes; 0: they are dropped
 	Ended bool  // by the leader, while the draft had the bytes
+
+	Folder string `json:",omitempty"` // see [Parked]
 }
 
 // Ledger has the reports of one mount. It tells the session what the leader has not heard yet, and keeps a copy in a file for the mount's
@@ -114,10 +116,14 @@ func (l *Ledger) failLocked(draft int64, w Write) {
 	} else if i >= 0 {
 		l.withdrawLocked(i)
 	}
+	l.addLocked(report{Write: w, Draft: draft})
+}
+
+func (l *Ledger) addLocked(r report) {
 	if len(l.reports) >= MostReports {
 		l.withdrawLocked(0)
 	}
-	r := report{Write: w, ID: rand.Uint64(), Draft: draft}
+	r.ID = rand.Uint64()
 	l.reports = append(l.reports, r)
 	if l.connected {
 		l.unsent = append(l.unsent, r.message())
@@ -241,7 +247,9 @@ func (l *Ledger) End(ids []uint64) {
 		case l.reports[i].Draft != 0:
 			l.reports[i].Ended = true
 		default:
+			folder := l.reports[i].Folder
 			l.withdrawLocked(i)
+			l.acceptLocked(folder)
 		}
 	}
 	l.saveLocked()

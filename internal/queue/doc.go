@@ -5,8 +5,8 @@
 //	barrier.go   every other call to the masters waits for the changes before it
 //	trees.go     the trees that the queue holds
 //	send.go      one list is in flight while the next gathers; lists.go decides what goes into it
-//	journal.go   the copy on disk; recover.go sends what an earlier process has left there
-//	park.go      changes that the masters refuse after a program was told that they are made
+//	journal.go   the copy on disk; read_journal.go finds what is intact in it, and recover.go sends that
+//	park.go      changes that the masters refuse after a program was told that they are made, or that follow damage
 //
 // # Decisions
 //

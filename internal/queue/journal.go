@@ -1,13 +1,11 @@
 package queue
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,21 +13,26 @@ import (
 	"sync/atomic"
 
 	"goosefs/internal/history"
+	"goosefs/internal/salvage"
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 )
 
-// A journal is a header, and records with consecutive sequences. It begins again behind the header whenever the queue is empty. So a reader
-// stops at the first record that is damaged or does not follow, and has a prefix of the changes. The masters skip those that they have.
+// A journal is a header, and records with consecutive sequences. It begins again behind the header whenever the queue is empty, so older
+// records may follow its last one. The masters skip the changes that they have.
 //
-//	header   magic, id of the queue (8), length of the history's name (2), that name; padded to headerBytes
+//	header   magic, id of the queue (8), length of the history's name (2), that name; at markAt the mark; padded to headerBytes
 //	record   CRC-32 of the rest (4), length of the change (4), sequence that it cancels (8), acknowledged (1), the change
+//
+// The mark (package salvage) is the sequence of the newest change that has returned to its program. It reaches the disk with the next sync.
+// Release 0.7 writes none, and ignores it.
 //
 // Its process holds a lock on it. No other one appends to it.
 const (
 	journalPrefix = "goosefs-queue-"
 	magic         = "goosefs queue 1\n"
+	markAt        = 2048
 	headerBytes   = 4096
 	recordHead    = 4 + 4 + 8 + 1
 )
@@ -44,6 +47,8 @@ type record struct {
 // journal is the file of a queue. Its methods do nothing if it is nil. The queue's lock guards all but sync.
 type journal struct {
 	file    *os.File
+	header  []byte
+	history history.Name
 	offset  int64
 	buffer  []byte
 	frozen  bool          // it is an earlier process's, and gets no more records
@@ -101,14 +106,14 @@ func createJournal(dir string, id uint64, name history.Name, durable bool) (j *j
 	if err != nil {
 		return nil, err
 	}
-	j = &journal{file: file, offset: headerBytes}
 	header := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64([]byte(magic), id), uint16(len(name)))
 	header = append(header, name...)
+	j = &journal{file: file, header: header, history: name, offset: headerBytes}
 	if err = unix.Flock(int(file.Fd()), unix.LOCK_EX); err == nil {
-		_, err = file.Write(header)
+		_, err = file.Write(slices.Concat(header, make([]byte, markAt-len(header)), salvage.Mark(header, 0)))
 	}
 	if err == nil && durable {
-		err = allocate(file, int64(len(header)))
+		err = allocate(file, markAt+salvage.MarkSize)
 	}
 	if err != nil {
 		j.close(true)
@@ -158,6 +163,13 @@ func (j *journal) append(r record) (size int, err error) {
 	return len(b), nil
 }
 
+// promise moves the mark. If that fails, damage to the records since the last mark looks like a torn tail.
+func (j *journal) promise(sequence uint64) {
+	if j != nil {
+		_, _ = j.file.WriteAt(salvage.Mark(j.header, sequence), markAt)
+	}
+}
+
 // rewind is called when the masters have answered all records.
 func (j *journal) rewind() {
 	if j != nil {
@@ -178,6 +190,7 @@ func (j *journal) sync(sequence uint64) error {
 	if written := j.written.Load(); j.failure == nil {
 		if j.failure = unix.Fdatasync(int(j.file.Fd())); j.failure == nil {
 			j.synced = written
+			j.promise(written)
 		}
 	}
 	return j.failure
@@ -200,44 +213,4 @@ func (j *journal) close(remove bool) {
 	}
 	j.file.Close()
 	j.failure = os.ErrClosed
-}
-
-var errNoHeader = errors.New("it has no header of this version")
-
-// readJournal returns what a journal says, without the changes that were canceled.
-func readJournal(from io.Reader) (id uint64, name history.Name, records []record, err error) {
-	text, err := io.ReadAll(io.LimitReader(from, headerBytes+2*mostBytes))
-	if err != nil {
-		return 0, "", nil, err
-	}
-	header, ok := bytes.CutPrefix(text[:min(len(text), headerBytes)], []byte(magic))
-	if !ok || len(header) < 10 || len(header) < 10+int(binary.BigEndian.Uint16(header[8:])) {
-		return 0, "", nil, errNoHeader
-	}
-	id, name = binary.BigEndian.Uint64(header), history.Name(header[10:][:binary.BigEndian.Uint16(header[8:])])
-	var last uint64
-	for rest := text[min(len(text), headerBytes):]; ; {
-		r, size := decodeRecord(rest)
-		if size == 0 || last != 0 && r.change.GetSequence() != last+1 {
-			return id, name, records, nil
-		}
-		rest, last = rest[size:], r.change.GetSequence()
-		records = slices.DeleteFunc(records, func(earlier record) bool { return earlier.change.GetSequence() == r.cancels })
-		if r.change.GetKind() != 0 {
-			records = append(records, r)
-		}
-	}
-}
-
-// decodeRecord returns the record at the beginning of some bytes, and its size. That is 0 if there is none.
-func decodeRecord(b []byte) (r record, size int) {
-	if len(b) < recordHead {
-		return r, 0
-	}
-	size = recordHead + int(binary.BigEndian.Uint32(b[4:]))
-	r = record{&Change{}, binary.BigEndian.Uint64(b[8:]), b[recordHead-1] != 0}
-	if size > len(b) || crc32.ChecksumIEEE(b[4:size]) != binary.BigEndian.Uint32(b) || proto.Unmarshal(b[recordHead:size], r.change) != nil {
-		return r, 0
-	}
-	return r, size
 }

@@ -6,10 +6,11 @@ import (
 	"slices"
 	"testing"
 
+	"goosefs/internal/salvage"
 	"goosefs/wire/clusterpb"
 )
 
-func newJournal(t *testing.T) *journal {
+func newJournal(t testing.TB) *journal {
 	j, err := createJournal(t.TempDir(), 7, "history", false)
 	if err != nil {
 		t.Fatal(err)
@@ -19,7 +20,7 @@ func newJournal(t *testing.T) *journal {
 }
 
 // add appends a change, and returns where its record ends.
-func add(t *testing.T, j *journal, sequence, cancels uint64) int {
+func add(t testing.TB, j *journal, sequence, cancels uint64) int {
 	t.Helper()
 	c := &Change{Sequence: sequence, Kind: clusterpb.QueuedChange_CREATE, At: &clusterpb.Place{Path: "/f"}, Content: []byte("bytes")}
 	if _, err := j.append(record{c, cancels, true}); err != nil {
@@ -28,7 +29,7 @@ func add(t *testing.T, j *journal, sequence, cancels uint64) int {
 	return int(j.offset)
 }
 
-func bytesOf(t *testing.T, j *journal) []byte {
+func bytesOf(t testing.TB, j *journal) []byte {
 	t.Helper()
 	text, err := os.ReadFile(j.file.Name())
 	if err != nil {
@@ -37,43 +38,106 @@ func bytesOf(t *testing.T, j *journal) []byte {
 	return text
 }
 
-func wantSequences(t *testing.T, text []byte, want ...uint64) {
-	t.Helper()
-	id, name, records, err := readJournal(bytes.NewReader(text))
-	var got []uint64
-	for _, r := range records {
-		got = append(got, r.change.GetSequence())
+// sequences lists the changes of a journal. Those that are not to be sent are negative.
+func sequences(text []byte) (all []int) {
+	_, changes := readJournal(text, 7)
+	for _, e := range changes {
+		if all = append(all, int(min(e.GetSequence(), 99))); e.damage != nil {
+			all[len(all)-1] *= -1
+		}
 	}
-	if err != nil || id != 7 || name != "history" || !slices.Equal(got, want) {
-		t.Fatalf("queue %d of %q has %v, want %v; %v", id, name, got, want, err)
+	return all
+}
+
+func wantSequences(t *testing.T, text []byte, want ...int) {
+	t.Helper()
+	if got := sequences(text); !slices.Equal(got, want) {
+		t.Fatalf("the journal has %v, want %v", got, want)
 	}
 }
 
-func TestDamagedJournalHasAPrefix(t *testing.T) {
-	j, all := newJournal(t), []uint64{1, 2, 3}
-	var ends []int
-	for _, sequence := range all {
-		ends = append(ends, add(t, j, sequence, 0))
+func flipped(text []byte, at int) []byte {
+	text = bytes.Clone(text)
+	text[at] ^= 1 << (at % 8)
+	return text
+}
+
+// threeChanges returns a journal that was synced after some of them, and where they end.
+func threeChanges(t testing.TB, synced uint64) (text []byte, ends []int) {
+	j := newJournal(t)
+	for sequence := uint64(1); sequence <= 3; sequence++ {
+		if ends = append(ends, add(t, j, sequence, 0)); sequence == synced {
+			if err := j.sync(sequence); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
-	text := bytesOf(t, j)
-	wantSequences(t, text, all...)
+	return bytesOf(t, j), ends
+}
+
+func TestTornTailIsNoDamage(t *testing.T) {
+	text, ends := threeChanges(t, 1)
+	for at := ends[0]; at < len(text); at++ {
+		whole, _ := slices.BinarySearch(ends, at+1)
+		wantSequences(t, text[:at], []int{1, 2, 3}[:whole]...)
+		wantSequences(t, flipped(text, at), []int{1, 2, 3}[:whole]...)
+	}
+}
+
+func TestDamageToSyncedRecordsIsFound(t *testing.T) {
+	text, ends := threeChanges(t, 3)
+	wantSequences(t, text, 1, 2, 3)
 	for at := headerBytes; at < len(text); at++ {
 		whole, _ := slices.BinarySearch(ends, at+1)
-		wantSequences(t, text[:at], all[:whole]...)
-		flipped := bytes.Clone(text)
-		flipped[at] ^= 0x40
-		wantSequences(t, flipped, all[:whole]...)
+		want := []int{1, 2, 3}
+		want[whole] *= -1
+		wantSequences(t, flipped(text, at), want...)
+		wantSequences(t, text[:at], append(want[:whole], -3)...)
 	}
+}
+
+func TestDamagedHeaderHoldsBackAllChanges(t *testing.T) {
+	text, _ := threeChanges(t, 3)
+	for at := range headerBytes {
+		if at < len(magic)+10+len("history") || markAt <= at && at < markAt+salvage.MarkSize {
+			wantSequences(t, flipped(text, at), -1, -2, -3)
+		} else {
+			wantSequences(t, flipped(text, at), 1, 2, 3)
+		}
+	}
+	wantSequences(t, text[:100], -99)
+	wantSequences(t, []byte("another file"), -99)
+	clear(text[:headerBytes])
+	wantSequences(t, text, -1, -2, -3)
+}
+
+// Release 0.7 writes no mark, so only intact records tell of damage before them.
+func TestJournalWithoutAMark(t *testing.T) {
+	text, ends := threeChanges(t, 3)
+	clear(text[markAt:headerBytes])
+	if name, _ := readJournal(text, 7); name != "history" {
+		t.Errorf("it is of %q", name)
+	}
+	wantSequences(t, text, 1, 2, 3)
+	wantSequences(t, text[:len(text)-1], 1, 2)
+	wantSequences(t, flipped(text, ends[0]), 1, -2, 3)
+	wantSequences(t, text[:len(magic)+10+len("history")])
 }
 
 func TestRecordsFromBeforeARewindAreNotRead(t *testing.T) {
 	j := newJournal(t)
-	for sequence := range uint64(3) {
+	for sequence := range uint64(4) {
 		add(t, j, sequence+1, 0)
 	}
+	j.promise(4)
 	j.rewind()
-	add(t, j, 4, 0)
-	wantSequences(t, bytesOf(t, j), 4)
+	add(t, j, 5, 0)
+	wantSequences(t, bytesOf(t, j), 5)
+	add(t, j, 6, 0)
+	add(t, j, 7, 0)
+	wantSequences(t, flipped(bytesOf(t, j), headerBytes), -3, 4) // a torn one: the masters have these
+	j.promise(7)
+	wantSequences(t, flipped(bytesOf(t, j), headerBytes), -5, 6, 7)
 }
 
 func TestAmendedChangeIsLeftOut(t *testing.T) {
@@ -83,12 +147,29 @@ func TestAmendedChangeIsLeftOut(t *testing.T) {
 	add(t, j, 3, 1)
 	wantSequences(t, bytesOf(t, j), 2, 3)
 	wantSequences(t, bytesOf(t, j)[:before], 1, 2)
+	j.promise(3)
+	wantSequences(t, flipped(bytesOf(t, j), headerBytes), 2, 3) // its damage does not matter
 }
 
-func TestOtherFileIsNoJournal(t *testing.T) {
-	for _, text := range []string{"", "goosefs queue 2\n0123456789", magic + "short"} {
-		if _, _, _, err := readJournal(bytes.NewReader([]byte(text))); err != errNoHeader {
-			t.Errorf("%q: %v", text, err)
+// Whatever overwrites a part of a synced journal, no change is missing without a trace, and none is sent behind a missing one.
+func FuzzJournal(f *testing.F) {
+	text, _ := threeChanges(f, 3)
+	f.Add(uint16(3), []byte{1})
+	f.Add(uint16(headerBytes+20), text[headerBytes:])
+	f.Fuzz(func(t *testing.T, at uint16, other []byte) {
+		readJournal(other, 7)
+		damaged := bytes.Clone(text)
+		copy(damaged[int(at)%len(text):], other)
+		got := sequences(damaged)
+		if !bytes.Equal(damaged[:headerBytes], text[:headerBytes]) && !bytes.Equal(damaged[headerBytes:], text[headerBytes:]) {
+			return // it may be a torn journal without a mark
 		}
-	}
+		if len(got) > 0 && got[0] > 1 {
+			return // other records begin it, as after a rewind
+		}
+		held := slices.IndexFunc(got, func(sequence int) bool { return sequence < 0 })
+		if held < 0 && !slices.Equal(got, []int{1, 2, 3}) || held >= 0 && !slices.Equal(got[:held], []int{1, 2, 3}[:held]) {
+			t.Errorf("the journal has %v", got)
+		}
+	})
 }

@@ -51,7 +51,7 @@ func (d demand) next(pending []*entry) (due time.Time) {
 
 // cut returns how many changes go into the next list. Open files at its end stay behind, so that their bytes can join them.
 func (d demand) cut(pending []*entry) (n int) {
-	for bytes := 0; n < min(len(pending), listChanges) && bytes < listBytes; n++ {
+	for bytes := 0; n < min(len(pending), listChanges) && bytes < listBytes && pending[n].damage == nil; n++ {
 		bytes += len(pending[n].GetContent()) + len(pending[n].GetTarget()) + 2*len(pending[n].GetAt().GetPath())
 	}
 	for n > 0 && pending[n-1].tentative && d.due(pending[n-1]).After(d.now) {

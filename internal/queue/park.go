@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -12,12 +13,11 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/dropped"
 	"goosefs/wire/clusterpb"
 
 	"golang.org/x/sys/unix"
 )
-
-const parkedPrefix = "goosefs-parked-"
 
 // Parked are changes that the masters will not get. A later one may depend on the first, as the removal of an old checkpoint does on the
 // new one, so none of them is sent.
@@ -25,7 +25,20 @@ type Parked struct {
 	Folder  string // has changes.txt, and the bytes of their files
 	Changes int
 	Cause   error
-	Bytes   map[string]int64 // by the directories that they change
+	Bytes   map[string]int64 // by the directories that they change; "" for those that cannot be read
+	Cluster string           // empty: not known
+}
+
+// mostParkedReports bounds the directories that are reported of one queue.
+const mostParkedReports = 100
+
+// Reports name the directories that lack changes.
+func (p Parked) Reports() dropped.Parked {
+	all, dirs := dropped.Parked{Folder: p.Folder, Cluster: p.Cluster}, slices.Sorted(maps.Keys(p.Bytes))
+	for _, dir := range dirs[:min(len(dirs), mostParkedReports)] {
+		all.Writes = append(all.Writes, dropped.Write{Path: dir, Bytes: p.Bytes[dir], Reason: p.String()})
+	}
+	return all
 }
 
 func (p Parked) String() string {
@@ -74,7 +87,9 @@ func (q *Queue) giveUpLocked(why error) {
 func (q *Queue) removeLocked(n int, why error) {
 	var paths []string
 	for _, e := range q.pending[:n] {
-		e.err, paths = why, append(paths, pathsOf(e.Change)...)
+		if e.err = why; e.GetKind() != 0 {
+			paths = append(paths, pathsOf(e.Change)...)
+		}
 		if len(e.GetContent()) > 0 && e.acknowledged {
 			q.losses.noteVersion(e.GetId(), why)
 		}
@@ -91,16 +106,27 @@ func (q *Queue) removeLocked(n int, why error) {
 	q.pending = slices.Delete(q.pending, 0, n)
 }
 
-// park moves a journal out of the way, and writes its changes into a folder for people. The journal stays unless that succeeds.
+// park moves a journal out of the way, and writes its changes into a folder for people. The journal stays unless that succeeds, and a damaged
+// one goes into the folder.
 func (q *Queue) park(j *journal, changes []*entry, cause error) Parked {
-	name := fmt.Sprintf("%s%s-%016x-%d", parkedPrefix, time.Now().UTC().Format("20060102T150405Z"), q.id, changes[0].GetSequence())
-	p := Parked{Folder: filepath.Join(q.options.Dir, name), Changes: len(changes), Cause: cause, Bytes: map[string]int64{}}
-	for _, e := range changes {
-		p.Bytes[path.Dir(e.GetAt().GetPath())] += int64(len(e.GetContent()))
+	p := Parked{
+		Folder:  dropped.ParkedFolder(q.options.Dir, fmt.Sprintf("%016x-%d", q.id, changes[0].GetSequence())),
+		Changes: len(changes), Cause: cause, Bytes: map[string]int64{}, Cluster: j.history.Cluster(),
 	}
-	err := export(p.Folder, changes, cause)
+	for _, e := range changes {
+		if e.GetKind() == 0 {
+			p.Changes, p.Bytes[""] = p.Changes-1, 0
+		} else {
+			p.Bytes[path.Dir(e.GetAt().GetPath())] += int64(len(e.GetContent()))
+		}
+	}
+	err := export(p, changes)
+	if err == nil && slices.ContainsFunc(changes, func(e *entry) bool { return e.damage != nil }) {
+		err = os.Rename(j.file.Name(), filepath.Join(p.Folder, filepath.Base(j.file.Name())))
+	}
 	if err != nil {
 		q.options.Log.Error("cannot write parked changes into a folder: their journal has them", "journal", p.Folder+".journal", "err", err)
+		os.RemoveAll(p.Folder) // or both are reported
 		p.Folder += ".journal"
 		if os.Rename(j.file.Name(), p.Folder) != nil {
 			p.Folder = j.file.Name()
@@ -110,12 +136,13 @@ func (q *Queue) park(j *journal, changes []*entry, cause error) Parked {
 	return p
 }
 
-func export(folder string, changes []*entry, cause error) error {
+func export(p Parked, changes []*entry) error {
+	folder := p.Folder
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		return err
 	}
 	var text strings.Builder
-	fmt.Fprintf(&text, "# These changes were not applied. The first has failed: %q\n", cause)
+	fmt.Fprintf(&text, "# These changes were not applied. The first has failed: %q\n", p.Cause)
 	for _, e := range changes {
 		text.WriteString(describe(e.Change))
 		if len(e.GetContent()) > 0 {
@@ -127,7 +154,7 @@ func export(folder string, changes []*entry, cause error) error {
 		}
 		text.WriteByte('\n')
 	}
-	if err := os.WriteFile(filepath.Join(folder, "changes.txt"), []byte(text.String()), 0o600); err != nil {
+	if err := errors.Join(os.WriteFile(filepath.Join(folder, "changes.txt"), []byte(text.String()), 0o600), p.Reports().Save()); err != nil {
 		return err
 	}
 	dir, err := os.Open(folder)
@@ -156,6 +183,9 @@ func exportContent(folder string, c *Change) (name string, err error) {
 }
 
 func describe(c *Change) string {
+	if c.GetKind() == 0 {
+		return "# Here the journal is damaged: one or more changes cannot be read"
+	}
 	line := fmt.Sprintf("%s %q", strings.ToLower(c.GetKind().String()), c.GetAt().GetPath())
 	if to := cmp.Or(c.GetTo().GetPath(), c.GetTarget()); to != "" {
 		line += fmt.Sprintf(" to %q", to)

@@ -115,6 +115,8 @@ type entry struct {
 	// open says that a program has the file that the change makes, whatever becomes of this change.
 	open bool
 	err  error // why it has left the queue; nil if it was applied
+	// damage, in a recovered queue, says why the change cannot be sent. Without a kind it stands for those that cannot be read.
+	damage error
 }
 
 // Caller is what the masters make of the mount's user.
@@ -187,7 +189,10 @@ func (q *Queue) Do(ctx context.Context, r Request) error {
 	switch {
 	case e == nil:
 		return ErrNotQueued
-	case e.tentative || q.options.Policy == Lazy:
+	case e.tentative:
+		return nil
+	case q.options.Policy == Lazy:
+		q.journal.promise(e.GetSequence())
 		return nil
 	case q.options.Policy == Synced && q.syncLocked(e.GetSequence()):
 		return nil

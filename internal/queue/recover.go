@@ -1,17 +1,20 @@
 package queue
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"goosefs/client"
 	"goosefs/internal/history"
+	"goosefs/internal/salvage"
 	"goosefs/wire/clusterpb"
 
 	"golang.org/x/sys/unix"
@@ -19,29 +22,20 @@ import (
 
 var errOtherCluster = errors.New("it is of another cluster")
 
-// Keeps reports whether an entry of a queue's folder may have changes that the masters lack.
-func Keeps(name string) bool {
-	return strings.HasPrefix(name, journalPrefix) || strings.HasPrefix(name, parkedPrefix)
-}
-
 // Recover begins to send the changes that dead processes have left in the queue's folder. The barrier and all new changes wait for them.
 // It is called before the queue is used.
 func (q *Queue) Recover() {
 	left, _ := os.ReadDir(q.options.Dir) // there may be none yet
 	for _, e := range left {
-		if !Keeps(e.Name()) { // it may be the mount point, which does not answer yet
+		if !strings.HasPrefix(e.Name(), journalPrefix) { // it may be the mount point, which does not answer yet
 			continue
 		}
 		at := filepath.Join(q.options.Dir, e.Name())
 		if info, err := e.Info(); err != nil || int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() {
 			continue
 		}
-		if strings.HasPrefix(e.Name(), parkedPrefix) {
-			q.options.Log.Warn("an earlier mount has parked changes: take what you need, and remove them", "at", at)
-		} else if strings.HasPrefix(e.Name(), journalPrefix) {
-			if err := q.recover(at); err != nil && !errors.Is(err, unix.EWOULDBLOCK) && !errors.Is(err, os.ErrNotExist) {
-				q.options.Log.Warn("cannot read a queue of changes", "file", at, "err", err)
-			}
+		if err := q.recover(at); err != nil && !errors.Is(err, unix.EWOULDBLOCK) && !errors.Is(err, os.ErrNotExist) {
+			q.options.Log.Warn("cannot read a queue of changes", "file", at, "err", err)
 		}
 	}
 }
@@ -57,25 +51,28 @@ func (q *Queue) recover(at string) error {
 		j.close(false)
 		return err
 	}
-	if _, err := os.Stat(at); err != nil { // the holder of the lock before has finished it
+	info, err := os.Stat(at)
+	if err != nil { // the holder of the lock before has finished it
 		j.close(false)
 		return err
 	}
-	id, name, records, err := readJournal(file)
+	id, err := strconv.ParseUint(strings.TrimPrefix(info.Name(), journalPrefix), 16, 64)
 	if err != nil {
-		unfinished := err == errNoHeader && j.neverWritten()
-		if j.close(unfinished); unfinished {
-			return nil
-		}
+		j.close(false)
 		return err
+	}
+	text := salvage.Read(file, min(info.Size(), headerBytes+2*mostBytes))
+	if len(bytes.TrimLeft(text, "\x00")) == 0 { // it was never written, or is getting its header
+		j.close(j.olderThan(time.Minute))
+		return nil
 	}
 	o := q.options
 	o.Subscribe = nil
 	earlier := newQueue(nil, o, id)
-	earlier.masters, earlier.losses, earlier.journal, earlier.history, earlier.closing = q.masters, q.losses, j, name, true
-	for _, r := range records {
-		e := &entry{Change: r.change, added: time.Now(), acknowledged: r.acknowledged, open: true}
-		earlier.pending, earlier.last = append(earlier.pending, e), e.GetSequence()
+	j.history, earlier.pending = readJournal(text, id)
+	earlier.masters, earlier.losses, earlier.journal, earlier.history, earlier.closing = q.masters, q.losses, j, j.history, true
+	for _, e := range earlier.pending {
+		e.added, e.open, earlier.last = time.Now(), true, e.GetSequence()
 	}
 	j.frozen = true
 	q.mu.Lock()
@@ -85,13 +82,6 @@ func (q *Queue) recover(at string) error {
 	defer earlier.mu.Unlock()
 	earlier.kickLocked()
 	return nil
-}
-
-// neverWritten reports whether a journal lacks even the first byte of a header, and is too old to be getting one.
-func (j *journal) neverWritten() bool {
-	var first [1]byte
-	_, _ = j.file.ReadAt(first[:], 0) // an empty file leaves it 0
-	return first[0] == 0 && j.olderThan(time.Minute)
 }
 
 func (j *journal) olderThan(age time.Duration) bool {

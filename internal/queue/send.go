@@ -140,6 +140,10 @@ func (q *Queue) submitLocked(list *clusterpb.ChangeList) bool {
 		q.refusedLocked(&refusal{string(r.GetReason()), syscall.Errno(r.GetErrno())})
 		applied++
 	}
+	if len(q.pending) > 0 && q.pending[0].damage != nil { // the masters lack it
+		q.giveUpLocked(q.pending[0].damage)
+		applied++
+	}
 	q.notifyLocked()
 	return applied > 0 || pending == 0 && (trees > 0 || recovered != "") || q.number != number
 }
@@ -162,7 +166,7 @@ func (q *Queue) submit(list *clusterpb.ChangeList, recovered history.Name) (*clu
 func (q *Queue) failSubmissionLocked(list *clusterpb.ChangeList, err error) {
 	q.recallAllLocked()
 	switch {
-	case q.history != "" && (errors.Is(err, errOtherCluster) || errors.Is(err, syscall.EACCES)):
+	case q.journal != nil && q.journal.frozen && (errors.Is(err, errOtherCluster) || errors.Is(err, syscall.EACCES)):
 		q.options.Log.Debug("leaving a queue of changes to another mount", "dir", q.options.Dir, "reason", err)
 		q.journal.close(!slices.ContainsFunc(q.pending, func(e *entry) bool { return e.acknowledged }) && q.journal.olderThan(unclaimedFor))
 		q.journal, q.pending, q.history = nil, nil, ""

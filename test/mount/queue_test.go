@@ -180,6 +180,50 @@ func TestQueueIsReplayed(t *testing.T) {
 	failsWith(t, syscall.ENOENT, err)
 }
 
+// Changes behind damage are parked with the journal, and each mount reports them until a user accepts the loss.
+func TestDamagedQueueIsReported(t *testing.T) {
+	h := newLazyHost(t)
+	h.holdAlone(t, "/d")
+	t.Cleanup(func() { h.Join("far") })
+	for _, name := range []string{"before", "hit", "after"} {
+		check(t, os.WriteFile(h.dir+"/d/"+name, []byte("bytes of "+name), 0o644))
+	}
+	journals, _ := filepath.Glob(h.drafts + "/goosefs-queue-*")
+	text, err := os.ReadFile(journals[0])
+	check(t, err)
+	text[strings.Index(string(text), "bytes of hit")] ^= 1
+	left, name := t.TempDir(), "/"+filepath.Base(journals[0])
+	check(t, os.WriteFile(left+name, text, 0o600))
+	check(t, queue.Replay(t.Context(), h.Client(), queue.Options{Dir: left}))
+	stored(t, h.hosts, "/d/before", []byte("bytes of before"))
+	_, err = h.admin.Stat(t.Context(), "/d/after", client.StatOptions{})
+	failsWith(t, syscall.ENOENT, err)
+	parked := dropped.Unaccepted(left)
+	if len(parked) != 1 {
+		t.Fatalf("parked: %v", parked)
+	}
+	for name, want := range map[string]string{name: string(text), "/files/d/after": "bytes of after"} {
+		if got, err := os.ReadFile(parked[0].Folder + name); string(got) != want {
+			t.Errorf("%s has other bytes; %v", name, err)
+		}
+	}
+
+	showAs(t, h.Client(), fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: left})
+	wait.Until(t, "the leader knows of the damage", func() bool {
+		files, _ := h.admin.Dropped(t.Context(), dropped.Query{Path: "/"})
+		return len(files) == 2 && strings.Contains(files[0].Reason, "damaged")
+	})
+
+	text = text[:strings.Index(string(text), "ytes of hit")]
+	clear(text[2048:4096]) // the mark
+	text[3] ^= 1
+	harmless := t.TempDir()
+	check(t, os.WriteFile(harmless+name, text, 0o600), queue.Replay(t.Context(), h.Client(), queue.Options{Dir: harmless}))
+	if rest, _ := os.ReadDir(harmless); len(rest) > 0 {
+		t.Errorf("damage to changes that the masters have leaves %v", rest)
+	}
+}
+
 // The masters check each change of a user, and refuse none that the mount has taken.
 func TestQueueOfAnOrdinaryUser(t *testing.T) {
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Permissions: true, Auth: auth.Options{Scheme: auth.SIMPLE}})

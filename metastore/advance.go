@@ -150,7 +150,7 @@ func (a *advancing) mayStart(r *Record, s Step) bool {
 	if s.Kind == Overtake {
 		return r.identity() == s.Source && m.overtakerBlocker(r) == 0
 	}
-	return m.blocker(r) == 0
+	return m.blocker(r, a.s.mu.state.format) == 0
 }
 
 // settle ends a record, or leaves of it the removal of the old name.

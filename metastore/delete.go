@@ -24,6 +24,8 @@ type Delete struct {
 	Unchecked bool
 	// IfIncomplete: ESTALE if the file is complete.
 	IfIncomplete bool
+	// Conditional: with [Header.Wait], it fails unless this very command takes the file from the UFS. It needs [ConditionalFormat].
+	Conditional bool
 	Retention
 }
 
@@ -36,7 +38,7 @@ func (c Delete) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_Delete{Delete: &metapb.Delete{
 		Path: c.Path, IfId: c.IfID, Recursive: c.Recursive, GoosefsOnly: c.GoosefsOnly,
 		Deferred: c.Deferred, KeepHidden: c.KeepHidden, Newest: c.Newest, Unchecked: c.Unchecked, IfIncomplete: c.IfIncomplete,
-		Retain: c.Retain, Unused: c.Unused,
+		Conditional: c.Conditional, Retain: c.Retain, Unused: c.Unused,
 	}}
 }
 
@@ -44,7 +46,7 @@ func deleteOf(h Header, m *metapb.Delete) Delete {
 	return Delete{
 		Header: h, Path: m.Path, IfID: m.IfId, Recursive: m.Recursive, GoosefsOnly: m.GoosefsOnly,
 		Deferred: m.Deferred, KeepHidden: m.KeepHidden, Newest: m.Newest, Unchecked: m.Unchecked, IfIncomplete: m.IfIncomplete,
-		Retention: Retention{m.Retain, m.Unused},
+		Conditional: m.Conditional, Retention: Retention{m.Retain, m.Unused},
 	}
 }
 
@@ -82,7 +84,11 @@ func (c Delete) plan(t *tree) (*Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.record(t, f), nil
+	r := c.record(t, f)
+	if r != nil {
+		r.Conditional = c.Conditional
+	}
+	return r, nil
 }
 
 func (c Delete) record(t *tree, f found) *Record {

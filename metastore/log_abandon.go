@@ -27,9 +27,10 @@ func (t *tree) supersededBy(p *Record) *Record {
 	switch {
 	case !r.mergeable() || r.Park != NotParked:
 	case r.Kind == Put: // a patch may need the bytes of the first
-		needless = r.Name == p.Name && r.From == "" && r.Patched == 0 && r.rank() == dataRank && !t.awaitsClose(r) && (p.Client == r.Client || !t.reliedOn(p))
+		needless = r.Name == p.Name && r.From == "" && r.Patched == 0 && r.rank().written() && !t.overtakes(r, p) && !t.awaitsClose(r) &&
+			(p.Client == r.Client || !t.reliedOn(p))
 	case r.Kind == Remove && r.Name == p.Name && !r.Dir, r.Kind == RemoveTree && t.inode(p.File) != nil:
-		needless = !t.precedesRotation(p) && !t.hasSuccessor(p, r)
+		needless = !t.precedesRotation(p) && !t.hasSuccessor(p, r) && !t.precedesOldPointer(p)
 	}
 	if !needless {
 		return nil

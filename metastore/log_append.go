@@ -79,7 +79,8 @@ func (t *tree) appendRecord(r *Record) {
 	r.Seq = st.last
 	t.setRecord(r)
 	t.log().of(r.Mount).noteWrite(r)
-	if t.merge(r); t.log().records[r.Seq] == nil {
+	t.merge(r)
+	if r = t.log().records[r.Seq]; r == nil {
 		return
 	}
 	if r.Kind == Put || r.Kind == Move {
@@ -120,7 +121,7 @@ func (t *tree) release(r *Record) {
 	if r.Patched != 0 {
 		t.ended = append(t.ended, patchedVersion{r.Patched, r.File})
 	}
-	if r.Bytes() == 0 || t.log().putOf(r.File) != nil || t.inode(r.File) != nil {
+	if r.Bytes() == 0 || t.log().putOf(r.File) != nil || t.inode(r.File) != nil || r.Conditional && t.log().recordOf(r.File, Put) != nil {
 		return
 	}
 	t.dropContent(&Inode{ID: r.File, Length: r.Length})

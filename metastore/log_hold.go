@@ -72,7 +72,7 @@ func (t *tree) hold(c command) (*Result, error) {
 		t.attachEarly(patch, r.File)
 	}
 	r.Held, r.OpID = string(encode(c)), t.header.OpID
-	if r.Seq = newest; t.log().of(r.Mount).blocker(r) == 0 && (r.Kind != Put || r.Claimed()) { // it starts at once: that saves an entry
+	if r.Seq = newest; t.log().of(r.Mount).blocker(r, t.s.mu.state.format) == 0 && (r.Kind != Put || r.Claimed()) { // it starts at once: that saves an entry
 		r.Token, r.Tried = cmp.Or(r.Token, "held"), true
 	}
 	t.appendRecord(r)

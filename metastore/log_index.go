@@ -119,7 +119,7 @@ func (r *Record) indexed() Record {
 	return Record{
 		Kind: r.Kind, Name: r.Name, From: r.From, File: r.File, Over: Stored{File: r.Over.File}, Source: Stored{File: r.Source.File},
 		Dir: r.Dir, Length: r.Length, Link: r.Link, Client: r.Client, Copied: r.Copied, Renamed: r.Renamed, Held: r.Held, Doubted: r.Doubted,
-		Multipart: r.Multipart, Binding: r.Binding,
+		Multipart: r.Multipart, Binding: r.Binding, Conditional: r.Conditional,
 	}
 }
 

@@ -17,7 +17,8 @@ import (
 //	move, move or remove   one move, or the removal of the old name
 //	move, move back        the removal of what was copied already, if anything
 //
-// A put keeps its place in the log or moves ahead, so what waited for it still does.
+// A merge keeps the order of the log. The put takes the earlier place, unless it would overtake what it has to wait for. Then it takes the
+// later place, unless something between waits for it. If neither will do, both records stay.
 
 // mostMerged bounds the records that one command rewrites or cancels below a directory.
 const mostMerged = 4096
@@ -97,11 +98,35 @@ func (t *tree) follows(p, r *Record) bool {
 	return t.log().of(r.Mount).all.before(r.Seq).last() == p.Seq
 }
 
+// overtakes reports whether a put would break the order of the log in the place of an earlier record.
+func (t *tree) overtakes(put, p *Record) bool {
+	switch format := t.s.mu.state.format; {
+	case t.follows(p, put):
+		return false
+	case format < pointerFormat:
+		return !put.rank().written()
+	case p.rank() < put.rank() && p.File != put.File: // what lies between may wait only for the older version
+		return true
+	default:
+		return t.log().of(p.Mount).rankBlocker(put, format) > p.Seq
+	}
+}
+
+// mayMoveBack reports whether the put p can take the place of a later one without being overtaken by what waits for that rank.
+func (t *tree) mayMoveBack(p, put *Record) bool {
+	for above := put.rank() + 1; above < removalRank; above++ {
+		if t.log().of(p.Mount).lastOf(rankKey{above, false, ""}, put.Seq, true) > p.Seq {
+			return false
+		}
+	}
+	return p.From == "" && p.Seq >= t.s.mu.state.log.lastRemoval
+}
+
 func (t *tree) putNewer(p, r *Record) {
 	if r.From != "" {
 		return
 	}
-	if r.rank() != dataRank && !t.follows(p, r) { // it would overtake what it has to wait for
+	if t.overtakes(r, p) {
 		t.skipOlder(p, r)
 		return
 	}
@@ -116,29 +141,34 @@ func (t *tree) putNewer(p, r *Record) {
 	if st := &t.s.mu.state.log; p.Kind == Remove {
 		st.guarded = max(st.guarded, p.Seq-1)
 	}
-	t.setRecord(&one)
-	t.endRecord(r)
+	t.setMerged(&one, p, r)
+}
+
+// setMerged has a put stand for two records. It has the number of one of them.
+func (t *tree) setMerged(one, p, r *Record) {
+	if since := min(p.Since(), r.Since()); since < one.Seq && t.s.mu.state.format >= pointerFormat {
+		one.First = since
+	}
+	t.setRecord(one)
+	if one.Seq == p.Seq {
+		t.endRecord(r)
+	} else {
+		t.endRecord(p)
+	}
 }
 
 // skipAge is for how many ms of command time a version may give way to a later one. After that it is sent, or none ever would be.
 const skipAge = 1000
 
-// skipOlder drops a version that is replaced at once, if no removal has come since.
+// skipOlder drops a version of a small file that is replaced at once.
 func (t *tree) skipOlder(p, r *Record) {
-	if p.Kind != Put || p.From != "" || p.Park != NotParked || p.Older || p.Seq < t.s.mu.state.log.lastRemoval || t.header.Time-p.Time >= skipAge ||
-		p.rank() != r.rank() || r.rank() != pointerRank || t.ranksAbove(p, r) {
+	if p.Kind != Put || p.Park != NotParked || p.Older || t.header.Time-p.Time >= skipAge ||
+		p.rank() != r.rank() || !r.rank().small() || !t.mayMoveBack(p, r) {
 		return
 	}
 	one := *r
 	one.Time, one.Over = p.Time, p.Over
-	t.setRecord(&one)
-	t.endRecord(p)
-}
-
-// ranksAbove says whether an empty file or a marker lies between two records: it may wait for the first.
-func (t *tree) ranksAbove(p, r *Record) bool {
-	m := t.log().of(p.Mount)
-	return m.lastOf(rankKey{emptyRank, false, ""}, r.Seq, true) > p.Seq || m.lastOf(rankKey{markerRank, false, ""}, r.Seq, true) > p.Seq
+	t.setMerged(&one, p, r)
 }
 
 func (t *tree) putAttributes(p, r *Record) {
@@ -153,7 +183,7 @@ func (t *tree) putAttributes(p, r *Record) {
 
 func (t *tree) putElsewhere(p, r *Record) {
 	one := *p
-	one.Name, one.Over, one.Placed, one.Renamed = r.Name, r.Over, "", true
+	one.Seq, one.Client, one.Name, one.Over, one.Placed, one.Renamed = r.Seq, r.Client, r.Name, r.Over, "", true
 	switch {
 	case p.File != r.File, p.From != "" && p.Over.Exists():
 		return // a record removes one old name
@@ -164,14 +194,20 @@ func (t *tree) putElsewhere(p, r *Record) {
 	case p.Over.Exists():
 		one.From, one.Source = p.Name, p.Over
 	}
-	if one.rank() == markerRank && !t.follows(p, r) || p.Client != r.Client && t.reliedOn(p) {
+	late := t.overtakes(&one, p)
+	if t.s.mu.state.format < pointerFormat {
+		late = late && one.rank() == markerRank
+	}
+	if late && (one.rank() == markerRank || !t.mayMoveBack(p, &one)) || p.Client != r.Client && t.reliedOn(p) {
 		return
 	}
-	if one.Client = r.Client; p.Park != BytesLost {
+	if p.Park != BytesLost {
 		one.Park, one.Reason = NotParked, ""
 	}
-	t.setRecord(&one)
-	t.endRecord(r)
+	if !late {
+		one.Seq = p.Seq
+	}
+	t.setMerged(&one, p, r)
 	t.merge(&one)
 }
 
@@ -195,10 +231,27 @@ func (t *tree) removeInstead(p, r *Record) {
 // reliedOn says whether a later record may remove something because this one replaces it, while the next replacement is still on its
 // way. Checkpoints that rotate faster than the UFS takes them would leave it empty if such a record were canceled.
 func (t *tree) reliedOn(p *Record) bool {
+	if t.precedesOldPointer(p) {
+		return true
+	}
 	if p.Seq > t.s.mu.state.log.guarded {
 		return false
 	}
 	return p.Park == NotParked || t.precedesRotation(p) // few are parked, so only for those it pays to look closely
+}
+
+// precedesOldPointer reports whether a small file waits for a large put, and has a later version in the log. The earlier version may name the
+// large file, and would be stored without it.
+func (t *tree) precedesOldPointer(p *Record) bool {
+	if p.rank() != dataRank || t.s.mu.state.format < pointerFormat {
+		return false
+	}
+	m := t.log().of(p.Mount)
+	outdated := func(seq uint64) bool { return m.at[m.records[seq].Name].last() > seq }
+	return slices.ContainsFunc([]rank{pointerRank, commitRank}, func(small rank) bool {
+		later := m.ranked[rankKey{small, true, p.Client}].after(p.Seq)
+		return slices.ContainsFunc(later[:min(len(later), mostExamined)], outdated)
+	})
 }
 
 // precedesRotation reports whether the client of a record has removed another name since, and something new has come after that.

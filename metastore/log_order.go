@@ -10,21 +10,22 @@ import (
 // The order of the log:
 //
 //  1. A record waits for earlier ones on the same name, above it or below it.
-//  2. A record also waits for earlier ones of a lower rank that are of the same client, or below its directory. So an old checkpoint
-//     goes after the new one has arrived, and a marker arrives after the files before it.
+//  2. A record also waits for earlier ones of a lower rank that are of the same client, or below its directory. So a small file, which
+//     may name the latest checkpoint, arrives after the large ones before it, a marker after all, and an old checkpoint goes last.
 //  3. Everything else runs at the same time.
 //
 // A parked record of another client holds back only a marker by the second rule: one conflict must not stop all users of a mount. Nor
-// does a parked file hold back small ones that are renamed, which is how editors and git save all of theirs. Commands are applied by
-// these rules, so they must not change. log_overtake.go has the exceptions that the leader makes.
+// does a parked small file hold back another small one. Commands are applied by these rules, so they change only with the format.
+// log_overtake.go has the exceptions that the leader makes.
 
 type rank uint8
 
 const (
-	unranked rank = iota
-	dataRank
-	moveRank
-	pointerRank // a small file that gets its name by a rename: it may say which checkpoint is the latest
+	unranked    rank = iota
+	dataRank         // a large file
+	moveRank         // of a large file or a directory
+	pointerRank      // a small file or a link, however it got its name
+	commitRank       // a commit, by the rename of a small file or by a conditional put. It follows small files too: those of a table may be
 	emptyRank
 	markerRank // it also waits for its own rank
 	removalRank
@@ -48,12 +49,25 @@ func (r *Record) rank() rank {
 		return markerRank
 	case r.Kind == Put && r.Length == 0:
 		return emptyRank
-	case !r.Dir && r.Length <= MaxContent && (r.Kind == Move || r.Renamed):
+	case r.Conditional, !r.Dir && r.Length <= MaxContent && (r.Kind == Move || r.Renamed):
+		return commitRank
+	case !r.Dir && r.Length <= MaxContent:
 		return pointerRank
 	case r.Kind == Move:
 		return moveRank
 	}
 	return dataRank
+}
+
+// small reports whether the rank is that of a small file with bytes.
+func (k rank) small() bool { return k == pointerRank || k == commitRank }
+
+// written reports whether the rank is that of a plain write of any size.
+func (k rank) written() bool { return k == dataRank || k == pointerRank }
+
+// awaits reports whether a record waits for earlier ones of another rank, and whether it does so for its client's parked ones.
+func (k rank) awaits(earlier rank) (waits, parked bool) {
+	return earlier < k || earlier == markerRank && k == markerRank, !k.small() || !earlier.small()
 }
 
 // rankKey names the records of a rank that are of a client, or else below a directory.
@@ -76,12 +90,16 @@ func (r *Record) rankKeys() iter.Seq[rankKey] {
 }
 
 // blocker is the latest record that r has to wait for; 0: none.
-func (m *mountLog) blocker(r *Record) (seq uint64) {
+func (m *mountLog) blocker(r *Record, format int) uint64 {
 	if r.Claimed() && r.Tried {
 		return 0
 	}
-	seq = m.nameBlocker(r)
-	for key, withParked := range r.awaitedKeys() {
+	return max(m.nameBlocker(r), m.rankBlocker(r, format))
+}
+
+// rankBlocker is the latest record that r has to wait for by the second rule; 0: none.
+func (m *mountLog) rankBlocker(r *Record, format int) (seq uint64) {
+	for key, withParked := range r.awaitedKeys(format) {
 		seq = max(seq, m.lastOf(key, r.Seq, withParked))
 	}
 	return seq
@@ -96,12 +114,15 @@ func (m *mountLog) nameBlocker(r *Record) (seq uint64) {
 }
 
 // awaitedKeys are the sets that a record waits for by the second rule, each with whether its parked records count.
-func (r *Record) awaitedKeys() iter.Seq2[rankKey, bool] {
+func (r *Record) awaitedKeys(format int) iter.Seq2[rankKey, bool] {
+	own, awaits := r.rank(), rank.awaits
+	if format < pointerFormat {
+		awaits = rank.awaitedBefore17
+	}
 	return func(yield func(rankKey, bool) bool) {
-		own := r.rank()
-		for lower := dataRank; lower < own || lower == own && own == markerRank; lower++ {
-			if !yield(rankKey{lower, true, r.Client}, own != pointerRank || lower != dataRank) ||
-				!yield(rankKey{lower, false, parentName(r.Name)}, own == markerRank) {
+		for earlier := dataRank; earlier < removalRank; earlier++ {
+			waits, parked := awaits(own, earlier)
+			if waits && !(yield(rankKey{earlier, true, r.Client}, parked) && yield(rankKey{earlier, false, parentName(r.Name)}, own == markerRank)) {
 				return
 			}
 		}

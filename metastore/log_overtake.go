@@ -13,13 +13,14 @@ import (
 // overtaking relaxes the second rule of the log's order (see log_order.go) while conflicts are parked. A record is stuck if it is parked as
 // a conflict, or waits for a stuck one. Beyond its names, a stuck record holds back only what may depend on it:
 //
-//   - a pointer, an empty file or a marker in a directory above it, which may say that the directory is complete;
-//   - the removal of a file that it may be the successor of.
+//   - a small or empty file or a marker, which may point to it: in a directory above it, or anywhere if it is that client's large file;
+//   - the removal of a file that it may be the successor of, or that the stored version of a stuck pointer may name.
 //
 // Only the leader decides this, and logs the result as an [Overtake] step. Applying a command never depends on it. So the rules may change
 // between releases, and may use hints that a restart forgets; without a hint, the record waits.
 type overtaking struct {
 	log    *mountLog
+	format int
 	stuck  map[uint64]bool
 	budget int // of records that may still be examined; the others count as not stuck, and so are waited for
 }
@@ -33,16 +34,16 @@ const (
 func (s *Store) blockerLocked(r *Record) uint64 {
 	m := s.mu.log.of(r.Mount)
 	if m.parked[Conflict] == 0 || s.mu.state.format < overtakeFormat {
-		return m.blocker(r)
+		return m.blocker(r, s.mu.state.format)
 	}
-	return (&overtaking{log: m, stuck: map[uint64]bool{}, budget: mostExamined}).blocker(r)
+	return (&overtaking{log: m, format: s.mu.state.format, stuck: map[uint64]bool{}, budget: mostExamined}).blocker(r)
 }
 
 // ClaimStep is the step that starts a record under a token, unless it has to wait.
 func (s *Store) ClaimStep(seq uint64, token string) Step {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if r := s.mu.log.records[seq]; r != nil && s.mu.log.of(r.Mount).blocker(r) != 0 && s.blockerLocked(r) == 0 {
+	if r := s.mu.log.records[seq]; r != nil && s.mu.log.of(r.Mount).blocker(r, s.mu.state.format) != 0 && s.blockerLocked(r) == 0 {
 		return Step{Seq: seq, Kind: Overtake, Token: token, Source: r.identity()}
 	}
 	return Step{Seq: seq, Kind: Claim, Token: token}
@@ -68,7 +69,7 @@ func (o *overtaking) blocker(r *Record) uint64 {
 		return 0
 	}
 	latest := o.log.overtakerBlocker(r)
-	for key, withParked := range r.awaitedKeys() {
+	for key, withParked := range r.awaitedKeys(o.format) {
 		for _, seq := range slices.Backward(o.log.ranked[key].before(r.Seq).after(latest)) {
 			earlier := o.log.records[seq]
 			if (withParked || earlier.Park == NotParked) && (o.dependsOn(r, earlier) || !o.isStuck(earlier)) {
@@ -97,8 +98,9 @@ func (o *overtaking) isStuck(r *Record) bool {
 // dependsOn reports whether r has to wait for an earlier record of a lower rank even if that is stuck.
 func (o *overtaking) dependsOn(r, earlier *Record) bool {
 	switch r.rank() {
-	case pointerRank, emptyRank, markerRank:
-		return isBelow(earlier.Name, parentName(r.Name))
+	case pointerRank, commitRank, emptyRank, markerRank:
+		large := earlier.rank() < pointerRank && (!earlier.Dir || earlier.Park == Conflict) // or what is stuck in the directory decides
+		return large && earlier.Client == r.Client || isBelow(earlier.Name, parentName(r.Name))
 	case removalRank:
 		return !(r.Kind == Remove && r.Dir) && o.maySucceed(earlier, r)
 	}
@@ -117,6 +119,9 @@ func (o *overtaking) maySucceed(r, removal *Record) bool {
 	}
 	if removal.written > written {
 		return false
+	}
+	if r.rank().small() && r.Park == NotParked {
+		return true
 	}
 	if step, numbered := lastNumber(r.Name); numbered {
 		if older, numbered := lastNumber(removal.Name); numbered && older < step {

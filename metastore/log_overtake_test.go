@@ -31,7 +31,7 @@ func TestConflictHoldsBackOnlyWhatDependsOnIt(t *testing.T) {
 	for script, want := range map[string]string{
 		// Renames, and what says that a directory is complete.
 		conflict + "mv d e":                                       "put c.json, move e from d",
-		conflict + "put d/part; mv d e":                           "put c.json, put d/part, [move e from d]",
+		conflict + "large d/part; mv d e":                         "put c.json, put d/part, [move e from d]",
 		conflict + "touch d/_SUCCESS":                             "put c.json, put d/_SUCCESS",
 		conflict + "touch d/done":                                 "put c.json, put d/done",
 		conflict + "touch _SUCCESS":                               "put c.json, [put _SUCCESS]",
@@ -59,6 +59,9 @@ func TestConflictHoldsBackOnlyWhatDependsOnIt(t *testing.T) {
 		"mkdir w; store w; put w/1.h5; store w/1.h5; put d/2.h5; park d/2.h5; put w/2.h5; store w/2.h5; rm w/1.h5": "put d/2.h5, [remove w/1.h5@v]",
 		"mkdir w; store w; put w/3; store w/3; put d/2; park d/2; put w/4; store w/4; rm w/3":                      "put d/2, remove w/3@v",
 
+		// The stored pointer may name what is removed, as long as its next version waits.
+		checkpoint + "large c; park c; put d/l; large k/n; store k/n; rm k/m": "put c, [put d/l], [remove k/m@v]",
+
 		// The attributes of a directory.
 		"put d/c; park d/c; chmod d":                     "put d/c, attributes d",
 		"put d/c; park d/c; chmod d; store d; put d/new": "put d/c, put d/new",
@@ -70,7 +73,7 @@ func TestConflictHoldsBackOnlyWhatDependsOnIt(t *testing.T) {
 		t.Run(script, func(t *testing.T) {
 			t.Parallel()
 			s := newLogScene(t)
-			s.must(RaiseFormat{Format: overtakeFormat})
+			s.must(RaiseFormat{Format: Format})
 			s.play(script)
 			if got := s.String(); got != want {
 				t.Errorf("the log is %q, want %q", got, want)

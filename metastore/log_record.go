@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"cmp"
 	"path"
 
 	"goosefs/metastore/metapb"
@@ -75,7 +76,8 @@ type Record struct {
 	Binding Binding
 
 	Client string
-	Time   int64 // of the oldest change that is merged in it
+	Time   int64  // of the oldest change that is merged in it
+	First  uint64 // the number of that change, if a merge has moved it back; see [Record.Since]
 
 	Copies  bool // the directory is moved object by object
 	Copied  bool // all of it is at Name: what is left is to remove the old objects
@@ -95,6 +97,8 @@ type Record struct {
 
 	Held string // the encoded command that is applied when the UFS has followed, see [Header.Wait]
 	OpID OpID   // of that
+	// Conditional says that the UFS decides the condition of a held command: it must have exactly Over.
+	Conditional bool
 	// Doubted says that the request of a held record has failed, and may have had its effect. It is not repeated: the leader finds out
 	// what has happened, and settles or drops it. Until then its names stay closed.
 	Doubted bool
@@ -108,6 +112,9 @@ type Record struct {
 
 // Claimed says whether the UFS may have been asked, and the outcome is not in the log.
 func (r *Record) Claimed() bool { return r.Token != "" }
+
+// Since is the number that the oldest change in the record has had. Whoever waits for the changes up to a number compares with this.
+func (r *Record) Since() uint64 { return cmp.Or(r.First, r.Seq) }
 
 // Destructive says whether the record takes a name away in the UFS.
 func (r *Record) Destructive() bool {
@@ -158,6 +165,7 @@ func encodeRecord(r *Record) []byte {
 		Older: r.Older, Newest: r.Newest, Placed: r.Placed, Token: r.Token, Tried: r.Tried, Upload: r.Upload, Receipt: r.Receipt,
 		Held: []byte(r.Held), Park: uint32(r.Park), Reason: r.Reason, Restored: r.Restored, Renamed: r.Renamed, Doubted: r.Doubted,
 		Patched: r.Patched, Multipart: r.Multipart, Early: r.Early, KeepsName: r.KeepsName, Binding: uint32(r.Binding),
+		First: r.First, Conditional: r.Conditional,
 	}
 	if r.OpID != (OpID{}) {
 		m.OpId = r.OpID[:]
@@ -176,6 +184,7 @@ func decodeRecord(seq uint64, raw []byte) *Record {
 		Older: m.Older, Newest: m.Newest, Placed: m.Placed, Token: m.Token, Tried: m.Tried, Upload: m.Upload, Receipt: m.Receipt,
 		Held: string(m.Held), Park: Park(m.Park), Reason: m.Reason, Restored: m.Restored, Renamed: m.Renamed, Doubted: m.Doubted,
 		Patched: m.Patched, Multipart: m.Multipart, Early: m.Early, KeepsName: m.KeepsName, Binding: Binding(m.Binding),
+		First: m.First, Conditional: m.Conditional,
 	}
 	copy(r.OpID[:], m.OpId)
 	return r

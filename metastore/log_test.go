@@ -144,6 +144,7 @@ func (s *logScene) String() string {
 	return strings.Join(all, ", ")
 }
 
+// These scripts run before format 17, as old journals do.
 func TestLogMergesAndOrders(t *testing.T) {
 	for script, want := range map[string]string{
 		"put a; put a; chmod a":                       "put a",
@@ -168,6 +169,9 @@ func TestLogMergesAndOrders(t *testing.T) {
 		"mv d e; put t; mv t latest":                  "move e from d, [put latest]",
 		"put t; mv t l; put a; put t; mv t l":         "put a, [put l]",
 		"put t; mv t l; rm old; put a; put t; mv t l": "put l, [remove old@v0], put a, [put l]",
+		"large a; put l":                              "put a, put l",
+		"put t; large a; mv t l":                      "put l, put a",
+		"put a; mv d e":                               "put a, [move e from d]",
 		"put a; park a; put t; mv t l":                "put a, put l",
 		"link l; mv l old":                            "remove old@v0",
 		"mkdir n; mv old n/f; put n/f; mv n m":        "mkdir n, [move n/f from old@v0], [put n/f@v0], [move m from n]",
@@ -187,6 +191,66 @@ func TestLogMergesAndOrders(t *testing.T) {
 	} {
 		t.Run(script, func(t *testing.T) {
 			s := newLogScene(t)
+			s.run(script)
+			if got := s.String(); got != want {
+				t.Errorf("the log is %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+// However a small file gets its name, it follows the large ones before it. Merges keep that order.
+func TestPointerFollowsItsData(t *testing.T) {
+	for script, want := range map[string]string{
+		"large ck; put l":                      "put ck, [put l]",
+		"large ck; put old":                    "put ck, [put old@v0]",
+		"large ck; write l; release l":         "put ck, [put l]",
+		"large ck; link l":                     "put ck, [put l]",
+		"large ck; mv old l":                   "put ck, [move l from old@v0]",
+		"large ck; put d/l":                    "put ck, [put d/l]",
+		"large d/ck; as two; put l":            "put d/ck, [put l]",
+		"large ck; as two; put d/l":            "put ck, put d/l",
+		"mv d e; put l":                        "move e from d, [put l]",
+		"put l; large ck":                      "put l, put ck",
+		"put a; put b; link c; put a":          "put a, put b, put c",
+		"put part; put t; mv t l":              "put part, [put l]",
+		"put l; large ck; put l":               "put ck, [put l]",
+		"put l; large ck; extend l; release l": "put ck, [put l]",
+		"rm old; large ck; put old":            "remove old@v0, put ck, [put old]",
+		"large ck; put l; put a; put l":        "put ck, [put l], [put a]",
+		"large a; put l; put a":                "put a, [put l], [put a]",
+		"large a; claim a; put a; abandon a":   "put a",
+
+		// The file is older than the name.
+		"put t; large ck; mv t l":                    "put ck, [put l]",
+		"link t; large ck; mv t l":                   "put ck, [put l]",
+		"touch t; large ck; mv t done":               "put ck, [put done]",
+		"put t; put u; large ck; mv t l; mv u m":     "put ck, [put l], [put m]",
+		"put t; large ck; rm old; mv t l":            "put t, put ck, [remove old@v0], [move l from t]",
+		"put t; large ck; touch done; mv t l":        "put t, put ck, [put done], [move l from t]",
+		"put old; mv old t; large ck; mv t l":        "put t from old@v0, put ck, [move l from t]",
+		"put l; touch done; large ck; put l":         "put l, [put done], put ck, [put l]",
+		"put l; put t; mv t commit; large ck; put l": "put l, [put commit], put ck, [put l]",
+
+		// Parked data.
+		"large ck; park ck; put l":                          "put ck, [put l]",
+		"large ck; park ck; put t; mv t l":                  "put ck, [put l]",
+		"large d/ck; park d/ck; mkdir e; settle e; put e/l": "put d/ck, [put e/l]",
+		"large ck; park ck; put d/l; rm old":                "put ck, [put d/l], [remove old@v0]",
+		"large ck; park ck; as two; put l":                  "put ck, put l",
+		"mv d e; park e; mkdir k; settle k; put k/l":        "move e from d, [put k/l]",
+		"put a; park a; put l; put t; mv t m; settle l v1":  "put a, put m",
+
+		// An earlier version of the pointer names the file that is removed.
+		"large a; put l; rm a":                                                       "put l",
+		"large a; put l; touch done; large b; put l; rm a":                           "put a, [put l], [put done], put b, [put l], [remove a]",
+		"large a; claim a; put l; touch done; large b; put l; rm b; rm a; abandon a": "put a, [put l], [put done], [put l], [remove a]",
+	} {
+		t.Run(script, func(t *testing.T) {
+			t.Parallel()
+			s := newLogScene(t)
+			s.must(RaiseFormat{Format: pointerFormat})
+			s.h.Store |= KeepsLinks
 			s.run(script)
 			if got := s.String(); got != want {
 				t.Errorf("the log is %q, want %q", got, want)

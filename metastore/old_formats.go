@@ -23,7 +23,7 @@ package metastore
 //	14 withheld files, followed links, CopyStored
 //	15 early uploads that follow their files; RetireID; BeginUpload.Mount
 //	16 ApplyList, grants
-//	17 Inode.StatusTime; the times of directories follow the names in their UFS; SetLockLeases
+//	17 Inode.StatusTime; the times of directories follow the names in their UFS; SetLockLeases; the order of small files; conditional records
 const (
 	firstFormat        = 2  // of a state before any [RaiseFormat]
 	changeTimeFormat   = 7  // commands set [Inode.ChangeTime]
@@ -36,4 +36,5 @@ const (
 	withholdingFormat  = 14 // files can be withheld, see [Withholding]
 	timesFormat        = 17 // see change_time.go
 	lockLeasesFormat   = 17 // see [SetLockLeases]
+	pointerFormat      = 17 // every small file waits for large ones, see old_order.go
 )

@@ -12,12 +12,15 @@ import (
 type Object struct {
 	Name    string
 	Version Version // "": the name is free
+	Strict  bool    // it must be there: its removal fails with ENOENT otherwise
 }
 
 // Draft describes a file that is to be written.
 type Draft struct {
 	Name string
 	Over Version // the only version that the file may replace; "": none
+	// Strict says that of several writers only one may succeed. ESTALE then says that Over is gone, and a file with the same bytes is another's.
+	Strict bool
 	// Token is the same for all tries of this write, and no other write of any cluster has it. It consists of up to 64 letters, digits
 	// and hyphens.
 	Token   string
@@ -32,6 +35,9 @@ type Draft struct {
 	Before Object
 }
 
+// NeedsTarget reports whether the write must fail if its name is free.
+func (d Draft) NeedsTarget() bool { return d.Strict && d.Over != "" }
+
 // Changer is the ability of a UFS to change while other programs change it too. The write-back log uses nothing else.
 //
 // # Rules
@@ -40,14 +46,14 @@ type Draft struct {
 //     call of this interface (a move of it or of its directory, a change of its mode; after a change of its time only the version that
 //     SetAttributes has returned counts). The store checks that in the same step where it can. Otherwise the kind compares first.
 //  2. EEXIST says that something else has the target's name, ESTALE that something else has the source's name. Nothing has changed
-//     then. A target that is gone is no conflict.
+//     then. A target that is gone is no conflict, unless the call is strict.
 //  3. A replacement is one step. Writing needs no right to delete.
 //  4. Every call can be repeated after a lost answer, also by another process. It then finds its own work, and succeeds.
 //  5. Directories above a target are made if they are missing. A directory stays when its last entry goes.
 //  6. No request begins after the context has ended, which [Proceed] tells. A hidden file gets its name only after it has asked again.
 //  7. When a call has found that the draft has landed, nothing hidden is left of it.
 type Changer interface {
-	// PutFile writes a small file. A file with the same bytes under that name counts as the result of an earlier try.
+	// PutFile writes a small file. A file with the same bytes under that name counts as the result of an earlier try, but see [Draft.Strict].
 	PutFile(ctx context.Context, d Draft, content []byte) (Info, error)
 
 	// Begin starts the upload of a file, of which nothing is visible until Complete. Any process can use the handle that it returns.
@@ -87,7 +93,7 @@ type Changer interface {
 	RemoveMoved(ctx context.Context, from, to string, step Step) (kept int, err error)
 
 	// RemoveFiles removes up to [MostRemoved] files, with as few requests as it can, and returns an error for each. A file that is
-	// gone is fine.
+	// gone is fine, but see [Object.Strict].
 	RemoveFiles(ctx context.Context, files []Object) []error
 
 	// RemoveDirs removes up to [MostRemoved] empty directories, in the order given, and returns an error for each: ENOTEMPTY if it holds

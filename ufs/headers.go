@@ -22,6 +22,9 @@ type HeaderKeeper interface {
 	// SetTags replaces those of a file of that version, which stays. ESTALE means that another version has the name.
 	SetTags(ctx context.Context, o Object, tags map[string]string) error
 
+	// ETagOf returns the ETag that the bucket has given a version; "" if it has none.
+	ETagOf(v Version) string
+
 	// MarkerOf returns which marker somebody has put for a directory. One that a removal has left to keep it does not count.
 	MarkerOf(ctx context.Context, dir string) (MarkerKind, error)
 

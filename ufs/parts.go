@@ -125,7 +125,7 @@ func AppendPart(ctx context.Context, u UFS, to Filler, receipt string) (int64, e
 		return 0, &Reason{Errno: syscall.ENOENT, Text: "not the receipt of a part"}
 	}
 	if splicer, able := to.(Splicer); able {
-		return p.Size, splicer.Splice(ctx, Object{p.Name, Version(p.Version)}, 0, p.Size)
+		return p.Size, splicer.Splice(ctx, Object{Name: p.Name, Version: Version(p.Version)}, 0, p.Size)
 	}
 	r, err := u.Open(ctx, p.Name, Version(p.Version), 0, p.Size)
 	if err != nil {

@@ -1576,6 +1576,7 @@ type Delete struct {
 	IfIncomplete  bool                   `protobuf:"varint,9,opt,name=if_incomplete,json=ifIncomplete" json:"if_incomplete,omitempty"`
 	Retain        bool                   `protobuf:"varint,10,opt,name=retain" json:"retain,omitempty"`
 	Unused        int64                  `protobuf:"varint,11,opt,name=unused" json:"unused,omitempty"`
+	Conditional   bool                   `protobuf:"varint,12,opt,name=conditional" json:"conditional,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1685,6 +1686,13 @@ func (x *Delete) GetUnused() int64 {
 		return x.Unused
 	}
 	return 0
+}
+
+func (x *Delete) GetConditional() bool {
+	if x != nil {
+		return x.Conditional
+	}
+	return false
 }
 
 type Rename struct {
@@ -3122,6 +3130,8 @@ type LogRecord struct {
 	Early         int64                  `protobuf:"varint,70,opt,name=early" json:"early,omitempty"`
 	KeepsName     bool                   `protobuf:"varint,71,opt,name=keeps_name,json=keepsName" json:"keeps_name,omitempty"`
 	Binding       uint32                 `protobuf:"varint,72,opt,name=binding" json:"binding,omitempty"`
+	First         uint64                 `protobuf:"varint,80,opt,name=first" json:"first,omitempty"`
+	Conditional   bool                   `protobuf:"varint,81,opt,name=conditional" json:"conditional,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3434,6 +3444,20 @@ func (x *LogRecord) GetBinding() uint32 {
 		return x.Binding
 	}
 	return 0
+}
+
+func (x *LogRecord) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *LogRecord) GetConditional() bool {
+	if x != nil {
+		return x.Conditional
+	}
+	return false
 }
 
 type ReserveIDs struct {
@@ -8143,7 +8167,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x1c\n" +
 	"\trecursive\x18\x03 \x01(\bR\trecursive\x12!\n" +
 	"\fallow_exists\x18\x04 \x01(\bR\vallowExists\x12\x1c\n" +
-	"\tpersisted\x18\x05 \x01(\bR\tpersisted\"\xba\x02\n" +
+	"\tpersisted\x18\x05 \x01(\bR\tpersisted\"\xdc\x02\n" +
 	"\x06Delete\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x13\n" +
 	"\x05if_id\x18\x02 \x01(\x03R\x04ifId\x12\x1c\n" +
@@ -8157,7 +8181,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\rif_incomplete\x18\t \x01(\bR\fifIncomplete\x12\x16\n" +
 	"\x06retain\x18\n" +
 	" \x01(\bR\x06retain\x12\x16\n" +
-	"\x06unused\x18\v \x01(\x03R\x06unused\"\xc1\x01\n" +
+	"\x06unused\x18\v \x01(\x03R\x06unused\x12 \n" +
+	"\vconditional\x18\f \x01(\bR\vconditional\"\xc1\x01\n" +
 	"\x06Rename\x12\x10\n" +
 	"\x03src\x18\x01 \x01(\tR\x03src\x12\x10\n" +
 	"\x03dst\x18\x02 \x01(\tR\x03dst\x12\x13\n" +
@@ -8275,7 +8300,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04mode\x18\b \x01(\rR\x04mode\x12\x18\n" +
 	"\afollows\x18\t \x01(\bR\afollows\x12\x14\n" +
 	"\x05mount\x18\n" +
-	" \x01(\x03R\x05mount\"\xea\a\n" +
+	" \x01(\x03R\x05mount\"\xa2\b\n" +
 	"\tLogRecord\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
@@ -8320,7 +8345,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\x05early\x18F \x01(\x03R\x05early\x12\x1d\n" +
 	"\n" +
 	"keeps_name\x18G \x01(\bR\tkeepsName\x12\x18\n" +
-	"\abinding\x18H \x01(\rR\abinding\"\f\n" +
+	"\abinding\x18H \x01(\rR\abinding\x12\x14\n" +
+	"\x05first\x18P \x01(\x04R\x05first\x12 \n" +
+	"\vconditional\x18Q \x01(\bR\vconditional\"\f\n" +
 	"\n" +
 	"ReserveIDs\"\xc7\x02\n" +
 	"\vPublishFile\x12\x12\n" +

@@ -23,7 +23,7 @@ func (q *request) deleteObject() error {
 	if err != nil {
 		return err
 	}
-	if err = q.delete(q.object, match); isAbsent(err) {
+	if err = q.delete(q.object, match); isAbsent(err) && match == "" { // with a condition, success says that this request has taken the object
 		_, err = q.statBucket(q.bucket)
 	}
 	if err == nil {
@@ -97,7 +97,7 @@ func (q *request) deleteObjects() error {
 	var answer deleteResult
 	for i, k := range req.Objects {
 		told := deletedKey{Key: k.Key, VersionID: k.VersionID}
-		if err := failures[i]; err != nil && !isAbsent(err) {
+		if err := failures[i]; err != nil && (!isAbsent(err) || k.ETag != "") {
 			told.Code, told.Message = errorOf(err).Code, errorOf(err).Message
 			answer.Errors = append(answer.Errors, told)
 		} else if !req.Quiet {

@@ -94,19 +94,16 @@ func TestWriterThatComesAfterTheLook(t *testing.T) {
 	}), writingThrough)
 	s.do("GET /bkt", "").ok()
 	armed.Store(s)
-	a := s.do("PUT /bkt/k", "ours", "If-None-Match: *")
+	a := s.do("PUT /bkt/k", "ours")
 	if a.fails(s3err.OperationAborted); !strings.Contains(a.body, "goosefs fs resolve /bkt/k") || !s.stores("k", "theirs") {
 		t.Errorf("the answer is %s; the store has their version: %v", a.body, s.stores("k", "theirs"))
 	}
 	s.do("GET /bkt/k", "").is(200, "ours")
 
-	// Without the wait, both writers believe that they have won.
+	// A condition is decided by the store with any write type, and the same bytes do not make the file ours.
 	async := s.another()
 	armed.Store(s)
-	async.do("PUT /bkt/async", "ours", "If-None-Match: *").ok()
-	if err := s.fs.Flush(t.Context(), "/bkt/async", nil); err == nil || !s.stores("async", "theirs") {
-		t.Errorf("the flush says %v; the store has their version: %v", err, s.stores("async", "theirs"))
-	}
+	async.do("PUT /bkt/async", "theirs", "If-None-Match: *").fails(s3err.PreconditionFailed)
 }
 
 func TestReadsFindWhatOthersWrote(t *testing.T) {

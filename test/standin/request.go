@@ -101,6 +101,13 @@ func (b *Bucket) serve(w http.ResponseWriter, r Request, body []byte) *Refusal {
 	case Put, Copy:
 		return b.put(w, r, body)
 	case Delete:
+		switch o, etag := b.mu.objects[r.Key], r.Header.Get("If-Match"); {
+		case etag == "" || !b.rules.DeleteByETag:
+		case o == nil:
+			return &Refusal{http.StatusNotFound, "NoSuchKey"}
+		case !matches(o, etag):
+			return &Refusal{http.StatusPreconditionFailed, "PreconditionFailed"}
+		}
 		b.set(r.Key, nil)
 		w.WriteHeader(http.StatusNoContent)
 		return nil

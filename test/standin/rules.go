@@ -11,7 +11,7 @@ type Rules struct {
 	Name string // of the profile
 
 	Conditions   bool // If-None-Match and If-Match hold for writes
-	DeleteByETag bool // ETags in a removal of many keys hold
+	DeleteByETag bool // ETags in removals hold
 	Forbid       bool // x-cos-forbid-overwrite holds, until the bucket gets versioning
 	Overtaken    bool // an upload whose key was deleted after it began cannot be completed on a condition
 

@@ -31,7 +31,8 @@
 //   - Each name of the store goes through the states that it had in the namespace, in their order. It may skip some. So a replaced name
 //     is never absent, no old version comes back, and a call that failed has changed nothing.
 //   - A version goes only after its replacement has arrived, under whatever name.
-//   - A store that had a whole checkpoint always has one. _SUCCESS is never there without the files that were closed before it.
+//   - A store that had a whole checkpoint always has one. _SUCCESS is never there without the files that were closed before it, and a
+//     pointer never without the larger files of its checkpoint.
 //   - The consumer gets no file before it is closed or synced, unless it is a log or its host has died. In the end it has each file whole.
 //
 // After each call of a client: the answer is the tree's; a call that writes through has reached the store; a call that does not has not

@@ -12,9 +12,11 @@ type series struct {
 	dir      string
 	style    int
 	rounds   int
-	latest   string // "": none was written
-	versions []tree // the files of each checkpoint, under their last names
-	had      bool   // the store has had a whole one
+	latest   string           // "": none was written
+	versions []tree           // the files of each checkpoint, under their last names
+	had      bool             // the store has had a whole one
+	points   bool             // it rewrites a small file after each checkpoint
+	pointers map[content]tree // the checkpoint that each version of that file names
 }
 
 // How a checkpoint is written.
@@ -28,7 +30,7 @@ const (
 
 func (a *actor) checkpoint(in *area) {
 	if a.series == nil {
-		s := &series{dir: "jobs/" + a.name, style: a.r.IntN(styles)}
+		s := &series{dir: "jobs/" + a.name, style: a.r.IntN(styles), points: chance(a.r, 2), pointers: map[content]tree{}}
 		if !a.do(in, change{verb: mkdir, name: s.dir}) {
 			return
 		}
@@ -58,6 +60,12 @@ func (a *actor) checkpoint(in *area) {
 	if at != name && !a.do(in, change{verb: rename, from: at, name: name}) {
 		return
 	}
+	if pointer := s.dir + "/latest"; s.points {
+		if !a.writeOf(in, pointer, small) {
+			return
+		}
+		a.w.locked(func() { s.pointers[in.tree[pointer]] = whole; s.check(a.w) })
+	}
 	old := s.latest
 	if s.latest = name; old == "" {
 		return
@@ -86,6 +94,11 @@ func (s *series) check(w *world) {
 		w.complain("the store has no whole checkpoint in %s any more", s.dir)
 	}
 	s.had = has
+	for name, c := range s.pointers[w.store[s.dir+"/latest"]] {
+		if w.versions[c].length > small && w.store[name] != c && w.areaOf(s.dir).exact {
+			w.complain("the store has the pointer of %s, and %v at %s, not %v", s.dir, w.store[name], name, c)
+		}
+	}
 }
 
 // job is a directory to which several clients write parts, and one then the marker.

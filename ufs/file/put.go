@@ -68,7 +68,7 @@ func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*tree, string, fs.
 		case err != nil:
 			return err
 		case found == nil || u.is(root, name, found, d.Over):
-		case same(root, name, found):
+		case !d.Strict && same(root, name, found):
 			info = u.describeEntry(name, found)
 			_ = root.Remove(hidden) // what an earlier try has replaced, if it died then
 			return syncParent(root, name)
@@ -147,10 +147,12 @@ func (u *UFS) place(ctx context.Context, root *tree, hidden string, d ufs.Draft)
 	case err != nil:
 	case ufs.Proceed(ctx) != nil: // else the next try, which begins by removing the hidden file, has not begun
 		err = &fs.PathError{Op: "rename", Path: u.path(d.Name), Err: &ufs.Reason{Errno: syscall.ECANCELED, Cause: ctx.Err()}}
+	case found == nil && d.NeedsTarget():
+		err = syscall.ESTALE
 	case found == nil:
 		err = renameIn(root, hidden, d.Name, unix.RENAME_NOREPLACE)
 	case u.is(root, d.Name, found, d.Over):
-		err = u.exchange(root, hidden, d.Name, found)
+		err = u.exchange(root, hidden, d.Name, found, d.Strict)
 	default:
 		err = syscall.EEXIST
 	}
@@ -162,12 +164,15 @@ func (u *UFS) place(ctx context.Context, root *tree, hidden string, d ufs.Draft)
 
 // exchange puts a hidden file in the place of the one that was found. Where the file system can swap two names, it looks at what it
 // has taken away, and puts that back if another program was quicker.
-func (u *UFS) exchange(root *tree, hidden, name string, found fs.FileInfo) error {
+func (u *UFS) exchange(root *tree, hidden, name string, found fs.FileInfo, strict bool) error {
 	switch err := renameUnsynced(root, hidden, name, unix.RENAME_EXCHANGE); err {
 	case nil:
 	case unix.EINVAL, unix.ENOSYS, unix.EOPNOTSUPP:
 		return renameIn(root, hidden, name, 0)
 	case unix.ENOENT:
+		if strict {
+			return syscall.ESTALE
+		}
 		return renameIn(root, hidden, name, unix.RENAME_NOREPLACE)
 	default:
 		return err

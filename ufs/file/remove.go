@@ -16,12 +16,21 @@ func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
 	for i, o := range files {
 		names[i] = o.Name
 	}
-	return u.removeAll(ctx, names, func(root *tree, i int, name string, found fs.FileInfo) error {
+	removed := make([]bool, len(files))
+	errs := u.removeAll(ctx, names, func(root *tree, i int, name string, found fs.FileInfo) error {
 		if !u.is(root, name, found, files[i].Version) {
 			return syscall.ESTALE
 		}
-		return unlink(root, name, 0)
+		err := unlink(root, name, 0)
+		removed[i] = err == nil
+		return err
 	})
+	for i, o := range files {
+		if o.Strict && !removed[i] && errs[i] == nil {
+			errs[i] = u.explain("remove", o.Name, syscall.ENOENT)
+		}
+	}
+	return errs
 }
 
 // RemoveDirs implements [ufs.Changer]. A link to a folder is removed as a link.

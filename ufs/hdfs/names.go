@@ -1,6 +1,7 @@
 package hdfs
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"strings"
@@ -121,7 +122,7 @@ func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
 		if !is(found, v) {
 			return refusal(syscall.ESTALE)
 		}
-		return s.remove(name)
+		return s.c.Remove(s.u.path(name))
 	})
 }
 
@@ -150,10 +151,13 @@ func (u *UFS) removeEach(ctx context.Context, all []ufs.Object, remove func(s st
 		errs[i] = u.repeat(ctx, "remove", o.Name, func(s store, name string) error {
 			found, err := s.find(name)
 			if found == nil {
-				return err
+				return cmp.Or(err, refusal(syscall.ENOENT))
 			}
 			return remove(s, name, found, o.Version)
 		})
+		if !o.Strict && ufs.Errno(errs[i]) == syscall.ENOENT && !ufs.Retryable(errs[i]) {
+			errs[i] = nil
+		}
 	}
 	return errs
 }

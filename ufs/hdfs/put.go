@@ -144,7 +144,7 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (info uf
 		}
 		if found != nil && !is(found, d.Over) {
 			same, err := s.holds(name, found, content)
-			if err == nil && !same {
+			if err == nil && (!same || d.Strict && !wrote) {
 				err = refusal(syscall.EEXIST)
 			}
 			if err != nil {
@@ -152,6 +152,9 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (info uf
 			}
 			info = *found
 			return s.remove(hidden)
+		}
+		if found == nil && d.NeedsTarget() {
+			return refusal(syscall.ESTALE)
 		}
 		wrote = true
 		if info, err = s.write(ctx, hidden, content); err == nil {
@@ -304,6 +307,8 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string)
 			err = refusal(syscall.ENOENT)
 		case target != nil && !is(target, d.Over): // before its time is set back, which would make it look abandoned
 			err = refusal(syscall.EEXIST)
+		case target == nil && d.NeedsTarget():
+			err = refusal(syscall.ESTALE)
 		default:
 			info, err = s.place(ctx, up, d)
 		}

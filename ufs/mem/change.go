@@ -168,6 +168,8 @@ func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
 			delete(u.mu.nodes, name)
 		} else if there {
 			errs[i] = failed("remove", name, syscall.ESTALE)
+		} else if o.Strict {
+			errs[i] = failed("remove", name, syscall.ENOENT)
 		}
 		u.mu.Unlock()
 	}

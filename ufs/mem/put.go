@@ -32,7 +32,7 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (info uf
 		return info, err
 	}
 	defer u.mu.Unlock()
-	if n, there := u.mu.nodes[d.Name]; there && !n.dir && !n.is(d.Over) && bytes.Equal(n.data, content) {
+	if n, there := u.mu.nodes[d.Name]; there && !n.dir && !n.is(d.Over) && !d.Strict && bytes.Equal(n.data, content) {
 		return describe(d.Name, n), nil
 	}
 	return u.placeLocked(op, d, content)
@@ -42,6 +42,8 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (info uf
 func (u *UFS) placeLocked(op string, d ufs.Draft, content []byte) (ufs.Info, error) {
 	if n, there := u.mu.nodes[d.Name]; there && !n.is(d.Over) {
 		return ufs.Info{}, failed(op, d.Name, syscall.EEXIST)
+	} else if !there && d.NeedsTarget() {
+		return ufs.Info{}, failed(op, d.Name, syscall.ESTALE)
 	}
 	if err := u.parentsLocked(op, d.Name); err != nil {
 		return ufs.Info{}, err

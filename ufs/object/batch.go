@@ -25,6 +25,26 @@ func (u *UFS) removeBatch(ctx context.Context, op string, keys []store.Object) [
 	return errs
 }
 
+// removeStrictly removes the key of a file, and fails if that is gone. It has a request of its own, because a batch passes over missing keys.
+func (u *UFS) removeStrictly(ctx context.Context, op, name string, o store.Object) error {
+	if o.Key == "" {
+		return u.failed(op, name, syscall.ENOENT, "another program has removed the object")
+	}
+	if u.opt.Conditional && o.ETag != "" {
+		understood := true
+		err := u.do(ctx, op, name, func(ctx context.Context) error {
+			err := u.store.RemoveMatching(ctx, store.Ref{Key: o.Key, ETag: o.ETag})
+			understood = store.Details(err).Kind != store.NotUnderstood
+			return err
+		})
+		if understood {
+			u.noteRemoval(o.Key, err)
+			return err
+		}
+	}
+	return u.removeBatch(ctx, op, []store.Object{o})[0]
+}
+
 func (u *UFS) removeChecked(ctx context.Context, op string, keys []store.Object, conditional bool) []error {
 	errs := make([]error, len(keys))
 	if len(keys) == 0 {

@@ -23,6 +23,7 @@ import (
 type change struct {
 	op, name string
 	over     ufs.Version
+	strict   bool // see [ufs.Draft.Strict]
 	request  request
 	testable bool // the request is cheap, and can be repeated
 	tests    bool // it has the turn to test its condition
@@ -190,7 +191,9 @@ func (u *UFS) compare(ctx context.Context, ch change, a *attempts) (done bool, e
 		o, err = u.store.Head(ctx, u.key(ch.name), "")
 		return err
 	})
-	if ufs.Errno(err) == syscall.ENOENT {
+	if ufs.Errno(err) == syscall.ENOENT && ch.strict && ch.over != "" {
+		return false, u.failed(ch.op, ch.name, syscall.ESTALE, "another program has removed the object")
+	} else if ufs.Errno(err) == syscall.ENOENT {
 		a.want, a.old = condition{}, nil
 		return false, nil
 	} else if err != nil {

@@ -150,7 +150,7 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 		info, err = u.Landed(ctx, d, receipt)
 	default:
 		var o store.Object
-		o, err = u.completeOver(ctx, op, ufs.Object{Name: name, Version: d.Over}, n.Upload, n.parts(), n.Length, func(ctx context.Context, o store.Object) (bool, error) {
+		o, err = u.completeOver(ctx, op, ufs.Object{Name: name, Version: d.Over, Strict: d.Strict}, n.Upload, n.parts(), n.Length, func(ctx context.Context, o store.Object) (bool, error) {
 			return u.uploaded(ctx, op, o, d, n)
 		})
 		info = u.written(name, o, d)
@@ -172,7 +172,7 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id string, parts []store.Part, size int64, ours func(context.Context, store.Object) (bool, error)) (o store.Object, err error) {
 	used, spoiled, requests := false, false, 0
 	o, err = u.apply(ctx, change{
-		op: op, name: to.Name, over: to.Version, request: completing,
+		op: op, name: to.Name, over: to.Version, strict: to.Strict, request: completing,
 		send: func(ctx context.Context, cond store.Condition, _ *store.Object) (store.Object, error) {
 			made, err := u.store.Commit(ctx, u.uploadOf(to.Name, id), parts, cond)
 			made.Size, used, requests = size, err == nil, requests+1

@@ -185,3 +185,6 @@ func (u *UFS) Unmark(ctx context.Context, dir string) error {
 	}
 	return u.remove(ctx, op, dir+"/")
 }
+
+// ETagOf implements [ufs.HeaderKeeper].
+func (u *UFS) ETagOf(v ufs.Version) string { return conditionOf(v).etag }

@@ -35,8 +35,9 @@ func (u *UFS) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bo
 		}
 	}
 	size, payload := int64(len(content)), withMD5(content)
+	_, tokenless := u.store.(store.PartMatcher)
 	o, err := u.apply(ctx, change{
-		op: op, name: name, over: d.Over, request: putting, testable: true, tests: tests, inherits: true,
+		op: op, name: name, over: d.Over, strict: d.Strict, request: putting, testable: true, tests: tests, inherits: true,
 		send: func(ctx context.Context, cond store.Condition, old *store.Object) (store.Object, error) {
 			p, err := u.describeDraft(ctx, op, old, name, d, content)
 			if err != nil {
@@ -47,7 +48,7 @@ func (u *UFS) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bo
 			return made, err
 		},
 		ours: func(ctx context.Context, o store.Object) (bool, error) {
-			if own := hasToken(o, d.Token); own || o.Size != size || u.is(o, d.Over) || s3fs.IsLink(o.Metadata) != link {
+			if own := hasToken(o, d.Token); own || d.Strict && !tokenless || o.Size != size || u.is(o, d.Over) || s3fs.IsLink(o.Metadata) != link {
 				return own && o.Size == size, nil
 			}
 			return u.holds(ctx, name, o, content)

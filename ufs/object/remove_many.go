@@ -113,6 +113,8 @@ type removal struct {
 	name string
 	key  store.Object // that is to go; no Key: none
 	err  error
+	// strict says that a key which is gone is ENOENT.
+	strict bool
 
 	before []store.Object // the marks and the folder marker of a directory, which go first
 }
@@ -153,7 +155,11 @@ func (u *UFS) removeAll(ctx context.Context, op string, all []removal) []error {
 	var keys []store.Object
 	var at []int
 	for i, r := range all {
-		if errs[i] = r.err; r.err == nil && r.key.Key != "" {
+		switch errs[i] = r.err; {
+		case r.err != nil:
+		case r.strict:
+			errs[i] = u.removeStrictly(ctx, op, r.name, r.key)
+		case r.key.Key != "":
 			keys, at = append(keys, r.key), append(at, i)
 		}
 	}
@@ -172,6 +178,7 @@ func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
 	all := make([]removal, len(files))
 	for i, f := range files {
 		all[i].name, all[i].err = u.enterTarget(ctx, op, f.Name)
+		all[i].strict = f.Strict
 	}
 	leave := u.byDirectory(ctx, all, func(dir string, at []int, shared bool) error {
 		var keys []string

@@ -42,7 +42,7 @@ func changerTests() []changerTest {
 		{"RemoveMoved", scene.removeMoved}, {"RemoveFiles", scene.removeFiles}, {"RemoveDirs", scene.removeDirs},
 		{"Splice", scene.splice}, {"SpliceMoved", scene.spliceMoved}, {"SpliceStale", scene.spliceStale}, {"SpliceWhileChanged", scene.spliceWhileChanged},
 		{"SpliceRefused", scene.spliceRefused}, {"SpliceCanceled", scene.spliceCanceled},
-		{"Attributes", scene.attributes}, {"Ended", scene.ended},
+		{"Attributes", scene.attributes}, {"Ended", scene.ended}, {"Strict", scene.strict},
 	}
 }
 
@@ -122,6 +122,35 @@ func (s scene) want(name, text string) {
 	if err != nil || !bytes.Equal(got, []byte(text)) {
 		s.t.Fatalf("%s has %.40q, want %.40q: %v", name, got, text, err)
 	}
+}
+
+// Of strict calls that name the same version, only the first succeeds.
+func (s scene) strict() {
+	fails := func(what string, err error, want syscall.Errno) {
+		s.t.Helper()
+		if ufs.Errno(err) != want {
+			s.t.Errorf("%s: %v, want %v", what, err, want)
+		}
+	}
+	draft := func(over ufs.Version) ufs.Draft {
+		d := Draft("d/f", over)
+		d.Strict = true
+		return d
+	}
+	first, err := s.c.PutFile(s.ctx, draft(""), []byte("first"))
+	must(s.t, err)
+	file := ufs.Object{Name: "d/f", Version: first.Version, Strict: true}
+	must(s.t, s.c.RemoveFiles(s.ctx, []ufs.Object{file})[0])
+	fails("a second removal", s.c.RemoveFiles(s.ctx, []ufs.Object{file})[0], syscall.ENOENT)
+
+	_, err = s.c.PutFile(s.ctx, draft(file.Version), []byte("second"))
+	fails("a put over a file that is gone", err, syscall.ESTALE)
+	d := draft(file.Version)
+	upload, receipt := s.fill(d, "third")
+	_, err = s.c.Complete(s.ctx, d, upload, receipt)
+	fails("an upload over a file that is gone", err, syscall.ESTALE)
+	must(s.t, s.c.Cancel(s.ctx, d, upload))
+	s.wantGone("d/f")
 }
 
 func (s scene) wantGone(names ...string) {

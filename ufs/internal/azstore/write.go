@@ -87,6 +87,12 @@ func (s *Store) RemoveMany(ctx context.Context, objects []store.Ref) []error {
 	return errs
 }
 
+// RemoveMatching implements [store.Store]. For a missing blob the condition fails.
+func (s *Store) RemoveMatching(ctx context.Context, o store.Ref) error {
+	_, err := s.blob(o.Key, "").Delete(ctx, &blob.DeleteOptions{AccessConditions: conditionsOf(store.Condition{ETag: o.ETag})})
+	return s.classify(err)
+}
+
 // RemoveVersion implements [store.VersionRemover].
 func (s *Store) RemoveVersion(ctx context.Context, key, versionID string) error {
 	return s.delete(ctx, strings.TrimSuffix(key, "/"), versionID, "")

@@ -26,6 +26,13 @@ func (s *Store) Remove(ctx context.Context, key string) error {
 	return s.classify(c, s.core.RemoveObject(ctx, s.cfg.Bucket, key, minio.RemoveObjectOptions{}))
 }
 
+// RemoveMatching implements [store.Store].
+func (s *Store) RemoveMatching(ctx context.Context, o store.Ref) error {
+	ctx, c := newCall(ctx)
+	c.conditions = http.Header{"If-Match": {`"` + o.ETag + `"`}}
+	return s.classify(c, s.core.RemoveObject(ctx, s.cfg.Bucket, o.Key, minio.RemoveObjectOptions{}))
+}
+
 // RemoveMany implements [store.Store].
 func (s *Store) RemoveMany(ctx context.Context, objects []store.Ref) []error {
 	ctx, c := newCall(ctx)

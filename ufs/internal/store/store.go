@@ -32,6 +32,8 @@ type Store interface {
 	Abort(ctx context.Context, upload Upload) error
 
 	Remove(ctx context.Context, key string) error
+	// RemoveMatching removes the current object if it has the ETag. ENOENT says that it was gone, where the store tells that.
+	RemoveMatching(ctx context.Context, o Ref) error
 	// RemoveMany removes up to MaxKeys current objects, and returns an error for each. It ignores version ids and missing keys.
 	RemoveMany(ctx context.Context, objects []Ref) []error
 

@@ -28,7 +28,7 @@ func (co *Core) Remove(ctx context.Context, c metastore.Delete) error {
 			return err
 		}
 	}
-	err := co.Delete(ctx, c, co.WaitsForStore(ctx, c.Path))
+	err := co.Delete(ctx, c, c.Conditional || co.WaitsForStore(ctx, c.Path))
 	switch {
 	case err == nil:
 		co.Settings.Follow(ctx, c.Path, "")

@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"syscall"
@@ -21,29 +22,45 @@ func (s *Service) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectR
 		return nil, err
 	}
 	c := metastore.Delete{Header: core.WithOperation(s.core.Header(), req.GetOperation()), Path: req.GetPath()}
+	if req.GetIfMatch() != "" {
+		if err := s.awaitSource(ctx, c.Path); err != nil {
+			return nil, err
+		}
+	}
 	var r metastore.Resolution
 	var err error
 	if !s.core.Applied(c.OpID) {
-		switch r, err = s.lookUpPresent(ctx, c.Path, req.GetDirectory(), req); {
-		case err != nil:
+		if r, err = s.admitDelete(ctx, req, &c); err != nil {
 			return nil, err
-		case r.Inode == nil || r.Inode.Dir != req.GetDirectory() || !r.Inode.Dir && !isObject(r.Inode):
-			return nil, fserr.New("delete", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
-		case req.GetIfMatch() != "" && !matches(r.Inode, req.GetIfMatch()):
-			return nil, errCondition("delete", r.Path)
-		case req.GetIfMatch() != "" || r.Inode.Dir:
-			c.IfID = r.Inode.ID
 		}
 	}
-	switch err = s.core.Remove(ctx, c); {
+	err = s.core.Remove(ctx, c)
+	switch errno := fserr.Errno(err); {
 	case err == nil:
 		s.removeImplied(ctx, path.Dir(path.Clean(c.Path)))
-	case fserr.Errno(err) == syscall.ESTALE && req.GetIfMatch() != "":
-		err = errCondition("delete", c.Path)
-	case fserr.Errno(err) == syscall.ENOTEMPTY && req.GetDirectory():
+	case (errno == syscall.ESTALE || errno == syscall.ENOENT) && req.GetIfMatch() != "": // another writer came first
+		_, err = s.admitDelete(ctx, req, &c)
+		err = cmp.Or(err, errOvertaken("delete", c.Path))
+	case errno == syscall.ENOTEMPTY && req.GetDirectory():
 		err = s.unmark(ctx, r)
 	}
 	return &clusterpb.ObjectsReply{}, err
+}
+
+// admitDelete checks the path and the condition, and has the command fail unless they still hold when it is applied.
+func (s *Service) admitDelete(ctx context.Context, req *clusterpb.DeleteObjectRequest, c *metastore.Delete) (metastore.Resolution, error) {
+	r, err := s.lookUpPresent(ctx, c.Path, req.GetDirectory(), req)
+	switch match := req.GetIfMatch(); {
+	case err != nil:
+		return r, err
+	case r.Inode == nil || r.Inode.Dir != req.GetDirectory() || !r.Inode.Dir && !isObject(r.Inode):
+		return r, fserr.New("delete", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
+	case match != "" && !s.matches(ctx, r, match):
+		return r, errCondition("delete", r.Path)
+	case match != "" || r.Inode.Dir:
+		c.IfID, c.Conditional = r.Inode.ID, !r.Inode.Dir && s.core.Store.Format() >= metastore.ConditionalFormat
+	}
+	return r, nil
 }
 
 // unmark has a directory that is not empty go with its last file.

@@ -22,7 +22,11 @@ func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirector
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.stat(ctx, req.GetPath(), usualAge)
+	age := usualAge
+	if req.GetExclusive() {
+		age = presentAge
+	}
+	r, err := s.stat(ctx, req.GetPath(), age)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +37,7 @@ func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirector
 	h := core.WithOperation(s.core.HeaderOf(ctx, nil), req.GetOperation())
 	switch {
 	case s.core.Applied(h.OpID), r.Inode == nil && req.GetCreate():
-		err = s.makeDirectory(ctx, metastore.PutObject{Header: h, Path: r.Path, Description: description, Dir: true, Implies: true})
+		err = s.makeDirectory(ctx, metastore.PutObject{Header: h, Path: r.Path, Description: description, Dir: true, Implies: true}, req.GetExclusive())
 	case r.Inode == nil || !r.Inode.Dir:
 		err = fserr.New("put", r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)
 	case req.GetExclusive():
@@ -50,7 +54,7 @@ func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirector
 }
 
 // makeDirectory makes a directory that is an object. A bucket gets its marker, and none for its parents.
-func (s *Service) makeDirectory(ctx context.Context, c metastore.PutObject) error {
+func (s *Service) makeDirectory(ctx context.Context, c metastore.PutObject, wait bool) error {
 	storing := s.writeType(ctx, c.Path)
 	c.Persist = core.Persists(storing)
 	touched := []string{c.Path}
@@ -71,7 +75,7 @@ func (s *Service) makeDirectory(ctx context.Context, c metastore.PutObject) erro
 		Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Touched: touched,
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
-	if err != nil || !core.WritesThrough(storing) {
+	if err != nil || !wait && !core.WritesThrough(storing) {
 		return err
 	}
 	return explainParked(c.Path, s.core.WithLog(func(l *writeback.Log) error { return l.AwaitDir(ctx, result.Inode.ID) }))

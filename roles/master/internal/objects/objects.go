@@ -56,12 +56,3 @@ func describeObject(n *metastore.Inode) *clusterpb.ObjectDescription {
 
 // isObject says whether an inode is a file that S3 clients see.
 func isObject(n *metastore.Inode) bool { return n != nil && !n.Dir && n.Completed && n.Symlink == "" }
-
-// matches says whether a file has an ETag, or "*".
-func matches(n *metastore.Inode, etag string) bool {
-	return etag == "*" || etag == describeObject(n).GetEtag()
-}
-
-func errCondition(op, p string) error {
-	return fserr.New(op, p, syscall.EALREADY, "%s does not meet the condition of the request", p)
-}

@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"slices"
@@ -32,17 +33,22 @@ func (s *Service) CheckObject(ctx context.Context, req *clusterpb.PutObjectReque
 	return &clusterpb.ObjectsReply{}, s.checkFits(ctx, c.Path, c.Length)
 }
 
-// PutObject gives a path a new file. If the file is to be in the under file system when it is closed, it returns when it is.
+// PutObject gives a path a new file. If it has a condition, or is written through, it returns when the under file system has the file.
 func (s *Service) PutObject(ctx context.Context, req *clusterpb.PutObjectRequest) (*pb.GetStatusPResponse, error) {
 	if err := s.core.Confirm(ctx); err != nil { // a condition may fail without a command
 		return nil, err
 	}
 	c := s.putOf(ctx, req)
+	if decidedBySource(req, c) {
+		if err := s.awaitSource(ctx, c.Path); err != nil {
+			return nil, err
+		}
+	}
 	n, err := s.completedBy(ctx, c)
 	if n == nil && err == nil {
 		n, err = s.put(ctx, req, c)
 	}
-	if err == nil && n.Persistence == metastore.ToBePersisted && core.WritesThrough(s.writeType(ctx, c.Path)) {
+	if err == nil && n.Persistence == metastore.ToBePersisted && (decidedBySource(req, c) || core.WritesThrough(s.writeType(ctx, c.Path))) {
 		err = explainParked(c.Path, s.core.AwaitFile(ctx, n.ID, c.Path))
 	}
 	if err != nil {
@@ -118,7 +124,8 @@ func (s *Service) put(ctx context.Context, req *clusterpb.PutObjectRequest, c me
 	c.Persist = c.Persist || joins
 	for {
 		result, err := s.core.Change(ctx, writeback.Change{
-			Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Wait: joins, Adds: !joins && (c.Length > 0 || c.Upload != 0), Touched: touched,
+			Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Wait: joins || decidedBySource(req, c),
+			Adds: !joins && (c.Length > 0 || c.Upload != 0), Touched: touched,
 			Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 		})
 		switch errno := fserr.Errno(err); {
@@ -127,10 +134,9 @@ func (s *Service) put(ctx context.Context, req *clusterpb.PutObjectRequest, c me
 			return &result.Inode, nil
 		case errno != syscall.EEXIST && errno != syscall.ESTALE:
 			return nil, err
-		case replacesAny(req, c) && joins:
-			return nil, fserr.New("put", c.Path, syscall.EBUSY, "Another program has just written %s in the under file system: try again", c.Path)
 		default: // another writer came first
-			return nil, errCondition("put", c.Path)
+			_, err := s.admitPut(ctx, req, &c)
+			return nil, cmp.Or(err, errOvertaken("put", c.Path))
 		}
 	}
 }
@@ -138,6 +144,11 @@ func (s *Service) put(ctx context.Context, req *clusterpb.PutObjectRequest, c me
 // replacesAny says whether a put is to replace whatever version the under file system has.
 func replacesAny(req *clusterpb.PutObjectRequest, c metastore.PutObject) bool {
 	return c.Persist && req.GetIfMatch()+req.GetIfNoneMatch() == ""
+}
+
+// decidedBySource says whether a put has a condition, and an under file system to decide it.
+func decidedBySource(req *clusterpb.PutObjectRequest, c metastore.PutObject) bool {
+	return c.Persist && !replacesAny(req, c)
 }
 
 // compare learns which version of p the under file system has, because write-back replaces only a version that is known. If the look
@@ -182,7 +193,7 @@ func (s *Service) admitPut(ctx context.Context, req *clusterpb.PutObjectRequest,
 		return r, r.Absent("put")
 	case !isObject(old):
 		c.IfAbsent = noneMatch != ""
-	case match != "" && !matches(old, match), noneMatch != "" && matches(old, noneMatch):
+	case match != "" && !s.matches(ctx, r, match), noneMatch != "" && s.matches(ctx, r, noneMatch):
 		return r, errCondition("put", c.Path)
 	case match+noneMatch != "":
 		c.IfID = old.ID

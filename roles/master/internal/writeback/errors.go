@@ -45,7 +45,7 @@ func judge(r *metastore.Record, err error) verdict {
 	case syscall.EEXIST, syscall.ESTALE, syscall.ENOTDIR, syscall.EISDIR, syscall.ENOTEMPTY:
 		return conflict
 	case syscall.ENOENT:
-		if r.Kind == metastore.Move {
+		if r.Kind == metastore.Move || r.Kind == metastore.Remove && r.Conditional {
 			return conflict
 		}
 	}

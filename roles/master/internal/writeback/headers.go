@@ -16,6 +16,9 @@ import (
 
 // headers are those that the client has given the file of a task; nil if it came another way.
 func (t *try) headers(k *task) *ufs.Headers {
+	if held := k.HeldPut().Description; held != nil {
+		return headersOf(held)
+	}
 	n, _, err := t.Store.Get(k.File)
 	if err != nil || n.Description() == nil {
 		return nil // if it is gone, a later record replaces or removes it

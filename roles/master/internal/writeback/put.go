@@ -11,7 +11,7 @@ import (
 )
 
 func draftOf(r *metastore.Record) ufs.Draft {
-	return ufs.Draft{Name: r.Name, Over: ufs.Version(r.Over.Version), Token: r.Token, Size: r.Length, Mode: modeOf(r), ModTime: timeOf(r.ModTime)}
+	return ufs.Draft{Name: r.Name, Over: ufs.Version(r.Over.Version), Strict: r.Conditional, Token: r.Token, Size: r.Length, Mode: modeOf(r), ModTime: timeOf(r.ModTime)}
 }
 
 func (t *try) put(s store, k *task) error {
@@ -19,6 +19,9 @@ func (t *try) put(s store, k *task) error {
 	if err == nil {
 		k.upload, k.settled.Version, k.settled.Weak = "", string(info.Version), info.Weak
 		k.noteDescribed(info)
+	} else if k.Conditional && k.unsure && judge(k.Record, err) == conflict { // its caller must not take that for a defeat
+		at := t.pathOf(k.Record)
+		return judged{errorf(at, syscall.EIO, "%s has been written, and the under file system cannot tell whether by this request", at), conflict}
 	}
 	return err
 }
@@ -47,10 +50,11 @@ func (t *try) write(s store, k *task) (ufs.Info, error) {
 			return info, err
 		}
 	}
-	if k.Held != "" && k.Length > 0 && t.Store.Content(k.File) == nil {
+	streamed := k.Held != "" && !k.Conditional // its writer has filled the upload
+	if streamed && k.Length > 0 && t.Store.Content(k.File) == nil {
 		return ufs.Info{}, t.uploadLost(k)
 	}
-	if k.Held == "" && (k.repeated || k.upload != "") {
+	if !streamed && (k.repeated || k.upload != "") {
 		t.logCutShort(k)
 		if err := s.Cancel(t.ctx, d, k.upload); err != nil {
 			return ufs.Info{}, err
@@ -63,6 +67,9 @@ func (t *try) write(s store, k *task) (ufs.Info, error) {
 // sendBytes finds out the situation of a file, and takes the way that follows from it.
 func (t *try) sendBytes(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 	content := t.Store.Content(k.File)
+	if held := k.HeldPut().Content; len(held) > 0 {
+		content = held
+	}
 	now := situation{length: k.Length, inJournal: content != nil, failures: k.failures}
 	if now.way() == byJournal {
 		t.cancelUpload(k)

@@ -65,7 +65,7 @@ func (t *try) fetch(k *task, worker int64) ([]byte, error) {
 
 // keepCached gives a worker the bytes that the masters are about to drop.
 func (t *try) keepCached(r *metastore.Record, content []byte) {
-	if _, _, err := t.Store.Get(r.File); err == nil && len(content) > 0 {
+	if _, _, err := t.Store.Get(r.File); (err == nil || r.Conditional) && len(content) > 0 {
 		t.Workers.CacheOn(&clusterpb.FileSource{FileId: r.File, Length: r.Length, BlockSize: r.BlockSize, Content: content})
 	}
 }

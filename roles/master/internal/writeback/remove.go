@@ -24,7 +24,8 @@ func (t *try) remove(s store, all []*task) {
 		if err := t.checkLinks(s, k); err != nil {
 			k.err = t.removalError(k, err)
 		} else {
-			tasks, files, dirs = append(tasks, k), append(files, object(k.Name, k.Over)), append(dirs, k.Name)
+			file := ufs.Object{Name: k.Name, Version: ufs.Version(k.Over.Version), Strict: k.Conditional}
+			tasks, files, dirs = append(tasks, k), append(files, file), append(dirs, k.Name)
 		}
 	}
 	if len(tasks) == 0 {

@@ -51,7 +51,7 @@ func (l *Log) pendingAt(path string, upTo uint64) (all []*pending) {
 		}
 	}
 	for _, r := range records {
-		if !r.IsChange() || upTo != 0 && r.Seq > upTo {
+		if !r.IsChange() || upTo != 0 && r.Since() > upTo {
 			continue
 		}
 		paths := l.Store.PathsOf(r)

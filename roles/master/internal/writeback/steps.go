@@ -113,6 +113,9 @@ func (l *Log) outcomesOf(list []metastore.Step) (ended []outcome, sent []int64) 
 		if r == nil || s.Kind == metastore.Claim || s.Kind == metastore.Overtake || s.Kind == metastore.Note || s.Kind == metastore.Abandon {
 			continue
 		}
+		if r.Kind == metastore.Upload && !s.Stale { // nothing of it was visible, so a look must not skip its name
+			continue
+		}
 		ended = append(ended, outcome{
 			seq: s.Seq, paths: l.Store.PathsOf(r), moves: r.Dir && r.Kind != metastore.Attributes && s.Kind != metastore.Stall,
 			rereads: s.Stale || s.Kind != metastore.Settle || r.Kind == metastore.Move && r.Unchecked,

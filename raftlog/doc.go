@@ -55,7 +55,8 @@
 // When a majority of the members is lost, Force makes the journal of a survivor that of a cluster with
 // one member. The cluster keeps its id and begins a new epoch. The survivor gets a new member id and
 // all old ids count as removed, so no message passes between the epochs. Old members can still agree
-// with each other: the caller compares epochs and stops them.
+// with each other: the caller compares epochs and stops them. A member that is alone recovers from a damaged
+// journal in the same way (salvage.go).
 //
 // # Elections and reads
 //

@@ -25,6 +25,9 @@ var (
 	ErrTooLarge error = &reason{"the command is too long", syscall.EMSGSIZE}
 )
 
+// ErrDamaged is in the error of a journal whose files have changed since they were synced.
+var ErrDamaged error = &reason{"damaged", syscall.EIO}
+
 // reason is an errno with words for a person.
 type reason struct {
 	text  string

@@ -36,6 +36,9 @@ type Forced struct {
 	Epoch  uint64 // higher than that of the journal
 	Member Member // with an id that was never used, so that messages for the old member are refused
 
+	// Salvage accepts a damaged journal, and the loss of what cannot be read. It is refused unless the member is the only voter.
+	Salvage bool
+
 	// Amend changes the state machine after it has applied the whole journal. It is called again after a crash. Nil changes nothing.
 	Amend func() error
 }
@@ -72,11 +75,13 @@ func Force(cfg Config, f Forced) (err error) {
 		return nil
 	}
 	cfg.ClusterID, cfg.ID = old.ClusterID, old.ID
-	r, err := recoverJournal(cfg, zl)
-	if err != nil {
-		return err
+	var r *recovered
+	if f.Salvage {
+		r, err = salvage(cfg, old, f.Epoch)
+	} else if r, err = recoverJournal(cfg, zl); err == nil {
+		err = r.journal.release()
 	}
-	if err := r.journal.release(); err != nil {
+	if err != nil {
 		return err
 	}
 	return r.force(cfg, zl, f)

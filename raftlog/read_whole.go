@@ -7,15 +7,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readWhole calls do with the bytes of f, which are gone when it returns. A segment is 64 MiB from its first byte on: on the heap it
+// readWhole calls do with a file and its bytes, which are gone when it returns. A segment is 64 MiB from its first byte on: on the heap it
 // would stay for as long as an idle process collects no garbage.
-func readWhole(f *os.File, do func([]byte) error) error {
+func readWhole(path string, do func(*os.File, []byte) error) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
 		return err
 	}
 	if info.Size() == 0 {
-		return do(nil)
+		return do(f, nil)
 	}
 	whole, err := unix.Mmap(-1, 0, int(info.Size()), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
@@ -26,5 +31,5 @@ func readWhole(f *os.File, do func([]byte) error) error {
 	if err != nil && err != io.ErrUnexpectedEOF && err != io.EOF {
 		return err
 	}
-	return do(whole[:n])
+	return do(f, whole[:n])
 }

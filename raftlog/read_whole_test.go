@@ -16,12 +16,7 @@ func TestReadWhole(t *testing.T) {
 		if err := os.WriteFile(path, []byte(want), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		f, err := os.Open(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		err = readWhole(f, func(got []byte) error {
+		err := readWhole(path, func(_ *os.File, got []byte) error {
 			if string(got) != want {
 				t.Errorf("read %d bytes, want %d", len(got), len(want))
 			}
@@ -31,12 +26,7 @@ func TestReadWhole(t *testing.T) {
 			t.Errorf("%d bytes: %v", len(want), err)
 		}
 	}
-	f, err := os.Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if err := readWhole(f, func([]byte) error { return nil }); !errors.Is(err, syscall.EISDIR) {
+	if err := readWhole(dir, func(*os.File, []byte) error { return nil }); !errors.Is(err, syscall.EISDIR) {
 		t.Errorf("a folder: %v", err)
 	}
 }

@@ -83,7 +83,11 @@ func surveyJournal(path string, history bool) (*survey, error) {
 	}
 	var sum uint32
 	for i, segment := range segments {
-		if sum, err = s.segment(segment, sum, i == 0, i == len(segments)-1); err != nil {
+		err := readWhole(segment, func(f *os.File, whole []byte) (err error) {
+			sum, err = s.records(f, whole, sum, i == 0, i == len(segments)-1)
+			return err
+		})
+		if err != nil {
 			return s, err
 		}
 	}
@@ -98,20 +102,6 @@ func surveyJournal(path string, history bool) (*survey, error) {
 	return s, nil
 }
 
-// segment reads one segment that should continue the checksum sum, and returns the checksum at its end.
-func (s *survey) segment(path string, sum uint32, first, last bool) (end uint32, err error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
-	err = readWhole(f, func(whole []byte) (err error) {
-		end, err = s.records(f, whole, sum, first, last)
-		return err
-	})
-	return end, err
-}
-
 // copyOf lets etcd's decoder read a file's bytes from memory, so that it sees the same ones as [judge].
 type copyOf struct {
 	*bytes.Reader
@@ -120,7 +110,8 @@ type copyOf struct {
 
 func (c copyOf) FileInfo() (fs.FileInfo, error) { return c.file.Stat() }
 
-// records reads the records of a segment: f, of which whole has the bytes.
+// records reads the records of a segment: f, of which whole has the bytes. It should continue the checksum sum, and the
+// result is the checksum at its end.
 func (s *survey) records(f *os.File, whole []byte, sum uint32, first, last bool) (_ uint32, err error) {
 	path := f.Name()
 	decoder := wal.NewDecoder(copyOf{bytes.NewReader(whole), f})
@@ -163,8 +154,7 @@ func (s *survey) records(f *os.File, whole []byte, sum uint32, first, last bool)
 }
 
 func damaged(path string, at int64, text string) error {
-	return &os.PathError{Op: "read journal", Path: path, Err: because(syscall.EIO,
-		"damaged at byte %d: %s; later data cannot be trusted. %s", at, text, wayOut)}
+	return &os.PathError{Op: "read journal", Path: path, Err: fmt.Errorf("%w at byte %d: %s. %s", ErrDamaged, at, text, wayOut)}
 }
 
 // wayOut is what to do about a folder that cannot be used. A copy from before would be worse than nothing: it has

@@ -292,6 +292,10 @@ func FuzzJournal(f *testing.F) {
 		changed = changed[:len(whole)-int(shorter)%len(whole)]
 		must(t, os.WriteFile(good.end.path, changed, 0o600))
 		must(t, os.WriteFile(filepath.Join(j.path, syncedName), note, 0o600))
+		left := remains{survey: survey{mark: good.mark}}
+		if left.gather(changed); left.last().Term == 2 && !sameEntries(left.entries, good.entries[:len(left.entries)]) {
+			t.Fatalf("salvaged other entries than were written: %v", left.entries)
+		}
 		s, err := surveyJournal(j.path, false)
 		if err != nil {
 			refusal(t, err, syscall.EIO, j.path, wayOut)

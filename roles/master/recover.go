@@ -25,13 +25,15 @@ import (
 // because it is fenced.
 var ErrRestart = errors.New("this master has to start again")
 
-// recoverFile holds a recoveryOrder, in the journal's folder, until it is carried out.
+// recoverFile holds a recoveryOrder, in the journal's folder, until it is carried out. An empty one is an administrator's order to
+// salvage the damaged journal of the only master, which cannot start and so cannot be asked.
 const recoverFile = "RECOVER"
 
 // recoveryOrder has all that is chosen for a recovery, so that a crash does not change it.
 type recoveryOrder struct {
 	Epoch, Member uint64
 	Gap           metastore.Gap
+	Salvage       bool `json:",omitempty"`
 }
 
 // Recover says what a recovery from this master would do, and begins it if asked to.
@@ -76,16 +78,31 @@ func (m *Master) orderRecovery() (epoch uint64, err error) {
 	for _, files := range m.core.Workers.FilesByWorker() {
 		cached = append(cached, files...)
 	}
+	order, err := m.writeOrder(m.core.Store, cached, false)
+	return order.Epoch, err
+}
+
+// writeOrder chooses a recovery from store. cached are the ids of the files that workers hold.
+func (m *Master) writeOrder(store *metastore.Store, cached []int64, salvage bool) (order recoveryOrder, err error) {
 	now := m.core.Now().UnixMilli()
-	order := recoveryOrder{Epoch: max(m.core.Identity.Recovery.Epoch+1, uint64(max(now, 0))), Member: membership.RandomID()}
-	if order.Gap, err = m.core.Store.PlanGap(cached, membership.RandomID(), now); err != nil {
-		return 0, err
+	order = recoveryOrder{Epoch: max(m.core.Identity.Recovery.Epoch+1, uint64(max(now, 0))), Member: membership.RandomID(), Salvage: salvage}
+	if order.Gap, err = store.PlanGap(cached, membership.RandomID(), now); err != nil {
+		return order, err
 	}
 	text, err := json.Marshal(order)
 	if err != nil {
-		return 0, err
+		return order, err
 	}
-	return order.Epoch, writeMarker(m.options.JournalDir, recoverFile, text)
+	return order, writeMarker(m.options.JournalDir, recoverFile, text)
+}
+
+// adviseSalvage adds the remedy for a master that has no others to the error of a damaged journal.
+func adviseSalvage(o Options, err error) error {
+	if len(o.Masters) > 1 || !errors.Is(err, raftlog.ErrDamaged) {
+		return err
+	}
+	return fmt.Errorf("%w. If this is the only master, create the empty file %s instead and start again: it keeps what is intact, and logs what is lost",
+		err, filepath.Join(o.JournalDir, recoverFile))
 }
 
 // finishRecovery carries out the order in the journal's folder, if there is one. Journal and namespace are closed.
@@ -100,16 +117,22 @@ func (m *Master) finishRecovery() error {
 		return err
 	}
 	var order recoveryOrder
-	if err := json.Unmarshal(text, &order); err != nil {
+	salvage := len(text) == 0 && len(o.Masters) == 1
+	if err := json.Unmarshal(text, &order); err != nil && !salvage {
 		return membership.Refusal(syscall.EBADMSG, "%s is damaged (%v): remove it, start this master, and run goosefs fsadmin journal recover if no master leads", path, err)
 	}
 	store, err := metastore.Open(o.MetaDir, o.storeOptions())
 	if err != nil {
 		return err
 	}
+	if salvage {
+		if order, err = m.writeOrder(store, nil, true); err != nil {
+			return errors.Join(err, store.Close())
+		}
+	}
 	err = raftlog.Force(raftlog.Config{Dir: o.JournalDir, StateMachine: o.stateMachine(store), ReserveBytes: o.JournalReserve, BallastBytes: o.JournalBallast, Log: o.Log}, raftlog.Forced{
 		Epoch: order.Epoch, Member: raftlog.Member{ID: order.Member, Address: m.self.Journal, Clients: m.self.Address},
-		Amend: func() error { return store.MarkRecovered(order.Gap) },
+		Salvage: order.Salvage, Amend: func() error { return store.MarkRecovered(order.Gap) },
 	})
 	if err = errors.Join(err, store.Close()); err != nil {
 		return fmt.Errorf("recover: %w", err)

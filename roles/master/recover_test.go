@@ -1,12 +1,15 @@
 package master_test
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
 
+	"goosefs/client"
+	"goosefs/internal/glob"
 	"goosefs/roles/master"
 	"goosefs/test/wait"
 )
@@ -37,5 +40,32 @@ func TestRecoverOnBadDisk(t *testing.T) {
 		q.start(1, nil, 0, 1, 2)
 		q.awaitVoters(f, 1)
 		q.stop(1)
+	}
+}
+
+// The only master does not start with a damaged journal. It names a remedy, which keeps the namespace.
+func TestSalvageOfTheOnlyMaster(t *testing.T) {
+	t.Parallel()
+	q := newQuorum(t)
+	q.start(0, nil, 0)
+	f := q.client(0)
+	must(t, f.Mkdir(t.Context(), "/before-the-damage", client.MkdirOptions{}))
+	q.stop(0)
+	journal := filepath.Join(q.folder(0), "journal")
+	segments, err := glob.In(journal, "log-*/*.wal")
+	must(t, err)
+	b, err := os.ReadFile(segments[0])
+	must(t, err)
+	b[bytes.Index(b, []byte("before-the-damage"))] ^= 1
+	must(t, os.WriteFile(segments[0], b, 0o600))
+	order := filepath.Join(journal, "RECOVER")
+	q.refused(0, nil, syscall.EIO, "create the empty file "+order, 0)
+	must(t, os.WriteFile(order, nil, 0o600))
+	q.refused(0, nil, syscall.EBADMSG, "RECOVER is damaged", 0, 1, 2)
+	q.start(0, nil, 0)
+	_, err = f.Stat(t.Context(), "/before-the-damage", client.StatOptions{})
+	must(t, errors.Join(err, f.Mkdir(t.Context(), "/after", client.MkdirOptions{})))
+	if _, err := os.Stat(order); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the order stays: %v", err)
 	}
 }

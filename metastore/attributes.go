@@ -108,7 +108,7 @@ func (l *loading) refresh(old *Inode, e Entry) {
 		e.markArchived(&n)
 		n.Origin = cmp.Or(n.Origin, l.originOf(&n, e))
 	}
-	if e.Attributes != nil && old.outdatesMarker(e) {
+	if e.Attributes != nil && l.outdatesMarker(old, e) {
 		e.Attributes = new(*e.Attributes)
 		e.Attributes.ModTime = nil
 	}

@@ -99,8 +99,15 @@ func (l *loading) stampListed(n *Inode, e Entry) {
 	}
 }
 
-// outdatesMarker reports whether a directory has got its time of modification after its bucket's marker was written. A change of names
-// does not rewrite the marker.
-func (n *Inode) outdatesMarker(e Entry) bool {
-	return n.Dir && e.ModTime < n.ModTime && n.ModTime <= n.StatusTime/nanosPerMilli
+// outdatesMarker reports whether a directory's time of modification is newer than that in its bucket's marker. A change of names does
+// not rewrite the marker, and a rename of the directory, or of one above it, only copies it.
+func (t *tree) outdatesMarker(dir *Inode, marker Entry) bool {
+	if !dir.Dir || dir.ModTime > dir.StatusTime/nanosPerMilli {
+		return false
+	}
+	mayBeCopy := false
+	for n := dir; n.ID != RootID && n.MountID == 0 && !mayBeCopy; n = t.inode(n.ParentID) {
+		mayBeCopy = n.ChangeTime > dir.Described
+	}
+	return marker.ModTime < dir.ModTime || mayBeCopy && dir.CreateTime < dir.ModTime
 }

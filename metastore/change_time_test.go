@@ -1,6 +1,9 @@
 package metastore
 
-import "testing"
+import (
+	"path"
+	"testing"
+)
 
 // timed is a store whose source had the directory /d at time 100, with the file f from time 50.
 type timed struct{ mirrored }
@@ -54,16 +57,22 @@ func TestDirectoryTimesFollowTheSource(t *testing.T) {
 
 func TestOldMarkerLeavesTheTimeOfADirectory(t *testing.T) {
 	m := newTimed(t, timesFormat)
-	marker := func(written int64) {
-		e := Entry{Name: "d", Dir: true, ModTime: written, Described: written, Attributes: &EntryAttributes{ModTime: new(int64(7))}}
-		m.must(LoadEntries{Header: Header{Time: 900}, Dir: "/", DirID: RootID, Entries: []Entry{e}})
+	marker := func(what, p string, written, want int64) {
+		t.Helper()
+		e := Entry{Name: path.Base(p), Dir: true, ModTime: written, Described: written, Attributes: &EntryAttributes{ModTime: new(int64(7))}}
+		m.must(LoadEntries{Header: Header{Time: 900}, Dir: path.Dir(p), DirID: m.at(p).ParentID, Entries: []Entry{e}})
+		if got := m.at(p).ModTime; got != want {
+			t.Errorf("%s gives %s the time %d, want %d", what, p, got, want)
+		}
 	}
-	m.must(CreateDirectory{Header: Header{Time: 300}, Path: "/d/sub"})
-	if marker(80); m.at("/d").ModTime != 300 || m.at("/d").lastChange() != 300 {
-		t.Errorf("a marker from before the last change gives %+v", m.at("/d"))
-	}
-	if marker(500); m.at("/d").ModTime != 7 {
-		t.Errorf("a later marker gives %+v", m.at("/d"))
+	m.load(LoadEntries{Entries: []Entry{{Name: "s", Dir: true}}}, 210)
+	m.must(CreateDirectory{Header: Header{Time: 300}, Path: "/d/new"})
+	m.must(CreateDirectory{Header: Header{Time: 300}, Path: "/d/s/new"})
+	marker("a marker from before the last change", "/d", 80, 300)
+	m.must(Rename{Header: Header{Time: 400}, Src: "/d", Dst: "/e"})
+	for _, p := range []string{"/e/s", "/e"} {
+		marker("its copy", p, 410, 300)
+		marker("a later marker", p, 500, 7)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"goosefs/client"
 	"goosefs/metastore"
@@ -138,8 +139,15 @@ func TestLastMasterRaisesTheFormat(t *testing.T) {
 	if format, _ := q.running[0].JournalState(); format != 16 {
 		t.Fatalf("the format is %d before the last master is upgraded", format)
 	}
+	shown := time.Unix(1e9, 5)
+	if got := publishChangedAt(t, f, "/early", shown); got.Equal(shown) {
+		t.Error("a command has a field that the previous release does not know")
+	}
 	q.start(2, unconverted, 0, 1, 2)
 	q.awaitFormat(metastore.Format, 0, 1, 2)
+	if got := publishChangedAt(t, f, "/late", shown); !got.Equal(shown) {
+		t.Errorf("the status time is %v", got)
+	}
 
 	conn, err := wire.Dial(q.net.Host(host(2)), journal(0))
 	must(t, err)
@@ -148,6 +156,26 @@ func TestLastMasterRaisesTheFormat(t *testing.T) {
 		answer, _ := clusterpb.NewRaftClient(conn).Meet(t.Context(), &clusterpb.Peer{MemberId: 7, JournalAddress: journal(2), Format: 16, Release: "0.7.0-dev"})
 		return strings.Contains(answer.GetRefused(), "0.7.0-dev, which cannot read this cluster's journal of format 17")
 	})
+}
+
+// publishChangedAt makes a file that is modified in the future, and returns its status time, which must not be.
+func publishChangedAt(t *testing.T, f *client.FS, path string, changed time.Time) time.Time {
+	t.Helper()
+	info, err := f.Publish(t.Context(), client.Publication{Path: path, Default: client.MustCache, Modified: time.Now().Add(time.Hour), Changed: changed})
+	must(t, err)
+	if got := info.StatusTime(); got.After(time.Now()) || got.Unix() <= 0 {
+		t.Errorf("%s has the status time %v", path, got)
+	}
+	return info.StatusTime()
+}
+
+func TestImpossibleStatusTimeIsIgnored(t *testing.T) {
+	t.Parallel()
+	q := newQuorum(t)
+	q.start(0, nil, 0)
+	f := q.client(0)
+	publishChangedAt(t, f, "/ahead", time.Now().Add(48*time.Hour))
+	publishChangedAt(t, f, "/behind", time.Unix(-5, 0))
 }
 
 func TestOldMasterCannotJoin(t *testing.T) {

@@ -169,6 +169,22 @@ func TestTimesOfADirectory(t *testing.T) {
 			h.keep(t, what, dir, shown)
 		}
 
+		prepare("/import")
+		for i := range 3 { // the other host has just looked, and waits for nothing
+			before := timesOf(t, h.other+"/import")
+			nextMillisecond()
+			fillDirectory(t, h.own+fmt.Sprint("/import/d", i))
+			if timesOf(t, h.other+"/import") == before {
+				t.Errorf("the other host shows the old times of a directory with the new name %d", i)
+			}
+			before = timesOf(t, h.other+fmt.Sprint("/import/d", i))
+			nextMillisecond()
+			check(t, os.WriteFile(h.own+fmt.Sprint("/import/d", i, "/module"), []byte("x"), 0o644))
+			if timesOf(t, h.other+fmt.Sprint("/import/d", i)) == before {
+				t.Errorf("the other host shows the old times of directory %d, which was held", i)
+			}
+		}
+
 		prepare("/tar")
 		late, err := os.Create(h.own + "/tar/late")
 		check(t, err, os.Chtimes(h.own+"/tar", past, past))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,7 +27,10 @@ const FolderPrefix = "goosefs-drafts-"
 
 const abandonedPrefix = "goosefs-abandoned-"
 
-var errChanged = fmt.Errorf("the file has changed since its mount died: %w", syscall.ESTALE)
+var (
+	errChanged = fmt.Errorf("the file has changed since its mount died: %w", syscall.ESTALE)
+	errLocked  = fmt.Errorf("it was written under a lock, and the file is locked now: %w", syscall.EAGAIN)
+)
 
 // Abandon gives up the folder of drafts of a mount that is dead. It is removed at once if nothing of it is to be recovered.
 func Abandon(dir string) {
@@ -45,6 +49,9 @@ func AbandonAll(parent string) {
 		Abandon(dir)
 	}
 }
+
+// HasAbandoned reports whether [Files.Recover] has work in a folder.
+func HasAbandoned(parent string) bool { return len(folders(parent, abandonedPrefix)) > 0 }
 
 func abandon(dir string) error {
 	return os.Rename(dir, filepath.Join(filepath.Dir(dir), abandonedPrefix+strings.TrimPrefix(filepath.Base(dir), FolderPrefix)))
@@ -199,6 +206,9 @@ func (x *Files) recoverFile(ctx context.Context, number int64, s *state, names [
 				return "", err
 			}
 		}
+		if err == nil && (s.Locked || s.Lease != 0) && now.Revision == s.Published.Revision {
+			err = x.checkUnlocked(ctx, now)
+		}
 		if err == nil {
 			err = f.publishRecovered(ctx, now)
 		}
@@ -215,12 +225,24 @@ func (x *Files) recoverFile(ctx context.Context, number int64, s *state, names [
 	}
 }
 
+// checkUnlocked is for a draft whose lock has died with its mount. It must not change the file under the next holder.
+func (x *Files) checkUnlocked(ctx context.Context, file client.Info) error {
+	for _, flock := range []bool{false, true} {
+		r := client.LockRequest{Path: file.Path, Number: file.FileNumber(), Flock: flock, Exclusive: true, Last: math.MaxInt64, Test: true, Wait: time.Second}
+		if reply, err := x.fs.Lock(ctx, r); err != nil || reply.Conflict != nil || reply.Starting {
+			return cmp.Or(err, errLocked)
+		}
+	}
+	return nil
+}
+
 // reopen makes a draft of what a crash has left.
 func (x *Files) reopen(number int64, s *state, names []string, now client.Info) (*File, error) {
 	c, err := s.recoverable(now)
 	if err != nil {
 		return nil, err
 	}
+	c.Lease = 0                                   // see [Files.checkUnlocked]
 	c.emptying.due = time.Now().Add(-time.Second) // other hosts have not waited for it
 	f, err := x.resume(number, &state{Published: s.Published, Time: s.Time, changes: c}, names)
 	if err != nil {

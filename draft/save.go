@@ -25,6 +25,7 @@ type saves struct {
 	Saved   bool         `json:",omitempty"` // the changes count after a crash
 	OnDisk  extent.Spans `json:",omitempty"` // as far as they are in these ranges
 	Unsaved time.Time    `json:",omitzero"`  // of the oldest change that no save has begun with
+	Locked  bool         `json:",omitempty"` // the file was, on this host
 
 	begun   bool         // a save is under way for these changes
 	syncing extent.Spans // and will have these ranges
@@ -95,6 +96,7 @@ func (f *File) save() (err error) {
 	})
 	if err == nil && f.begun { // or they have been published meanwhile
 		f.Saved, f.OnDisk = true, f.syncing
+		f.Locked = f.Locked || f.files.opts.LockLease != nil && f.files.opts.LockLease(f.number) != 0
 		if err = f.note(); err == nil {
 			f.unlocked(func() { err = j.sync() })
 		}

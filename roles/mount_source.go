@@ -9,12 +9,14 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/draft"
 	"goosefs/fuse/mountinfo"
 	"goosefs/internal/dropped"
 	"goosefs/internal/kernel"
@@ -203,6 +205,9 @@ func (s *sourceMount) setAccess(ctx context.Context, masters *client.FS) error {
 	}
 	if err := s.parked(); err != nil {
 		s.say("warning: %v", err)
+	}
+	if drafts := filepath.Join(s.folder.Dir, "drafts"); !s.Writable && draft.HasAbandoned(drafts) {
+		s.say("warning: %s has writes to files that an earlier mount had open; to publish them, mount with -o rw", drafts)
 	}
 	left, err := masters.Backlog(ctx, "/", 0)
 	if err != nil {

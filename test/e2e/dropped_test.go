@@ -2,10 +2,15 @@ package e2e_test
 
 import (
 	"net/http/httptest"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"syscall"
 	"testing"
 
 	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 	"goosefs/ufs/s3/s3test"
 )
 
@@ -84,4 +89,41 @@ func TestRunReportsDroppedWrites(t *testing.T) {
 	o, _ := oneLineOnStandIn(t)
 	job := o.command("run", o.source, "a", "--cache", "cache", "--size", "64M", "-o", "rw", "--", "sh", "-c", dropScript, o.program, "a", "out")
 	o.expect(job, 125, `"`+o.path("a/q/out")+`", 6 byte(s): `)
+}
+
+// The writer never closes its file, and one bit of the mount's queue flips while it is dead.
+func TestOneLineRecoversFromACrash(t *testing.T) {
+	need.Long(t, "waits for a draft to be saved")
+	t.Parallel()
+	o, bucket := oneLineOnStandIn(t)
+	o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")
+	folder, pid := o.server()
+	writer := o.command()
+	writer.Path, writer.Args = "/bin/dd", []string{"dd", "of=a/file", "bs=1", "conv=notrunc"}
+	input, err := writer.StdinPipe()
+	must(t, err)
+	defer input.Close()
+	program.Start(t, "writer", writer)
+	_, err = input.Write([]byte("new bytes"))
+	must(t, err)
+	wait.Until(t, "the draft is saved", func() bool { found, _ := filepath.Glob(folder + "/drafts/*/synced"); return len(found) > 0 })
+	bucket.expect(t, "p/file", []byte("old"))
+	must(t, syscall.Kill(pid, syscall.SIGKILL))
+	wait.Until(t, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
+	must(t, os.MkdirAll(folder+"/queue", 0o700))
+	must(t, os.WriteFile(folder+"/queue/goosefs-queue-0000000000000001", []byte("goorefs queue 1\n"), 0o600))
+
+	o.expect(o.mounting("a"), 0, "mount with -o rw")
+	o.expect(o.command("fs", "flush", "a"), 1, "is damaged")
+	o.expect(o.command("umount", "a"), 1, "is damaged")
+	o.expect(o.mounting("a", "-o", "rw"), 0, "is damaged")
+	if !o.shows("a/file", "new bytes") {
+		t.Error("the mount does not show the saved bytes")
+	}
+	o.expect(o.command("status", "a"), 1, "is damaged")
+	o.expect(o.command("fs", "resolve", "--keep", "store", "a"), 0, "")
+	o.expect(o.command("umount", "a"), 0, "")
+	bucket.expect(t, "p/file", []byte("new bytes"))
+	o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")
+	o.expect(o.command("fs", "flush", "a"), 0, "are stored")
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +24,7 @@ type doomedMount struct {
 	dir    string
 	killed *client.FS
 	stop   func()
+	lease  atomic.Uint64 // of the lock of its file
 }
 
 func originOf(name history.Name) func() draft.Origin {
@@ -35,7 +37,7 @@ func withDoomedMount(t *testing.T, test func(*testing.T, *doomedMount, *draft.Fi
 		b.close(b.open("f", []byte("old bytes")))
 		b.flush()
 		m := &doomedMount{farBucket: b, dir: t.TempDir() + "/drafts", killed: b.cluster.Client()}
-		files := draft.New(m.killed, draft.Options{Origin: originOf("c.1")})
+		files := draft.New(m.killed, draft.Options{Origin: originOf("c.1"), LockLease: func(int64) uint64 { return m.lease.Load() }})
 		succeeds(t, files.Resume(m.dir, nil))
 		defer files.End()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -227,6 +229,25 @@ func TestRecoveryWaitsForItsCluster(t *testing.T) {
 		m.cluster.StartMaster(0)
 		m.cluster.WaitForWorkers(1)
 		m.next(t.Context(), parent, "c.1")
+		same(t, m.fs, "/b/f", []byte("OLD bytes"))
+	})
+}
+
+func TestRecoveryWaitsForTheNextHolderOfALock(t *testing.T) {
+	withDoomedMount(t, func(t *testing.T, m *doomedMount, d *draft.File) {
+		m.lease.Store(5)
+		writeText(t, d, "OLD", 0)
+		time.Sleep(30 * time.Second)
+		parent := m.crash()
+		reply, err := m.fs.Lock(t.Context(), client.LockRequest{Path: "/b/f", Session: 6, Exclusive: true, Last: 1})
+		if err != nil || reply.Starting {
+			t.Fatalf("%+v, %v", reply, err)
+		}
+		ctx, stop := context.WithTimeout(t.Context(), 5*time.Second)
+		defer stop()
+		m.next(ctx, parent, "c.1")
+		same(t, m.fs, "/b/f", []byte("old bytes"))
+		m.next(t.Context(), parent, "c.1") // nobody renews the lock
 		same(t, m.fs, "/b/f", []byte("OLD bytes"))
 	})
 }

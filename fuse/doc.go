@@ -120,5 +120,7 @@
 //
 // The kernel keeps its own length of an open file, and the mount corrects it by the file's path. If a reader is held up inside the kernel
 // while another host shortens the file and any host extends it, reads may see zeros at the old end for a second. Readers that take a lock,
-// or wait for the writer's close, do not cause this.
+// or wait for the writer's close, do not cause this. A read that reaches the end fails with EIO if the kernel does not confirm the length in
+// time (lengths.go, stretch.go). The mount cannot ask for that without a path: for a file that has been removed, or from a process that does
+// not see the mount point.
 package fuse

@@ -1,16 +1,10 @@
 package fuse
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"os"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // blockedAfter is when the kernel is taken to wait for a request of this mount. That request may wait for another mount, which may be
@@ -31,8 +25,7 @@ type expiries struct {
 
 // expiry is the work in one directory.
 type expiry struct {
-	dir    uint64
-	thread atomic.Int64 // that tells the kernel; 0: none yet
+	dir uint64
 
 	// Guarded by the lock of the expiries.
 	names map[string]bool // that come next
@@ -60,9 +53,6 @@ func (x *expiries) add(dir uint64, name string) {
 }
 
 func (x *expiries) work(dir uint64, e *expiry) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	e.thread.Store(int64(unix.Gettid()))
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for e.names != nil {
@@ -78,7 +68,7 @@ func (x *expiries) work(dir uint64, e *expiry) {
 	delete(x.dirs, dir)
 }
 
-// await returns when the kernel has been told of all names so far, or ctx ends. It does not wait for a locked directory for which
+// await returns when the kernel has been told of all names so far, or ctx ends. It does not wait for a directory for which
 // skip reports true. skip may be nil.
 func (x *expiries) await(ctx context.Context, skip func(dir uint64) bool) {
 	pending := map[*expiry]chan struct{}{}
@@ -94,7 +84,7 @@ func (x *expiries) await(ctx context.Context, skip func(dir uint64) bool) {
 				delete(pending, e)
 			case <-time.After(blockedAfter):
 				for e, done := range pending {
-					if skip != nil && skip(e.dir) && e.blocked() {
+					if skip != nil && skip(e.dir) {
 						x.giveUp(done)
 						delete(pending, e)
 					}
@@ -128,14 +118,4 @@ func (x *expiries) doubted() bool {
 	}
 	at := x.caughtUp.Load()
 	return at != nil && time.Since(*at) < walkWithin
-}
-
-// blocked says whether the thread waits for a lock in the kernel. Time alone does not tell: on a busy host it may wait for a processor.
-func (e *expiry) blocked() bool {
-	thread := e.thread.Load()
-	if thread == 0 {
-		return false
-	}
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/self/task/%d/stat", thread))
-	return err != nil || bytes.Contains(stat, []byte(") D "))
 }

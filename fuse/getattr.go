@@ -33,9 +33,11 @@ func (s *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 		runFor(context.Background(), leaderWait, func() { _ = f.CatchUp(context.Background()) }) // reads and the writer hear of an error
 		info = f.Stat(info)
 	}
-	info, shown := n.showAttributes(info, false)
+	info, shown := n.showAttributes(info, false, in.Pid)
 	if shown {
 		n.showWritten(info.Length)
+	} else {
+		left = 0
 	}
 	n.fillAttr(info, &out.Attr)
 	if info.Gone || n.id != rootIno && info.Links == 0 && n.m.nodes.parent(n.id) == 0 {

@@ -2,6 +2,8 @@ package fuse
 
 import (
 	"context"
+	"fmt"
+	"math"
 	"syscall"
 	"time"
 
@@ -44,20 +46,28 @@ func (n node) showWritten(length int64) {
 }
 
 // showAttributes is [node.show] for an answer with attributes, which a read that holds pages may be waiting for: see [node.shorten]. shown
-// says whether the pages are up to date. If not, the answer cannot make the file longer. entry says that it is no answer to a stat.
-func (n node) showAttributes(info client.Info, entry bool) (_ client.Info, shown bool) {
-	var believed int64
-	if o := n.m.openNodes.find(n.id); o != nil {
-		believed = o.overlong.Load()
-	}
-	switch {
-	case info.Length < believed:
-	case entry && believed != 0:
-		n.m.notifier.attributes(n.id, syscall.S_IFREG) // so the kernel drops those of this answer
-	default:
+// says whether the pages are up to date. If not, the answer cannot make the file longer. thread is the caller of a stat, and entry says
+// that there is none.
+func (n node) showAttributes(info client.Info, entry bool, thread uint32) (_ client.Info, shown bool) {
+	o := n.m.openNodes.find(n.id)
+	if o == nil {
 		return n.show(info), true
 	}
-	return info, false
+	believed, own := o.overlong.Load(), !entry && n.m.notifier.asks(thread) && o.asked.Load() != nil
+	if own { // an earlier one may still clear what is behind its length
+		info.Length = min(info.Length, o.cleared.Load())
+		o.cleared.Store(info.Length)
+	}
+	if shown = !own && info.Length >= believed && (!entry || believed == 0); shown {
+		info = n.show(info)
+	}
+	if shown && !entry { // a reader waits here, before it locks pages
+		n.settleStretch(o)
+	}
+	if !shown && info.Length >= believed || o.stretches.overshoots(info.Length).mayEnd() {
+		n.m.notifier.attributes(n.id, syscall.S_IFREG) // so the kernel drops those of this answer
+	}
+	return info, shown
 }
 
 // lengthNow is a file's length, and how often it has become shorter.
@@ -78,30 +88,50 @@ func (n node) mayBeShorter() (now lengthNow, may bool) {
 }
 
 // shortenWait only ends a deadlock, in which a directory on the way to the file is locked by a call that waits for the read. It has to
-// outlast a busy host: a read that goes on without the kernel's confirmation may show zeros behind the end.
+// outlast a busy host: the read fails then.
 const shortenWait = 10 * time.Second
 
-// shorten returns when the kernel takes an open file for no longer than it is, or after shortenWait. It says whether that was in doubt.
-// Only a stat makes the kernel ask. That sets the length, and then waits for the pages that are being read. So the caller may hold some.
-func (n node) shorten() (doubted bool) {
+// errUnconfirmed is why a read fails that the kernel would fill with zeros.
+var errUnconfirmed = fmt.Errorf("the file has become shorter, and the kernel does not take its new length: %w", syscall.EIO)
+
+// confirmEnd is called before a read into pages is answered short. It reports whether the kernel takes the file for no
+// longer than it is, and did so all along. Otherwise the read is repeated.
+func (n node) confirmEnd(off int64, size int) (confirmed bool, err error) {
+	o := n.m.openNodes.find(n.id)
+	if o == nil {
+		return true, nil
+	}
+	o.stretches.endReads.Add(1)
+	if p := o.stretches.overshoots(n.length()); p != nil {
+		return n.passStretch(o, p, off, size)
+	}
+	doubted, err := n.shorten(shortenWait)
+	return !doubted, err
+}
+
+// shorten returns when the kernel takes an open file for no longer than it is, and fails if that takes too long. It says whether that was
+// in doubt. Only a stat makes the kernel ask. That sets the length, and then waits for the pages that are being read. So the caller may hold some.
+func (n node) shorten(wait time.Duration) (doubted bool, err error) {
 	o := n.m.openNodes.find(n.id)
 	if _, doubted = n.mayBeShorter(); !doubted || o == nil {
-		return false
+		return false, nil
 	}
 	o.shortening.Lock()
 	defer o.shortening.Unlock()
 	now, doubted := n.mayBeShorter()
 	if !doubted { // another read has seen to it
-		return true
+		return true, nil
 	}
-	defer n.m.pushes.noteShortened(n.id, now)
 	defer o.overlong.Store(0)
 	o.overlong.Store(-1)
 	n.m.notifier.attributes(n.id, syscall.S_IFREG) // answers with an earlier length may be on their way
-	waiting, stop := context.WithTimeout(context.Background(), shortenWait)
+	waiting, stop := context.WithTimeout(context.Background(), wait)
 	defer stop()
 	over := make(chan struct{})
 	earlier := o.asked.Swap(&over)
+	if earlier == nil || isClosed(*earlier) {
+		o.cleared.Store(math.MaxInt64)
+	}
 	go func() { // a directory on the way may be locked
 		defer close(over)
 		n.askUntilShort(waiting, o, stop)
@@ -109,35 +139,58 @@ func (n node) shorten() (doubted bool) {
 			<-*earlier
 		}
 	}()
-	<-waiting.Done()
-	return true
+	if <-waiting.Done(); waiting.Err() == context.DeadlineExceeded {
+		return true, errUnconfirmed
+	}
+	n.m.pushes.noteShortened(n.id, now)
+	return true, nil
 }
 
-// askUntilShort calls short when the kernel has a length that is not too large.
+// askUntilShort calls short when the kernel has a length that is not too large, or an append is about to change it. The end of that append
+// raises the doubt again.
 func (n node) askUntilShort(ctx context.Context, o *openNode, short func()) {
-	at, believed := n.hostPath(), int64(-1)
-	if at == "" {
-		return
-	}
-	n.m.notifier.askUntil(ctx, at, n.ino(), func(length int64) bool {
-		if over := o.stretches.over(length); over && length <= n.length() || !o.overlong.CompareAndSwap(believed, length) { // which fails if nobody waits any more
+	believed := int64(-1)
+	var earlier *stretch // that was pending before the kernel's length was read
+	n.m.notifier.watchLength(ctx, n.hostPath(), n.ino(), func(length int64) (done, stat bool) {
+		p := o.stretches.overshoots(n.length())
+		if p != nil && p == earlier && length >= p.to {
+			n.endStretch(o, p)
+		}
+		if earlier = p; p.mayEnd() && length < p.to || length <= n.length() ||
+			!o.overlong.CompareAndSwap(believed, length) { // which fails if nobody waits any more
 			short()
-			return true
+			return true, false
 		}
 		believed = length
-		return false
+		return false, true
 	})
 }
 
-// showShorter is [node.shorten] for a caller that holds no pages. It waits for the stats too: each clears what is behind the length that it
-// has set, even if the file has grown again by then.
+// showShorter is [node.shorten] for a caller that holds no pages. It waits for the stats too.
 func (n node) showShorter() {
-	n.shorten()
-	if o := n.m.openNodes.find(n.id); o != nil && o.asked.Load() != nil {
+	if o := n.m.openNodes.find(n.id); o != nil {
+		n.settleStretch(o)
+		_, _ = n.shorten(shortenWait) // or the next short read tries again
+		o.awaitStats()
+	}
+}
+
+// awaitStats waits for those of [node.shorten]. Each clears what is behind the length that it has set, even if the file has grown again by then.
+func (o *openNode) awaitStats() {
+	if asked := o.asked.Load(); asked != nil {
 		select {
-		case <-*o.asked.Load():
+		case <-*asked:
 		case <-time.After(settleWait):
 		}
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
 }
 

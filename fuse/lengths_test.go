@@ -1,12 +1,16 @@
 package fuse
 
 import (
+	"errors"
 	"os"
 	"syscall"
 	"testing"
 	"time"
 
 	"goosefs/test/wait"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 // A late stat may clear pages of a file that was cut and has grown again. They are read once more, with no further change.
@@ -60,8 +64,16 @@ func TestShortenOutlastsASlowStat(t *testing.T) {
 	n := node{m, info.Sys().(*syscall.Stat_t).Ino}
 	m.pushes.noteCut(n.id)
 	release := tree.hold("stat /d")
+	for range 2 { // a wait that runs out fails, and leaves the doubt
+		if _, err := n.shorten(blockedAfter); !errors.Is(err, syscall.EIO) {
+			t.Errorf("without the kernel's answer: %v", err)
+		}
+	}
 	doubted := make(chan bool, 1)
-	go func() { doubted <- n.shorten() }()
+	go func() {
+		was, err := n.shorten(shortenWait)
+		doubted <- was && err == nil
+	}()
 	time.Sleep(settleWait + settleWait/4)
 	if len(doubted) > 0 {
 		t.Error("it has not waited for the stat")
@@ -69,5 +81,47 @@ func TestShortenOutlastsASlowStat(t *testing.T) {
 	release()
 	if !<-doubted {
 		t.Error("the length of a file that was cut is not in doubt")
+	}
+}
+
+// An append that is going to make the kernel's length too large may take any time to end. Until then readahead that reaches the end
+// fails, and the kernel takes no length from a stat.
+func TestPendingAppendHoldsShortReads(t *testing.T) {
+	tree := newMemTree()
+	tree.put("/f", []byte("content"))
+	dir, m := mounted(t, tree, Options{Passthrough: -1})
+	f, err := os.Open(dir + "/f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	kernelLength := func(flags int) (int64, uint64) {
+		var st unix.Statx_t
+		if err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH|flags, unix.STATX_SIZE|unix.STATX_INO, &st); err != nil {
+			t.Fatal(err)
+		}
+		return int64(st.Size), st.Ino
+	}
+	_, id := kernelLength(0)
+	n, readahead := node{m, id}, 2*os.Getpagesize()
+	const stale, stretched = 100, 110
+	m.notifier.lengthen(id, stale)
+	m.openNodes.find(id).stretches.pending.Store(&stretch{from: stale, to: stretched})
+	read := &gofuse.ReadIn{InHeader: gofuse.InHeader{NodeId: id}, Size: uint32(readahead)}
+	for range 2 {
+		if _, got := (&fileSystem{m: m}).Read(nil, read, make([]byte, readahead)); got != gofuse.EIO {
+			t.Errorf("a short read during the append: %v", got)
+		}
+	}
+	if got, _ := kernelLength(unix.AT_STATX_FORCE_SYNC); got != 7 {
+		t.Errorf("stat says %d", got)
+	}
+	if got, _ := kernelLength(unix.AT_STATX_DONT_SYNC); got != stale {
+		t.Errorf("the kernel has taken the length %d during the append", got)
+	}
+	m.notifier.lengthen(id, stretched) // as the end of the append does
+	wait.Until(t, "the end is confirmed", func() bool { confirmed, _ := n.confirmEnd(0, readahead); return confirmed })
+	if got, _ := kernelLength(unix.AT_STATX_DONT_SYNC); got != 7 {
+		t.Errorf("the end is confirmed at the length %d", got)
 	}
 }

@@ -151,7 +151,7 @@ func (n node) tellAsOf(e names.Entry, name string, asOf moment, out *gofuse.Entr
 // kernel asks again every second and is answered from memory; see the package doc.
 func (n node) fillEntry(info client.Info, attributes, name time.Duration, out *gofuse.EntryOut) {
 	out.NodeId = n.id
-	info, _ = n.showAttributes(info, true)
+	info, _ = n.showAttributes(info, true, 0)
 	n.fillAttr(info, &out.Attr)
 	switch {
 	case info.Links > 1, !n.m.inodes.current(n.id):

@@ -42,6 +42,9 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(serveEnv); dir != "" {
 		os.Exit(serveMount(dir))
 	}
+	if point := os.Getenv(selfWaitEnv); point != "" {
+		os.Exit(waitForItself(point))
+	}
 	leaks.Exit(isolate.Run(m))
 }
 

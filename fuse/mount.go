@@ -158,7 +158,7 @@ func (m *Mounted) forgetAll() {
 
 // serve begins to answer the kernel on the connection of a mount.
 func (m *Mounted) serve(fd int) (server *gofuse.Server, err error) {
-	m.notifier, err = newNotifier(fd, m.opts.Backing)
+	m.notifier, err = newNotifier(fd, m.opts)
 	if err != nil {
 		return nil, err
 	}

@@ -1,30 +1,43 @@
 package fuse
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
 	"io/fs"
+	"os"
 	"sync"
 	"time"
+
+	"goosefs/fuse/internal/apart"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
-// notifier tells the kernel what has changed: it is go-fuse's server, which only cannot let an entry expire.
+// notifier tells the kernel what has changed, and has it ask.
+//
+// The kernel may hold up either until this mount has answered a request, which a killed process never does. So such calls run on threads that
+// do not keep the connection open (package apart). Notices need the connection, and use a clone of it: when the original is closed, the
+// kernel fails the requests that were read from that, and the notice goes on.
 type notifier struct {
 	*gofuse.Server
-	fd      int     // a copy of the connection, so that it cannot have become another file
+	fd      int     // see [cloneConnection]
 	backing Backing // nil: this process may do that itself
+
+	telling *apart.Threads // have fd
+	asking  *apart.Threads
+	senders sync.Map // the node of each notice that is under way, by its thread
+	askers  sync.Map // the threads of [notifier.ask]
 
 	unreadable []byte // one byte of a mapping without access, see [notifier.lengthen]
 
 	busy sync.RWMutex // held for reading by a thread that may wait in the kernel for an answer of this mount
 }
 
-func newNotifier(connection int, b Backing) (*notifier, error) {
-	fd, err := unix.FcntlInt(uintptr(connection), unix.F_DUPFD_CLOEXEC, 0)
+func newNotifier(connection int, o Options) (*notifier, error) {
+	fd, err := cloneConnection(connection)
 	if err != nil {
 		return nil, &fs.PathError{Op: "mount", Path: "/dev/fuse", Err: fmt.Errorf("cannot duplicate the connection: %w", err)}
 	}
@@ -33,11 +46,31 @@ func newNotifier(connection int, b Backing) (*notifier, error) {
 		unix.Close(fd)
 		return nil, &fs.PathError{Op: "mount", Path: "/dev/fuse", Err: fmt.Errorf("cannot map a page: %w", err)}
 	}
-	return &notifier{fd: fd, backing: b, unreadable: unreadable}, nil
+	threads := apart.Ordinary
+	if o.OnlyServes {
+		threads = apart.New
+	}
+	return &notifier{fd: fd, backing: o.Backing, telling: threads(fd), asking: threads(-1), unreadable: unreadable}, nil
+}
+
+// cloneConnection opens a connection a second time. A process that may not open /dev/fuse gets a copy of the descriptor.
+func cloneConnection(connection int) (int, error) {
+	const cloneRequest = 0x8004e500 // FUSE_DEV_IOC_CLONE of linux/fuse.h
+	if fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0); err == nil {
+		if unix.IoctlSetPointerInt(fd, cloneRequest, connection) == nil {
+			return fd, nil
+		}
+		unix.Close(fd)
+	}
+	return unix.FcntlInt(uintptr(connection), unix.F_DUPFD_CLOEXEC, 0)
 }
 
 // close is for when nobody tells the kernel anything any more. The mapping stays: a late notice must never find its byte readable.
-func (n *notifier) close() { unix.Close(n.fd) }
+func (n *notifier) close() {
+	n.telling.Close()
+	n.asking.Close()
+	unix.Close(n.fd)
+}
 
 // attributes has the kernel ask again for those of a file or link, and for what is in a directory. Pages of a file stay: see
 // [node.show]. known says whether the kernel has the inode.
@@ -46,7 +79,9 @@ func (n *notifier) attributes(node uint64, kind uint32) (known bool) {
 	if kind == unix.S_IFDIR {
 		from = 0
 	}
-	return n.pagesIn(node, from, 0) != gofuse.ENOENT
+	n.busy.RLock()
+	defer n.busy.RUnlock()
+	return n.InodeNotify(node, from, 0) != gofuse.ENOENT // no request holds the pages of a directory
 }
 
 // pages has the kernel drop those of a file.
@@ -55,66 +90,90 @@ func (n *notifier) pages(node uint64) { n.pagesIn(node, 0, 0) }
 // pagesFrom has it drop those from an offset on.
 func (n *notifier) pagesFrom(node uint64, off int64) { n.pagesIn(node, off, 0) }
 
-// pagesIn has it drop those of a range. A length of 0 reaches to the end; a negative offset drops only the attributes.
-func (n *notifier) pagesIn(node uint64, off, length int64) gofuse.Status {
-	n.busy.RLock()
-	defer n.busy.RUnlock()
-	return n.InodeNotify(node, off, length)
-}
+// pagesIn has it drop those of a range. A length of 0 reaches to the end.
+func (n *notifier) pagesIn(node uint64, off, length int64) { n.send(node, dropping(node, off, length)) }
 
 // lengthen has the kernel take a file for at least so long. It drops attributes that cross a notice or a write, and yet gives them to stat:
 // a program would then get SIGBUS, or a short read, below the length that it was told. The only notice that sets a length is that of bytes
 // for the page cache. This one sets it and then fails, as its byte cannot be read, so no page changes. It waits for that of the last byte.
 func (n *notifier) lengthen(node uint64, length int64) {
-	n.busy.RLock()
-	_, _ = unix.Writev(n.fd, [][]byte{storing(node, length-1, 1), n.unreadable})
-	n.busy.RUnlock()
+	n.send(node, storing(node, length-1, 1), n.unreadable)
 	n.pagesFrom(node, length-1) // a reader would fill the empty page itself, and keep it while the file grows further
 }
 
 // lookUp has the kernel walk a path of this host. It moves its entry of a directory that it knew by another name.
-func (n *notifier) lookUp(path string) error {
-	n.busy.RLock()
-	defer n.busy.RUnlock()
-	return unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, 0, &unix.Statx_t{})
+func (n *notifier) lookUp(path string) (err error) {
+	n.ask(func() {
+		err = unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, 0, &unix.Statx_t{})
+	})
+	return err
+}
+
+// ask makes a call on a path of the mount.
+func (n *notifier) ask(call func()) {
+	n.asking.Do(func(int) {
+		n.busy.RLock()
+		defer n.busy.RUnlock()
+		thread := uint32(unix.Gettid())
+		n.askers.Store(thread, true)
+		defer n.askers.Delete(thread)
+		call()
+	})
+}
+
+// asks says whether the caller of a request is a thread of [notifier.ask].
+func (n *notifier) asks(thread uint32) bool {
+	_, is := n.askers.Load(thread)
+	return is
 }
 
 // askPause is how often the mount looks whether the kernel has taken a length.
 const askPause = 100 * time.Microsecond
 
-// askUntil has the kernel ask for the attributes of the file at a path of this host, until its length of it is good or ctx ends. A stat may
-// wait for pages after it has set the length, so good is called meanwhile. It returns when all stats have.
-func (n *notifier) askUntil(ctx context.Context, path string, ino uint64, good func(length int64) bool) {
-	n.busy.RLock()
-	fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if n.busy.RUnlock(); err != nil {
-		return // it is no longer there
-	}
-	var asking sync.WaitGroup
-	defer unix.Close(fd)
-	defer asking.Wait()
-	var answered chan struct{} // of the last stat; nil: another is due
-	for last := uint64(0); ctx.Err() == nil; {
-		var st unix.Statx_t
-		if unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_SIZE|unix.STATX_INO, &st) != nil || st.Ino != ino || good(int64(st.Size)) {
+// watchLength shows look the kernel's length of the file at a path of this host, until it is done or ctx ends. If look wants a stat, the kernel
+// is made to ask for the attributes. That may wait for pages after it has set the length, so look is called meanwhile. It returns when all
+// stats have, and reports whether the file was at the path.
+func (n *notifier) watchLength(ctx context.Context, path string, ino uint64, look func(length int64) (done, stat bool)) (found bool) {
+	n.asking.Do(func(int) {
+		n.busy.RLock()
+		fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+		if n.busy.RUnlock(); err != nil {
 			return
 		}
-		if answered == nil || st.Size != last { // or it has set a length that is outdated by now
-			done := make(chan struct{})
-			answered, last = done, st.Size
-			asking.Go(func() {
-				defer close(done)
-				n.busy.RLock()
-				defer n.busy.RUnlock()
-				_ = unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_FORCE_SYNC, unix.STATX_SIZE, &unix.Statx_t{})
-			})
+		var asking sync.WaitGroup
+		defer unix.Close(fd)
+		defer asking.Wait()
+		thread, _ := os.Readlink("/proc/thread-self")
+		file := fmt.Sprintf("/proc/%s/fd/%d", thread, fd) // as other threads reach it
+		var answered chan struct{}                        // of the last stat; nil: another is due
+		for last := uint64(0); ; {
+			var st unix.Statx_t
+			found = unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_SIZE|unix.STATX_INO, &st) == nil && st.Ino == ino
+			if !found || ctx.Err() != nil {
+				return
+			}
+			done, stat := look(int64(st.Size))
+			if done {
+				return
+			}
+			if stat && (answered == nil || st.Size != last) { // or it has set a length that is outdated by now
+				done := make(chan struct{})
+				answered, last = done, st.Size
+				asking.Go(func() {
+					defer close(done)
+					n.ask(func() {
+						_ = unix.Statx(unix.AT_FDCWD, file, unix.AT_STATX_FORCE_SYNC, unix.STATX_SIZE, &unix.Statx_t{})
+					})
+				})
+			}
+			select {
+			case <-answered:
+				answered = nil
+			case <-time.After(askPause):
+			}
 		}
-		select {
-		case <-answered:
-			answered = nil
-		case <-time.After(askPause):
-		}
-	}
+	})
+	return found
 }
 
 // awaitsWriteback says whether a page is dropped only when the mount has answered its write-back. Before Linux 6.16 the kernel sends a copy,
@@ -128,21 +187,37 @@ func (n *notifier) expires() bool {
 
 // expire has the kernel ask for a name again. Only [view.expire] knows whether it can.
 func (n *notifier) expire(dir uint64, name string) {
-	n.send(invalidation(dir, name, gofuse.EXPIRE_ONLY))
+	n.send(dir, invalidation(dir, name, gofuse.EXPIRE_ONLY))
 }
 
 // drop has the kernel drop an entry, and if nobody uses it the inode with all pages of the file.
-func (n *notifier) drop(dir uint64, name string) { n.send(invalidation(dir, name, 0)) }
+func (n *notifier) drop(dir uint64, name string) { n.send(dir, invalidation(dir, name, 0)) }
 
-// send tells the kernel something. Errors say that it knew nothing.
-func (n *notifier) send(message []byte) {
+// send tells the kernel something about a node. Errors say that it knew nothing.
+func (n *notifier) send(node uint64, message ...[]byte) {
 	n.busy.RLock()
 	defer n.busy.RUnlock()
-	for {
-		if _, err := unix.Write(n.fd, message); err != unix.EINTR {
-			return
+	n.telling.Do(func(fd int) {
+		thread := unix.Gettid()
+		n.senders.Store(thread, node)
+		defer n.senders.Delete(thread)
+		for err := error(unix.EINTR); err == unix.EINTR; {
+			_, err = unix.Writev(fd, message)
+		}
+	})
+}
+
+// waitsFor says whether a notice about a node waits for a lock in the kernel. Time alone does not tell: on a busy host it may wait for a processor.
+func (n *notifier) waitsFor(node uint64) bool {
+	for thread, about := range n.senders.Range {
+		if about != node {
+			continue
+		}
+		if stat, err := os.ReadFile(fmt.Sprintf("/proc/self/task/%d/stat", thread)); err != nil || bytes.Contains(stat, []byte(") D ")) {
+			return true
 		}
 	}
+	return false
 }
 
 // Hush is for a process that is about to exit and leave the mount to another. It returns when no thread tells the kernel of a change, and
@@ -171,6 +246,18 @@ func invalidation(parent uint64, name string, flags uint32) []byte {
 	b = binary.NativeEndian.AppendUint32(b, uint32(len(name)))
 	b = binary.NativeEndian.AppendUint32(b, flags)
 	return append(append(b, name...), 0)
+}
+
+// dropping is fuse_out_header and fuse_notify_inval_inode_out.
+func dropping(node uint64, off, length int64) []byte {
+	const notifyInvalInode = 2
+	b := make([]byte, 0, 16+24)
+	b = binary.NativeEndian.AppendUint32(b, uint32(cap(b)))
+	b = binary.NativeEndian.AppendUint32(b, notifyInvalInode)
+	b = binary.NativeEndian.AppendUint64(b, 0)
+	b = binary.NativeEndian.AppendUint64(b, node)
+	b = binary.NativeEndian.AppendUint64(b, uint64(off))
+	return binary.NativeEndian.AppendUint64(b, uint64(length))
 }
 
 // storing is fuse_out_header and fuse_notify_store_out, for so many bytes that follow.

@@ -35,6 +35,7 @@ type openNode struct {
 	// shortening is held while the kernel is brought to take a smaller length, see lengths.go. Requests that hold pages may take it.
 	shortening sync.Mutex
 	asked      atomic.Pointer[chan struct{}] // closed when the stats for that have returned; nil: there were none
+	cleared    atomic.Int64                  // the least length that those stats were given
 	overlong   atomic.Int64                  // meanwhile the length that it has, or -1 if that is not known yet; else 0
 
 	// The lock of openNodes guards these.

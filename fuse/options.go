@@ -21,6 +21,9 @@ const subtype = "goosefs-fuse"
 
 // Options say how to mount. The zero value is sensible but for UID and GID, where it shows root; -1 maps names.
 type Options struct {
+	// OnlyServes says that this process writes through no mount. Then its death leaves no program hanging: see [notifier].
+	OnlyServes bool
+
 	Root   string       // the path in the namespace that the mount point shows; "/" by default
 	Log    *slog.Logger // nil: discard
 	FsName string       // the source in /proc/mounts; "goosefs-fuse" by default

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"goosefs/client"
 	"io"
+	"os"
 	"syscall"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -17,9 +18,8 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 	ctx, stop := s.m.readRequest(cancel, in)
 	defer stop()
 	n, off := node{s.m, in.NodeId}, int64(in.Offset)
-	var changing *openNode
 	if s.m.changes != nil {
-		if changing = s.m.openNodes.find(n.id); changing != nil {
+		if changing := s.m.openNodes.find(n.id); changing != nil {
 			changing.refills.reading(off, off+int64(len(buf)))
 		}
 	}
@@ -33,17 +33,21 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 			}
 			f.Gave(buf[:result.Size()], off, len(buf))
 		}
-		if errno != 0 || result.Size() == len(buf) || try >= reloads {
+		if errno != 0 || result.Size() == len(buf) || !intoPages(in) {
 			return result, status(errno)
 		}
-		if changing != nil {
-			changing.stretches.readingEnd()
-		}
 		// The kernel fills the rest with zeros. They must be behind the end, for the kernel as for the version that is read by now.
-		if !n.shorten() && n.length() <= off+int64(result.Size()) {
+		confirmed, err := n.confirmEnd(off, len(buf))
+		if confirmed && n.length() <= off+int64(result.Size()) {
 			return result, gofuse.OK
 		}
-		result.Done()
+		if result.Done(); err == nil && try < reloads {
+			continue
+		}
+		if len(buf) > os.Getpagesize() { // readahead, whose error no program sees
+			return nil, gofuse.EIO
+		}
+		return nil, status(s.m.failed("read", n.path(), errUnconfirmed))
 	}
 }
 

@@ -25,6 +25,7 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	defer stop()
 	n := node{s.m, in.NodeId}
 	defer n.pin()()
+	n.appendsEnded()
 	if size, ok := in.GetSize(); ok {
 		if _, open := in.GetFh(); !open && n.sendBack(in.Pid) != 0 {
 			return status(syscall.ESTALE)
@@ -171,7 +172,6 @@ func isSo(c client.Attributes, info client.Info) bool {
 
 // truncate sets the length of a file, which may not be open.
 func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn, size int64) syscall.Errno {
-	n.appendsEnded()
 	var f *draft.File
 	if fh, ok := in.GetFh(); ok {
 		f = s.writer(n.id, fh)

@@ -98,7 +98,7 @@ func (f *invalidator) Settle(ctx context.Context) {
 	defer stop()
 	f.nodes.await(waiting)
 	if f.names.await(waiting); waiting.Err() == nil {
-		f.expiries.await(waiting, f.m.skipsLocked)
+		f.expiries.await(waiting, func(dir uint64) bool { return f.m.skipsLocked(dir) && f.m.notifier.waitsFor(dir) })
 		return
 	}
 	told := make(chan struct{})

@@ -153,7 +153,7 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	}
 	var err error
 	if appends {
-		err = n.append(f, data, off, in.Unique&^resentBit, direct)
+		err = n.append(f, data, off, &in.InHeader, direct)
 	} else if mapped {
 		err = f.WriteInside(data, off)
 	} else if err = n.mayGrow(f, off+int64(len(data))); err == nil {
@@ -174,7 +174,7 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 
 // append writes at the end of a file. The kernel believes that to be at an offset. Unless direct is set, it has put the bytes into its
 // pages there.
-func (n node) append(f *draft.File, data []byte, believed int64, request uint64, direct bool) error {
+func (n node) append(f *draft.File, data []byte, believed int64, request *gofuse.InHeader, direct bool) error {
 	o := n.m.openNodes.find(n.id)
 	if err := n.mayGrow(f, f.Info().Length+int64(len(data))); err != nil || o == nil {
 		return cmp.Or(err, error(syscall.EBADF))
@@ -183,11 +183,11 @@ func (n node) append(f *draft.File, data []byte, believed int64, request uint64,
 		o.following.Lock()
 		defer o.following.Unlock()
 	}
-	off, err := f.Append(data, request)
+	off, err := f.Append(data, request.Unique&^resentBit)
 	switch {
 	case err != nil:
 	case direct:
-		if n.dropAppended(o, off, believed+int64(len(data))); off > believed { // by itself the kernel would take too small a length
+		if n.dropAppended(o, off, believed, believed+int64(len(data)), request.Pid); off > believed { // by itself the kernel would take too small a length
 			n.lengthen(o, off+int64(len(data)))
 		}
 	case off != believed:

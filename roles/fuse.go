@@ -223,6 +223,7 @@ const (
 func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fuse.Options {
 	budget, readAhead := mountMemory(c)
 	o := fuse.Options{
+		OnlyServes: true,
 		AllowOther: os.Geteuid() == 0, // modes and owners decide who may do what; others than root need a line in /etc/fuse.conf for it
 		Root:       root, Log: log, UID: -1, GID: -1, FsName: c.String("goosefs.fuse.fs.name"),
 		AttrTimeout:   orNone(c.Duration("goosefs.fuse.attribute.timeout")),

@@ -32,11 +32,21 @@ func (p procfs) state(thread uint32) state {
 	if !p.exists(thread) {
 		return exited
 	}
+	return parseStatus(readStatus(thread))
+}
+
+// readStatus returns a thread's proc_pid_status(5). It is empty if the thread is hidden.
+func readStatus(thread uint32) string {
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
-		return hidden // /proc is missing, or belongs to another namespace
+		return "" // /proc is missing, or belongs to another namespace
 	}
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread)) // an empty one means hidden
-	return parseStatus(string(status))
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
+	return string(status)
+}
+
+// Blocked reports whether a caller is seen to wait for a lock in the kernel, and not for a processor.
+func (w *Watcher) Blocked(thread uint32) bool {
+	return !w.foreign.Load() && strings.Contains(readStatus(thread), "\nState:\tD")
 }
 
 // Sets of signals, as /proc shows them.

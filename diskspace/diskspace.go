@@ -2,6 +2,7 @@
 package diskspace
 
 import (
+	"errors"
 	"io/fs"
 
 	"golang.org/x/sys/unix"
@@ -36,6 +37,9 @@ func free(s *unix.Statfs_t) (bytes, files int64) {
 	}
 	return bytes, files
 }
+
+// IsFull says whether an error is that of a full disk, or of a user's quota on it.
+func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
 // InMemory says whether a path lies on a file system that a restart of the host empties. It is false if that cannot be told.
 func InMemory(path string) bool {

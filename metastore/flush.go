@@ -1,10 +1,10 @@
 package metastore
 
 import (
-	"errors"
 	"fmt"
-	"syscall"
 	"time"
+
+	"goosefs/diskspace"
 
 	"go.etcd.io/bbolt"
 )
@@ -101,7 +101,7 @@ func (s *Store) writeFrozen() error {
 		return s.Err()
 	}
 	err := s.writeDatabase(st)
-	if errors.Is(err, syscall.ENOSPC) {
+	if diskspace.IsFull(err) {
 		return s.postpone(err)
 	}
 	if err != nil {

@@ -7,6 +7,8 @@ import (
 	"os"
 	"syscall"
 
+	"goosefs/diskspace"
+
 	"go.etcd.io/raft/v3/raftpb"
 )
 
@@ -223,7 +225,7 @@ func (a *applier) checkpoint() error {
 	cfg := a.log.cfg
 	a.bytes = 0
 	if c, ok := cfg.StateMachine.(Checkpointer); ok {
-		if err := c.Checkpoint(); errors.Is(err, syscall.ENOSPC) {
+		if err := c.Checkpoint(); diskspace.IsFull(err) {
 			cfg.Log.Warn("cannot truncate the log: no space for the state machine's checkpoint", "error", err)
 			return ErrFull
 		} else if err != nil {

@@ -48,7 +48,8 @@
 //
 // A failed write or fdatasync is final: nothing more is acknowledged, Failed is closed, Err says
 // why, and the process is expected to exit. It is never retried, because a second fdatasync may
-// succeed without the data (the kernel has forgotten it).
+// succeed without the data (the kernel has forgotten it). The exception is a want of space: then the
+// journal is read again, its last segment is written anew, and the write is repeated (pause.go).
 //
 // # Recovery
 //

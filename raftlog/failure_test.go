@@ -71,7 +71,7 @@ func TestFailedDisk(t *testing.T) {
 		cfg.hooks.save = func(int) error {
 			if full.Load() {
 				after.Add(1)
-				return syscall.ENOSPC
+				return syscall.EIO
 			}
 			return nil
 		}
@@ -82,7 +82,7 @@ func TestFailedDisk(t *testing.T) {
 	if _, err := l.Propose(t.Context(), []byte("y")); !errors.Is(err, ErrUnknown) {
 		t.Errorf("got %v", err)
 	}
-	ended(t, l, syscall.ENOSPC, journalName(genesisIndex))
+	ended(t, l, syscall.EIO, journalName(genesisIndex))
 	if n := after.Load(); n != 1 {
 		t.Errorf("%d writes after the failure", n)
 	}

@@ -37,7 +37,7 @@ func (h header) encode() []byte {
 }
 
 // journal is the member's log on disk: the WAL in one folder log-INDEX. Its methods are called from the
-// journal goroutine, and from Open before that runs. After an error it must not be used again.
+// journal goroutine, and from Open before that runs. After an error it must not be used again, but see [journal.resume].
 type journal struct {
 	dir   string // Config.Dir
 	path  string // dir/log-INDEX

@@ -23,7 +23,8 @@ import (
 // A member that is alone can still log a little: the next segment is allocated ahead. See [Log.TakeSpare].
 //
 // When somebody else fills the disk to the last byte the reserve is gone too. Then the file BALLAST is given up, so
-// that the state machine can write its checkpoint and old segments can be deleted. It comes back with the space.
+// that the state machine can write its checkpoint and old segments can be deleted. It comes back with the space. A write that
+// finds no space all the same waits for it: see [writer.withSpace].
 
 // spaceCheck is how often the disk is looked at.
 const spaceCheck = time.Second
@@ -141,7 +142,7 @@ func (w *writer) prepareSegment() error {
 	}
 	w.space.unprepared = 0
 	w.log.cfg.Log.Info("the next journal segment was not allocated; reopening the journal", "dir", w.journal.path)
-	return w.journal.reopen(w.mark)
+	return w.withSpace(func() error { return w.journal.reopen(w.mark) })
 }
 
 // prepared says whether the next segment is allocated.

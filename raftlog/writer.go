@@ -1,11 +1,12 @@
 package raftlog
 
 import (
-	"errors"
 	"fmt"
 	"runtime/debug"
 	"syscall"
 	"time"
+
+	"goosefs/diskspace"
 
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3"
@@ -122,7 +123,7 @@ func (w *writer) sync(state *raftpb.HardState, entries []*raftpb.Entry) error {
 	}
 	began := time.Now()
 	w.log.slow.begin(began)
-	err := w.journal.save(state, entries)
+	err := w.withSpace(func() error { return w.journal.save(state, w.journal.lacking(entries)) })
 	ended := time.Now()
 	w.log.slow.end(ended)
 	w.log.latencies.sync.Observe(ended.Sub(began))
@@ -156,14 +157,14 @@ func (w *writer) truncate(index uint64, m membership) error {
 	}
 	w.log.cfg.hooks.at("before mark")
 	switch err := w.journal.saveBook(m.book); { // the entries that tell it are about to go
-	case errors.Is(err, syscall.ENOSPC):
+	case diskspace.IsFull(err):
 		w.log.cfg.Log.Warn("cannot truncate the log: no space to save the member list", "error", err)
 		return nil
 	case err != nil:
 		return err
 	}
 	mark := &walpb.Snapshot{Index: new(index), Term: new(term), ConfState: m.conf()}
-	if err := w.journal.mark(w.state, mark); err != nil {
+	if err := w.withSpace(func() error { return w.journal.mark(w.state, mark) }); err != nil {
 		return err
 	}
 	w.log.cfg.hooks.at("marked")
@@ -236,7 +237,8 @@ func (w *writer) replace(o write) error {
 	}
 	mark := &walpb.Snapshot{Index: snapshot.Index, Term: snapshot.Term, ConfState: snapshot.ConfState}
 	book := o.install.image.membership.book
-	if err := w.journal.prepare(header{w.log.cfg.ClusterID, w.log.cfg.ID, book, w.journal.head.Recovery}, state, mark); err != nil {
+	head := header{w.log.cfg.ClusterID, w.log.cfg.ID, book, w.journal.head.Recovery}
+	if err := w.withSpace(func() error { return w.journal.prepare(head, state, mark) }); err != nil {
 		return err
 	}
 	w.log.cfg.hooks.at("image received")

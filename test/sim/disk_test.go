@@ -118,7 +118,10 @@ func (d *disk) failure(write func() error) error {
 	}
 	d.mu.Lock()
 	broken, fails, keeps := d.mu.broken, d.mu.fails, d.mu.keeps
-	d.mu.broken = broken || fails != 0
+	if fails == syscall.ENOSPC { // the write is repeated, and finds space
+		d.mu.fails = 0
+	}
+	d.mu.broken = broken || d.mu.fails != 0
 	d.mu.Unlock()
 	if broken {
 		d.world.violate("master %d writes to a journal that failed", d.id)

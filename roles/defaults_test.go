@@ -33,7 +33,7 @@ func TestDefaultsAgree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	zero, _, err := fuse.Options{}.WithDefaults()
+	zero, _, err := fuse.Options{OnlyServes: true}.WithDefaults()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,6 +47,10 @@ var errStuckServer = errors.New("the process was killed and waits for the next o
 
 var errHandedOver = errors.New("another process goes on with the mount")
 
+// errClusterFailed, as the cause of its context, ends a mount without unmounting it. Programs that go on then get errors, and do not write
+// into the folder below.
+var errClusterFailed = errors.New("its cluster has failed, so the mount stays dead until it is unmounted or mounted again")
+
 // heldMount is a mount that this process has taken.
 type heldMount struct {
 	*fuse.Connection
@@ -108,6 +112,9 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 	for failures := 0; ; {
 		err := h.serve(ctx, second)
 		switch {
+		case context.Cause(ctx) == errClusterFailed:
+			h.Abort()
+			return errClusterFailed
 		case err == nil, h.stays && ctx.Err() != nil && err != errStuckServer:
 			return nil
 		case errors.Is(err, errSecondSignal):
@@ -263,7 +270,10 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 			h.ready()
 			h.ready, first = nil, nil
 		case <-stopping:
-			if !h.stays {
+			if context.Cause(ctx) == errClusterFailed {
+				h.Abort()
+				told.Close() // as if this process had died
+			} else if !h.stays {
 				told.Write([]byte{1})
 			}
 			stopping = nil

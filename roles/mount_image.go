@@ -77,7 +77,9 @@ func (s *sourceMount) holdImage(ctx context.Context, e Env, ready func()) (mount
 		s.followImage(ctx, image.ended)
 	}
 	s.folder.Record.Stopping = true
-	s.save()
+	if s.save(); context.Cause(ctx) == errClusterFailed {
+		return true, errClusterFailed
+	}
 	return true, errors.Join(err, image.stop())
 }
 

@@ -279,13 +279,13 @@ func (s *sourceMount) ownerOptions() []string {
 func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Master, masters *client.FS, log *slog.Logger, ready func()) error {
 	lives, end := context.WithCancel(context.Background())
 	defer end()
-	holding, release := context.WithCancel(ctx)
-	defer release()
+	holding, release := context.WithCancelCause(ctx)
+	defer release(nil)
 	go func() {
 		select {
 		case <-m.Failed():
 			end()
-			release()
+			release(errClusterFailed)
 		case <-lives.Done():
 		}
 	}()

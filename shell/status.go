@@ -171,6 +171,8 @@ func (s *session) askCluster(ctx context.Context, m HostMount, st *mountStatus) 
 	lacking, _ := c.Unstored(ctx, "/")
 	st.Unstored = cacheOnlyFiles(lacking)
 	st.Requests = askBusiest(ctx, c, "/")
+	state, _ := c.Cluster(ctx)
+	st.addFullDisk(state.Full, "the masters' journal")
 	st.Dropped, _ = c.Dropped(ctx, dropped.Query{Path: "/", Point: m.Point})
 	if len(st.Dropped) > 0 {
 		st.Problem, st.Remedy = st.Dropped.Problem(), []string{droppedRemedy}
@@ -211,6 +213,8 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	st.Usage = usageOfMount(workers, hits.OfClients(metrics))
 	st.addDisks(workers)
 	st.addBacklog(m, pending)
+	state, _ := c.Cluster(ctx) // the rest is of use without it
+	st.addFullDisk(state.Full, m.Folder)
 	st.Requests = askBusiest(ctx, c, m.Point)
 	health, _ := c.Health(ctx, false) // the rest is of use without it
 	st.addSource(health.Faults)
@@ -231,6 +235,14 @@ func (st *mountStatus) addSource(faults []client.Fault) {
 			st.Problem = "the source fails: " + oneLine(strings.TrimSuffix(cause, "."))
 			st.Remedy = []string{"check that the source runs, that this host reaches it, and that the credentials are valid"}
 		}
+	}
+}
+
+// addFullDisk names a disk that has no room for changes. That is the cause of pending ones that fail, too.
+func (st *mountStatus) addFullDisk(full bool, folder string) {
+	if full {
+		st.Problem = "the disk of " + folder + " is full, so writes wait or fail"
+		st.Remedy = []string{"free space on that disk; reads go on, and writes resume by themselves"}
 	}
 }
 

@@ -26,7 +26,7 @@ func (s *clusterService) Status(ctx context.Context, _ *clusterpb.StatusRequest)
 		AnsweredBy: membership.ReachableBy(ctx, s.self.Address), Term: st.Term, Applied: stats.Applied,
 		Files: stats.Files, Directories: stats.Dirs, WebPort: int32(s.options.WebPort), SafeMode: leader == "" || leader == s.self.Address && notReady != nil,
 	}
-	reply.ClusterId, reply.Problems, reply.JournalFull = membership.ClusterName(s.core.Identity.ClusterID), append(s.core.Quorum.Problems(), secretProblems(s.core)...), st.Full || s.core.Store.Full()
+	reply.ClusterId, reply.Problems, reply.JournalFull = membership.ClusterName(s.core.Identity.ClusterID), append(s.core.Quorum.Problems(), secretProblems(s.core)...), st.Full || s.core.Store.Full() || s.core.Quorum.DisksFull()
 	reply.Epoch, reply.Release, reply.Console = s.core.Identity.Recovery.Epoch, s.options.Release, s.visitors.URL()
 	reply.Hints = restoreHints(s.core.Store, s.options.hasTLS(), s.core.Now())
 	for _, member := range s.inConfigOrder(st.Members) {

@@ -83,7 +83,11 @@ func (k *keeper) live() (exit string) {
 	if err != nil {
 		return err.Error()
 	}
-	cmd, err := k.s.spawner.start(k.s.binary, append([]string{"goosefs"}, k.pod.Args...), k.environment(), log)
+	last := syscall.SIGTERM
+	if k.pod.Role == RoleFuse { // it would unmount, and programs would go on in the folder below
+		last = syscall.SIGKILL
+	}
+	cmd, err := k.s.spawner.start(k.s.binary, append([]string{"goosefs"}, k.pod.Args...), k.environment(), log, last)
 	log.Close()
 	if err != nil {
 		return err.Error()

@@ -389,3 +389,44 @@ func TestOneLineAsUserAndByFstab(t *testing.T) {
 		}
 	}
 }
+
+// A full disk is a problem that status names. Reads go on meanwhile, and writes afterwards.
+func TestOneLineOutlivesAFullDisk(t *testing.T) {
+	need.Long(t, "runs whole clusters")
+	need.Root(t)
+	o := newOneLine(t)
+	must(t, os.Mkdir(o.path("cache"), 0o700))
+	must(t, syscall.Mount("disk", o.path("cache"), "tmpfs", 0, "size=100M,mode=700"))
+	t.Cleanup(func() { syscall.Unmount(o.path("cache"), syscall.MNT_DETACH) })
+	o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")
+	if err := os.WriteFile(o.path("cache", "filler"), make([]byte, 100<<20), 0o600); errnoOf(err) != syscall.ENOSPC {
+		t.Fatalf("the disk is not full: %v", err)
+	}
+	wait.Until(t, "status names the disk", func() bool {
+		r := run(t, o.command("status", "a"))
+		return r.code == 1 && strings.Contains(r.stdout, "is full, so writes wait or fail")
+	})
+	if !o.shows("a/file", "old") {
+		t.Error("a file cannot be read")
+	}
+	must(t, os.Remove(o.path("cache", "filler")))
+	wait.Until(t, "the problem is gone", func() bool { return run(t, o.command("status", "a")).code == 0 })
+	arrived := o.write("a", 1)
+	o.expect(o.command("umount", "a"), 0, "")
+	arrived()
+}
+
+// A mount whose master fails stays in place, so that no write lands in the folder below.
+func TestOneLineStaysDeadWhenItsMasterFails(t *testing.T) {
+	need.Long(t, "runs whole clusters")
+	o := newOneLine(t)
+	o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")
+	dir, _ := o.server()
+	must(t, os.Rename(filepath.Join(dir, "journal"), filepath.Join(dir, "away")))
+	wait.Until(t, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
+	if err := os.WriteFile(o.path("a", "new"), nil, 0o644); errnoOf(err) != syscall.ENOTCONN {
+		t.Errorf("a write gets %v", err)
+	}
+	must(t, os.Rename(filepath.Join(dir, "away"), filepath.Join(dir, "journal")))
+	wait.Until(t, "it is mounted again", func() bool { return run(t, o.mounting("a")).code == 0 })
+}

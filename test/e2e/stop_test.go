@@ -14,7 +14,7 @@ import (
 )
 
 // TestStop ends a cluster by Ctrl-C, by `goosefs down`, by kill -9 of `goosefs up`, and by kill -9 of everything. Each
-// time nothing is left, and the next `up` in the folder is warm: no byte of a file comes from the source again.
+// time no process is left, and the next `up` in the folder is warm: no byte of a file comes from the source again.
 func TestStop(t *testing.T) {
 	need.Long(t, "runs whole clusters")
 	executable(t)
@@ -53,7 +53,11 @@ func TestStop(t *testing.T) {
 		}
 		end.do(pods)
 		wait.Until(t, "all pods end after "+end.name, func() bool { return len(c.processes()) == 0 })
-		wait.Until(t, "the mount is gone after "+end.name, func() bool { return mountedAt(c.mount) == "" })
+		if strings.HasPrefix(end.name, "kill") { // nothing lands in the folder below
+			wait.Until(t, "the mount is dead", func() bool { return errnoOf(os.Mkdir(filepath.Join(c.mount, "new"), 0o755)) == syscall.ENOTCONN })
+		} else {
+			wait.Until(t, "the mount is gone after "+end.name, func() bool { return mountedAt(c.mount) == "" })
+		}
 		c.restartWarm(tr, web)
 	}
 

@@ -105,7 +105,7 @@ func (t *tree) overtakes(put, p *Record) bool {
 		return false
 	case format < pointerFormat:
 		return !put.rank().written()
-	case p.rank() < put.rank() && p.File != put.File: // what lies between may wait only for the older version
+	case !put.rank().written() && p.rank() < put.rank() && p.File != put.File: // what lies between may wait only for the older version
 		return true
 	default:
 		return t.log().of(p.Mount).rankBlocker(put, format) > p.Seq

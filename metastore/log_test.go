@@ -218,7 +218,7 @@ func TestPointerFollowsItsData(t *testing.T) {
 		"put l; large ck; extend l; release l": "put ck, [put l]",
 		"rm old; large ck; put old":            "remove old@v0, put ck, [put old]",
 		"large ck; put l; put a; put l":        "put ck, [put l], [put a]",
-		"large a; put l; put a":                "put a, [put l], [put a]",
+		"large a; put l; put a":                "put a, put l",
 		"large a; claim a; put a; abandon a":   "put a",
 
 		// The file is older than the name.

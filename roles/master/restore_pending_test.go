@@ -24,13 +24,6 @@ func TestRestoreNamesFilesWithoutBytes(t *testing.T) {
 	q.start(0, nil, 0)
 	q.worker(0)
 	f, ctx := q.client(0), t.Context()
-	for _, name := range []string{"/ann's model", "/again"} {
-		w, err := f.CreateFile(ctx, name, client.CreateOptions{Type: client.AsyncThrough})
-		must(t, err)
-		_, err = w.Write(bytes.Repeat([]byte("goose"), 1<<15))
-		must(t, err)
-		must(t, w.Close())
-	}
 	publish := func(name, content string) {
 		t.Helper()
 		p := client.Publication{Path: name, Over: client.OverAnyFile, Default: client.AsyncThrough, Content: []byte(content)}
@@ -42,6 +35,14 @@ func TestRestoreNamesFilesWithoutBytes(t *testing.T) {
 		must(t, err)
 	}
 	publish("/small", "in the journal")
+	for _, name := range []string{"/ann's model", "/again"} {
+		w, err := f.CreateFile(ctx, name, client.CreateOptions{Type: client.AsyncThrough})
+		must(t, err)
+		_, err = w.Write(bytes.Repeat([]byte("goose"), 1<<15))
+		must(t, err)
+		must(t, w.Close())
+	}
+	publish("/latest", "ann's model")
 	publish("/_SUCCESS", "done")
 	b, err := f.Backup(ctx, q.dir)
 	must(t, err)
@@ -74,13 +75,13 @@ func TestRestoreNamesFilesWithoutBytes(t *testing.T) {
 	}
 	_, _, err = f.Resolve(ctx, "/again", client.KeepGooseFS)
 	want(t, err, syscall.EBUSY, "no worker has its bytes")
-	if stored("_SUCCESS") {
-		t.Error("the marker has overtaken the files before it")
+	if stored("_SUCCESS") || stored("latest") {
+		t.Error("the marker or the pointer has overtaken the files before it")
 	}
 
 	if _, count, err := f.Resolve(ctx, "/ann's model", client.KeepStore); err != nil || count != 1 {
 		t.Fatalf("dropped %d changes: %v", count, err)
 	}
 	publish("/again", "written again")
-	wait.Until(t, "the marker is stored", func() bool { return stored("_SUCCESS") && stored("again") })
+	wait.Until(t, "the marker is stored", func() bool { return stored("_SUCCESS") && stored("again") && stored("latest") })
 }

@@ -205,7 +205,7 @@ func TestRecoverWithLostTail(t *testing.T) {
 	same(t, other, "/held", []byte("held"))
 
 	var parked []string
-	wait.Until(t, "all that is pending is parked", func() bool {
+	wait.Until(t, "all is parked but /held, which follows the move of its client", func() bool {
 		b, err := other.Backlog(ctx, "/", 10)
 		parked = nil
 		for _, change := range b.Changes {
@@ -213,7 +213,7 @@ func TestRecoverWithLostTail(t *testing.T) {
 				parked = append(parked, change.Kind+" "+change.Path)
 			}
 		}
-		return err == nil && b.Total().Changes == b.Total().Parked
+		return err == nil && b.Total().Changes == b.Total().Parked+1
 	})
 	if slices.Sort(parked); !slices.Equal(parked, []string{"move /v1", "remove /old"}) {
 		t.Errorf("parked: %v", parked)

@@ -40,7 +40,11 @@ func errCondition(op, p string) error {
 	return fserr.New(op, p, syscall.EALREADY, "%s does not meet the condition of the request", p)
 }
 
-// errOvertaken is for a request that another writer has come before, and that may succeed when it is repeated.
-func errOvertaken(op, p string) error {
+// errOvertaken is for a request that another writer has come before, and whose condition holds by now. Unless any version meets that, it did
+// not hold at the time.
+func errOvertaken(op, p string, anyVersion bool) error {
+	if !anyVersion {
+		return errCondition(op, p)
+	}
 	return fserr.New(op, p, syscall.EBUSY, "Another program has just written %s: try again", p)
 }

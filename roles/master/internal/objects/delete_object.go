@@ -40,7 +40,7 @@ func (s *Service) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectR
 		s.removeImplied(ctx, path.Dir(path.Clean(c.Path)))
 	case (errno == syscall.ESTALE || errno == syscall.ENOENT) && req.GetIfMatch() != "": // another writer came first
 		_, err = s.admitDelete(ctx, req, &c)
-		err = cmp.Or(err, errOvertaken("delete", c.Path))
+		err = cmp.Or(err, errOvertaken("delete", c.Path, req.GetIfMatch() == "*"))
 	case errno == syscall.ENOTEMPTY && req.GetDirectory():
 		err = s.unmark(ctx, r)
 	}

@@ -136,7 +136,7 @@ func (s *Service) put(ctx context.Context, req *clusterpb.PutObjectRequest, c me
 			return nil, err
 		default: // another writer came first
 			_, err := s.admitPut(ctx, req, &c)
-			return nil, cmp.Or(err, errOvertaken("put", c.Path))
+			return nil, cmp.Or(err, errOvertaken("put", c.Path, replacesAny(req, c) || req.GetIfMatch() == "*"))
 		}
 	}
 }

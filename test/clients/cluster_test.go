@@ -42,10 +42,17 @@ func workerHost(i int) string { return fmt.Sprintf("127.0.0.%d", 1+i) }
 // start starts so many masters and workers, and returns when all serve.
 func start(t testing.TB, masters, workers int, properties ...string) *cluster {
 	t.Helper()
-	executable(t)
 	c := &cluster{t: t, home: t.TempDir(), more: properties}
 	c.ufs = filepath.Join(c.home, "ufs")
 	must(t, os.Mkdir(c.ufs, 0o755))
+	return c.boot(masters, workers)
+}
+
+// boot is start for a cluster whose / has no source, unless ufs is set.
+func (c *cluster) boot(masters, workers int) *cluster {
+	t := c.t
+	t.Helper()
+	executable(t)
 	c.ports = clusterPorts{ports.Reserve(t), ports.Reserve(t), ports.Reserve(t)}
 	c.masters, c.workers = make([]*program.Process, masters), make([]*program.Process, workers)
 	for i := range c.masters {

@@ -158,7 +158,7 @@ func TestHadoopAndS3(t *testing.T) {
 
 // Files outside all sources: java/hadoop/Sourceless.java.
 func TestHadoopSourceless(t *testing.T) {
-	c := start(t, 1, 1, "goosefs.master.mount.table.root.ufs=")
+	c := (&cluster{t: t, home: t.TempDir()}).boot(1, 1)
 	c.junit(t, "Sourceless", "-Dtest.uri=gfs://"+c.addresses(c.ports.master))
 }
 

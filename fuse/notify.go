@@ -90,6 +90,13 @@ func (n *notifier) pages(node uint64) { n.pagesIn(node, 0, 0) }
 // pagesFrom has it drop those from an offset on.
 func (n *notifier) pagesFrom(node uint64, off int64) { n.pagesIn(node, off, 0) }
 
+// idlePagesFrom is pagesFrom for pages that no request holds. It saves the change of threads, which takes as long as an append.
+func (n *notifier) idlePagesFrom(node uint64, off int64) {
+	n.busy.RLock()
+	defer n.busy.RUnlock()
+	n.InodeNotify(node, off, 0)
+}
+
 // pagesIn has it drop those of a range. A length of 0 reaches to the end.
 func (n *notifier) pagesIn(node uint64, off, length int64) { n.send(node, dropping(node, off, length)) }
 

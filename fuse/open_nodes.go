@@ -28,6 +28,7 @@ type openNode struct {
 	changing  atomic.Int32 // requests under way, see lost_locks.go
 	stretches stretches    // see stretch.go
 
+	read    atomic.Bool // the kernel has asked for bytes
 	refills refills
 	reached atomic.Int64 // the last length that the kernel was made to take, see [node.lengthen]
 	dropDue atomic.Bool  // see [node.dropPagesLater]

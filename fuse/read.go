@@ -20,6 +20,7 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 	n, off := node{s.m, in.NodeId}, int64(in.Offset)
 	if s.m.changes != nil {
 		if changing := s.m.openNodes.find(n.id); changing != nil {
+			changing.read.Store(true)
 			changing.refills.reading(off, off+int64(len(buf)))
 		}
 	}

@@ -120,7 +120,11 @@ func (n node) dropAppended(o *openNode, off, from, to int64, thread uint32) {
 	o.awaitStats()
 	for {
 		reads := s.endReads.Load()
-		n.m.notifier.pagesFrom(n.id, max(0, min(off, n.length())))
+		drop := n.m.notifier.pagesFrom
+		if !o.read.Load() {
+			drop = n.m.notifier.idlePagesFrom
+		}
+		drop(n.id, max(0, min(off, n.length())))
 		if s.pending.Store(&stretch{from: from, to: to, thread: thread}); to <= n.length() {
 			return
 		}

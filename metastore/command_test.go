@@ -84,7 +84,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 44 {
+	if len(seen) != 45 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }

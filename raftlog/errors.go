@@ -31,7 +31,7 @@ var ErrDamaged error = &reason{"damaged", syscall.EIO}
 // reason is an errno with words for a person.
 type reason struct {
 	text  string
-	errno syscall.Errno
+	errno error // or a reason that has one
 }
 
 func (r *reason) Error() string { return r.text }

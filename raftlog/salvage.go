@@ -83,11 +83,12 @@ func (m *remains) take(rec *walpb.Record) {
 		m.members = membershipOf(mark.GetConfState(), m.members.book)
 	case rec.GetType() == wal.EntryType && strictly(rec.GetData(), &e) && (e.GetType() == raftpb.EntryNormal || understood(&e)):
 		m.reach(Position{e.GetTerm(), e.GetIndex()})
+		m.entries = m.entries[:m.countBelow(e.GetIndex())]
+		if e.GetIndex() == m.last().Index+1 && len(m.members.voters) == 1 { // among several voters, a damaged entry may have replaced it
+			m.entries = append(m.entries, &e)
+		}
 		if _, c, ok := decodeChange(&e); ok {
 			m.members = m.members.with(c)
-		}
-		if m.entries = m.entries[:m.countBelow(e.GetIndex())]; e.GetIndex() == m.last().Index+1 {
-			m.entries = append(m.entries, &e)
 		}
 	}
 }

@@ -264,6 +264,8 @@ func TestFolderWithPatternCharacters(t *testing.T) {
 // the note it may also take a change for a torn write, but must find the beginning of that log, and be able to continue it.
 func FuzzJournal(f *testing.F) {
 	j := newJournal(f)
+	empty, err := surveyJournal(j.path, false)
+	must(f, err)
 	must(f, j.save(stateOf(1, 1), entriesOf(1, 2, 8, []byte("replaced from 4 on"))))
 	must(f, j.save(stateOf(2, 3), entriesOf(2, 4, 5, []byte("replacing"))))
 	must(f, j.mark(stateOf(2, 5), markAt(2, 5)))
@@ -277,6 +279,8 @@ func FuzzJournal(f *testing.F) {
 	note, err := os.ReadFile(filepath.Join(j.path, syncedName))
 	must(f, err)
 	whole = whole[:good.end.at+2*sectorBytes]
+	replacing := bytes.Index(whole, []byte("replacing"))
+	f.Add(uint16(replacing), []byte{}, uint16(bytes.LastIndex(whole, []byte("xxxx"))-replacing), uint16(0))
 	for at := 0; at < len(whole); at += 331 {
 		f.Add(uint16(at), []byte{1}, uint16(0), uint16(0))
 		f.Add(uint16(at&^511), []byte{}, uint16(512), uint16(0))
@@ -292,8 +296,8 @@ func FuzzJournal(f *testing.F) {
 		changed = changed[:len(whole)-int(shorter)%len(whole)]
 		must(t, os.WriteFile(good.end.path, changed, 0o600))
 		must(t, os.WriteFile(filepath.Join(j.path, syncedName), note, 0o600))
-		left := remains{survey: survey{mark: good.mark}}
-		if left.gather(changed); left.last().Term == 2 && !sameEntries(left.entries, good.entries[:len(left.entries)]) {
+		left := remains{survey{mark: good.mark}, membership{voters: []uint64{1, 2}}} // alone from the second mark on
+		if left.gather(changed[min(int(empty.end.at), len(changed)):]); !sameEntries(left.entries, good.entries[:len(left.entries)]) {
 			t.Fatalf("salvaged other entries than were written: %v", left.entries)
 		}
 		s, err := surveyJournal(j.path, false)

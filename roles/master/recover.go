@@ -48,9 +48,15 @@ func (s *adminService) Recover(ctx context.Context, req *clusterpb.RecoverReques
 	if req.GetMode() == clusterpb.RecoverRequest_PLAN || plan.GetBetter() != "" {
 		return plan, nil
 	}
-	if plan.Epoch, err = s.orderRecovery(); err != nil {
+	var cached []int64
+	for _, files := range s.core.Workers.FilesByWorker() {
+		cached = append(cached, files...)
+	}
+	order, err := s.orderRecovery(s.core.Store, cached, false)
+	if err != nil {
 		return nil, err
 	}
+	plan.Epoch = order.Epoch
 	s.log.Warn("recovering the cluster from this master alone", "mode", req.GetMode(), "pending", plan.GetPending(), "parked", plan.GetParked())
 	s.wg.Go(func() {
 		sleep.For(s.ctx, s.options.Heartbeat) // for the answer to leave
@@ -73,17 +79,8 @@ func countPending(store *metastore.Store) (pending, parked int64) {
 	return pending, parked
 }
 
-func (m *Master) orderRecovery() (epoch uint64, err error) {
-	var cached []int64
-	for _, files := range m.core.Workers.FilesByWorker() {
-		cached = append(cached, files...)
-	}
-	order, err := m.writeOrder(m.core.Store, cached, false)
-	return order.Epoch, err
-}
-
-// writeOrder chooses a recovery from store. cached are the ids of the files that workers hold.
-func (m *Master) writeOrder(store *metastore.Store, cached []int64, salvage bool) (order recoveryOrder, err error) {
+// orderRecovery chooses a recovery from store. cached are the ids of the files that workers hold.
+func (m *Master) orderRecovery(store *metastore.Store, cached []int64, salvage bool) (order recoveryOrder, err error) {
 	now := m.core.Now().UnixMilli()
 	order = recoveryOrder{Epoch: max(m.core.Identity.Recovery.Epoch+1, uint64(max(now, 0))), Member: membership.RandomID(), Salvage: salvage}
 	if order.Gap, err = store.PlanGap(cached, membership.RandomID(), now); err != nil {
@@ -126,7 +123,7 @@ func (m *Master) finishRecovery() error {
 		return err
 	}
 	if salvage {
-		if order, err = m.writeOrder(store, nil, true); err != nil {
+		if order, err = m.orderRecovery(store, nil, true); err != nil {
 			return errors.Join(err, store.Close())
 		}
 	}

@@ -18,7 +18,7 @@ func (m *Master) newQuorum() *membership.Quorum {
 	o := m.options
 	cfg := membership.Config{
 		Self: membership.Member(m.self), Release: o.Release, Election: o.Election, Heartbeat: o.Heartbeat, Network: o.Network, Log: o.Log,
-		Describe: m.describe, Fence: m.fence, Admit: m.admitMaster,
+		Describe: m.describe, Fence: m.fence, Admit: func(p *clusterpb.Peer) error { return admitMaster(m.core, &m.releases, p) },
 		Diverged: func(how string) { m.fail(m.takeOutOfService(how)) },
 		Unused:   func() bool { return aside.Unused(m.core.Store, o.User, o.RootUFS) },
 		Leave: func() {

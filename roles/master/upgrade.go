@@ -102,11 +102,11 @@ func raiseToCommonFormat(ctx context.Context, co *core.Core, met []*clusterpb.Pe
 }
 
 // admitMaster refuses a master that is too old for this release, or for the format that the journal has been raised to.
-func (m *Master) admitMaster(p *clusterpb.Peer) error {
-	if err := m.releases.checkMaster(p); err != nil {
+func admitMaster(co *core.Core, releases *releaseGate, p *clusterpb.Peer) error {
+	if err := releases.checkMaster(p); err != nil {
 		return err
 	}
-	if format := m.core.Store.Format(); format > previousFormat && int(p.GetFormat()) < format {
+	if format := co.Store.Format(); format > previousFormat && int(p.GetFormat()) < format {
 		return fmt.Errorf("%s runs goosefs %s, which cannot read this cluster's journal of format %d: upgrade it", p.GetJournalAddress(), p.GetRelease(), format)
 	}
 	return nil

@@ -234,14 +234,14 @@ func TestDisksAreNotTrusted(t *testing.T) {
 		f := mustAcquire(t, c, info)
 		put(t, f, 0, info.Length)
 		whole, errWhole := c.OpenShared(1)
-		defer whole.Close()
 		_, part, _, errPart := openRange(f, 0, mib, 0)
-		defer part.Close()
+		whole.Close() // nil is fine
+		part.Close()
 		if errWhole != want || errPart != want {
 			t.Errorf("%s: %v and %v, want %v", path, errWhole, errPart, want)
 		}
 		r, err := f.OpenSharedRange(2*mib-1, mib, 0, true)
-		defer r.File.Close()
+		r.File.Close()
 		sums := []uint32{checksum(original(info, 2*mib-ChunkSize, ChunkSize)), checksum(original(info, 2*mib, 9))}
 		if err != nil || r.Ready != 10 || !slices.Equal(r.Sums, sums) {
 			t.Errorf("%s, for a reader that verifies: %+v, %v", path, r, err)

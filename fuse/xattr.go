@@ -20,7 +20,7 @@ import (
 //	user.goosefs.ufs      where it is in the under file system
 //	user.goosefs.workers  hosts that hold a part of it
 //	user.goosefs.read     how it is read, or would be: passthrough (by the kernel), descriptor (by the mount, from a
-//	                      worker's disk, all of it), or mount (which asks a worker) and why not directly
+//	                      worker's disk, all of it, verified), or mount (which asks a worker) and why not directly
 //
 // What the masters keep as an attribute of a file is there, too: name as user.name. Ours go before theirs.
 const (

@@ -235,9 +235,6 @@ func TestOpenLocalBlock(t *testing.T) {
 
 // Official clients and the Hadoop jar verify nothing, so by default they get no file on a disk.
 func TestOpenLocalBlockOnADisk(t *testing.T) {
-	if diskspace.InMemory(t.TempDir()) {
-		t.Skip("the temporary folder is in memory")
-	}
 	s := newStand(t, rolestest.Options{})
 	s.put("f", bytesOf(blockSize))
 	info := s.stat("/f")
@@ -246,7 +243,11 @@ func TestOpenLocalBlockOnADisk(t *testing.T) {
 	must(t, err)
 	s.awaitCached(0, map[int64]int64{block: blockSize})
 	_, _, err = s.lend(0, block, blockSize)
-	want(t, "a cached block", err, codes.NotFound, "")
+	if diskspace.InMemory(s.Dir()) {
+		must(t, err)
+	} else {
+		want(t, "a cached block", err, codes.NotFound, "")
+	}
 }
 
 // A client that takes any place in a file is lent a block within its file too, if that block is cached, and can tell that it has the same file.

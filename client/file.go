@@ -56,8 +56,8 @@ func (f *FS) OpenInfo(info Info) *File {
 	return x
 }
 
-// OpenChecked is [FS.OpenInfo] for bytes that are written somewhere again. A worker checks each of them against its checksum: none is read
-// through a descriptor that a worker has lent.
+// OpenChecked is [FS.OpenInfo] for bytes that are read only to be written somewhere again. They come by streams, which workers check. So the
+// read makes no near copy, and holds no descriptor that would keep a worker from evicting the file.
 func (f *FS) OpenChecked(info Info) *File {
 	x := f.OpenInfo(info)
 	x.checked = true

@@ -26,7 +26,7 @@ func newSameness() *sameness { return &sameness{files: map[int64]int64{}, worker
 
 // own are the fields in which each cluster has its own.
 var own = map[protoreflect.Name]bool{
-	"creationTimeMs": true, "lastModificationTimeMs": true, "lastAccessTimeMs": true, "changeTimeMs": true, "ufsFingerprint": true, "owner": true, "group": true,
+	"creationTimeMs": true, "lastModificationTimeMs": true, "lastAccessTimeMs": true, "changeTimeMs": true, "statusTime": true, "ufsFingerprint": true, "owner": true, "group": true,
 	"workerId": true, "id": true, "lastContactSec": true, "startTimeMs": true, "capacityBytes": true, "usedBytes": true, "cacheUsedBytes": true,
 	"acl":       true, // its names are; the rest is what mode says, and older recordings have none
 	"clusterId": true, "lastUpdatedTimestamp": true, "tieredIdentity": true, "version": true,

@@ -14,7 +14,7 @@ func fuseProperties() []Property {
 		{Name: "goosefs.fuse.entry.timeout", Type: Duration, Sign: ZeroToo, Default: "5min", Scope: Client,
 			Meaning: "Not in GooseFS. How long the kernel caches that a name exists, under the same condition."},
 		{Name: "goosefs.fuse.drafts.folder", Env: "GOOSEFS_FUSE_DRAFTS_FOLDER", Scope: Client,
-			Meaning: "Not in GooseFS. The folder where a mount keeps the files that programs are writing. If the mount's process is replaced, the next one continues with them. A mount of the Kubernetes driver needs one of its own: it takes the drafts of earlier mounts. Not set: the system's folder for temporary files."},
+			Meaning: "Not in GooseFS. The folder where a mount keeps the files that programs are writing. If the mount's process is replaced, the next one continues with them. A mount of the Kubernetes driver needs one of its own: it takes the drafts of earlier mounts. Not set: $TMPDIR, or /var/tmp."},
 		{Name: "goosefs.fuse.queue.folder", Scope: Client,
 			Meaning: "Not in GooseFS. A folder on the disk of the masters' journal. If set, a queued change returns when it is synced there, before the masters have it. `goosefs mount` sets it."},
 		{Name: "goosefs.fuse.umount.timeout", Type: Duration, Sign: ZeroToo, Default: "60s", Scope: Client,

@@ -77,9 +77,12 @@ func openData(name string, flag int) (*os.File, error) {
 	}
 }
 
+// Folder returns the folder for an [Options.Dir] that may be empty. The default is not /tmp, which a reboot empties on most systems.
+func Folder(dir string) string { return cmp.Or(dir, os.Getenv("TMPDIR"), "/var/tmp") }
+
 // CheckDir makes the folder of [Options.Dir], and returns an error if nothing can be written there.
 func CheckDir(dir string) error {
-	dir = cmp.Or(dir, os.TempDir())
+	dir = Folder(dir)
 	var data *os.File
 	err := os.MkdirAll(dir, 0o700)
 	if err == nil {

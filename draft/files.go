@@ -13,7 +13,7 @@ import (
 
 // Options say how files are written.
 type Options struct {
-	Dir  string           // holds what is not published yet; the system's folder for temporary files by default
+	Dir  string           // holds what is not published yet; see [Folder] for the default
 	Type client.WriteType // where bytes go if the namespace says nothing; [client.AsyncThrough] by default
 
 	Origin func() Origin // nil: not known
@@ -44,9 +44,7 @@ type Files struct {
 
 // New makes a set of files, which is empty.
 func New(fs *client.FS, o Options) *Files {
-	if o.Dir == "" {
-		o.Dir = os.TempDir()
-	}
+	o.Dir = Folder(o.Dir)
 	if o.Type == 0 {
 		o.Type = client.AsyncThrough
 	}

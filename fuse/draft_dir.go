@@ -1,7 +1,6 @@
 package fuse
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +15,7 @@ import (
 )
 
 // draftsFolder has the folders of drafts.
-func (m *Mounted) draftsFolder() string { return cmp.Or(m.opts.DraftDir, os.TempDir()) }
+func (m *Mounted) draftsFolder() string { return draft.Folder(m.opts.DraftDir) }
 
 // draftDirName returns the name of the folder that has the view's drafts, and the prefix of those of all its mount's views. They are named
 // after the shared memory, which is the mount's as long as there is one.
@@ -44,10 +43,10 @@ func checkDrafts(tree Tree, o Options) error {
 func (m *view) draftDir(name string) string {
 	var st unix.Stat_t
 	earlier := filepath.Join(os.TempDir(), name)
-	if m.opts.DraftDir == "" || unix.Lstat(earlier, &st) == nil && int(st.Uid) == os.Geteuid() {
+	if unix.Lstat(earlier, &st) == nil && int(st.Uid) == os.Geteuid() {
 		return earlier
 	}
-	return filepath.Join(m.opts.DraftDir, name)
+	return filepath.Join(m.draftsFolder(), name)
 }
 
 // resumeDrafts has the view's drafts outlive this process, and goes on with those of an earlier one. An error leaves the mount to the

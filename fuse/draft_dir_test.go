@@ -23,6 +23,14 @@ func TestDraftsInTMPDIRAreStillFound(t *testing.T) {
 	}
 }
 
+func TestDraftsOutliveARebootByDefault(t *testing.T) {
+	t.Setenv("TMPDIR", "")
+	m := &view{Mounted: &Mounted{}}
+	if dir := m.draftDir("goosefs-test-new"); dir != "/var/tmp/goosefs-test-new" {
+		t.Errorf("the drafts are in %s", dir)
+	}
+}
+
 // The holder of the mount then starts the previous program again.
 func TestTakeoverOfAnOldDraftFails(t *testing.T) {
 	memory, err := newKept()

@@ -76,7 +76,7 @@ type Options struct {
 	// [client.AsyncThrough] by default.
 	WriteType client.WriteType
 
-	// DraftDir is the folder that holds what is written until the file is closed; the system's for temporary files by default.
+	// DraftDir is the folder that holds what is written until the file is closed; see [draft.Folder] for the default.
 	DraftDir string
 	// QueueDir is a folder on a disk that lasts as long as the masters' own. If it is set, a change in a tree that the mount holds returns
 	// when it is synced there, and the next mount sends what is left. By default it returns when the masters have it.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"path"
 	"slices"
 	"syscall"
@@ -61,13 +62,13 @@ func (m *view) reportParked(p dropped.Parked) {
 
 // reportParkedEarlier does so for what earlier mounts have parked, until a user accepts the loss. Other clusters may share the drafts folder.
 func (m *view) reportParkedEarlier() {
-	var all []dropped.Parked
-	if m.opts.QueueDir != "" {
-		all = dropped.Unaccepted(m.opts.QueueDir)
+	if m.changes == nil && m.opts.QueueDir == "" {
+		return
 	}
-	if m.changes != nil || m.opts.QueueDir != "" {
-		all = append(all, slices.DeleteFunc(dropped.Unaccepted(m.draftsFolder()), func(p dropped.Parked) bool {
-			return p.Cluster != "" && p.Cluster != m.binding.Name().Cluster()
+	var all []dropped.Parked
+	for _, dir := range slices.Compact([]string{m.queueDir(), m.draftsFolder()}) {
+		all = append(all, slices.DeleteFunc(dropped.Unaccepted(dir), func(p dropped.Parked) bool {
+			return dir != m.opts.QueueDir && p.Cluster != "" && p.Cluster != m.binding.Name().Cluster()
 		})...)
 	}
 	for _, p := range all {
@@ -87,7 +88,8 @@ func (m *view) closeQueue() {
 	}
 }
 
-func (m *view) queueDir() string { return cmp.Or(m.opts.QueueDir, m.draftsFolder()) }
+// queueDir may be a temporary folder: only the queue in a QueueDir has to outlive its host.
+func (m *view) queueDir() string { return cmp.Or(m.opts.QueueDir, m.opts.DraftDir, os.TempDir()) }
 
 // unsentError is for a mount that has ended. Whoever has given it a QueueDir replays that.
 func (m *view) unsentError() error {

@@ -75,7 +75,7 @@ func (s *sourceMount) plan(e Env, network []string) (l local, holder Env, err er
 	if err := prepareFolder(dir, common, s.resumed); err != nil {
 		return l, e, err
 	}
-	if draft.CheckDir("") != nil { // the worker buffers parts of uploads in TMPDIR
+	if draft.CheckDir(os.TempDir()) != nil { // the worker buffers parts of uploads in TMPDIR
 		os.Setenv("TMPDIR", filepath.Join(dir, "drafts"))
 	}
 	holder = e

@@ -140,7 +140,7 @@ func imageOf(folder, arch string, created time.Time) (v1.Image, error) {
 	config.Config = v1.Config{
 		User:       fmt.Sprintf("%d:%d", owner, owner),
 		Entrypoint: []string{"/entrypoint.sh"},
-		Env:        []string{"PATH=/usr/bin:/bin:/opt/goosefs/bin", "GOOSEFS_HOME=/opt/goosefs"},
+		Env:        []string{"PATH=/usr/bin:/bin:/opt/goosefs/bin", "GOOSEFS_HOME=/opt/goosefs", "TMPDIR=/tmp"},
 		WorkingDir: "/var/lib/goosefs",
 		Labels:     map[string]string{"org.opencontainers.image.title": "goosefs", "org.opencontainers.image.licenses": licences(folder)},
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	errDamagedRecord = errors.New("the queue's journal is damaged, and changes before them are lost; check the disk")
+	errDamagedRecord = errors.New("the queue's journal is damaged: the changes at that place are lost, and earlier ones were applied; check the disk")
 	errDamagedHeader = errors.New("the header of the queue's journal is damaged; check the disk")
 )
 

@@ -42,6 +42,9 @@ type LoggedChange struct {
 	Reason string // why it is parked, or why its last try failed
 }
 
+// Lost reports whether the change is parked because bytes of its file are gone. It can be dropped, but not carried out or copied.
+func (c LoggedChange) Lost() bool { return c.Parked == "lost" }
+
 // Total adds up the mounts. Its Path and Reason are those of the first mount that is parked, or else stopped, or else failing.
 func (b Backlog) Total() (total MountBacklog) {
 	worst := 0
@@ -208,7 +211,8 @@ func (f *FS) drain(ctx context.Context, req *clusterpb.BacklogRequest, patience 
 		report, err := f.askBacklog(ctx, req)
 		left := backlogOf(report)
 		if deadline, has := ctx.Deadline(); err != nil && has && time.Until(deadline) < flushPause { // the master may notice it first
-			err = &fs.PathError{Op: "flush", Path: path, Err: context.DeadlineExceeded}
+			<-ctx.Done() // callers tell a timeout by their context
+			err = &fs.PathError{Op: "flush", Path: path, Err: ctx.Err()}
 		}
 		total := left.Total()
 		if err != nil || total.Changes == 0 {

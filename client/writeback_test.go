@@ -64,6 +64,21 @@ func testFlushWaitsForWhatWasPendingAtItsStart(t *testing.T) {
 	}
 }
 
+// A master that notices the deadline first ends the flush no sooner than the caller's context does.
+func TestFlushTimesOutWithItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPlay(t, 0, 0)
+		p.serve("m0", 9200, func(server *grpc.Server) {
+			clusterpb.RegisterWritebackServer(server, clusterpb.UnimplementedWritebackServer{})
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), flushPause/2)
+		defer cancel()
+		if err := p.client().Flush(ctx, "/", nil); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() == nil {
+			t.Errorf("%v, and the context: %v", err, ctx.Err())
+		}
+	})
+}
+
 func TestDrainGivesUpWithTheReason(t *testing.T) { synctest.Test(t, testDrainGivesUpWithTheReason) }
 
 func testDrainGivesUpWithTheReason(t *testing.T) {

@@ -310,7 +310,7 @@ func TestDamagedBook(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := Open(config())
-		refusal(t, err, syscall.EIO, book, "rejoin")
+		refusal(t, err, syscall.EIO, book, "damaged at byte")
 	}
 	newer := &journal{dir: j.dir, path: path, head: j.head}
 	if err := newer.saveBook(nil); err != nil {

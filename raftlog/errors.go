@@ -25,7 +25,8 @@ var (
 	ErrTooLarge error = &reason{"the command is too long", syscall.EMSGSIZE}
 )
 
-// ErrDamaged is in the error of a journal whose files have changed since they were synced.
+// ErrDamaged is in the error of a journal whose files have changed since they were synced. From [Open] it names no remedy: that depends on whether
+// there are other members.
 var ErrDamaged error = &reason{"damaged", syscall.EIO}
 
 // reason is an errno with words for a person.

@@ -32,7 +32,7 @@ func Inspect(dir string) (id Identity, ok bool, err error) {
 		return id, false, fault("read journal", path, err)
 	}
 	if len(segments) == 0 {
-		return id, false, damaged(path, 0, "the journal has no segments")
+		return id, false, damaged(path, 0, "the journal has no segments. "+wayOut)
 	}
 	text, err := headOf(segments[0])
 	if err != nil {
@@ -54,7 +54,7 @@ func headOf(path string) ([]byte, error) {
 		var rec walpb.Record
 		at := decoder.LastOffset()
 		if err := decoder.Decode(&rec); err != nil {
-			return nil, damaged(path, at, err.Error())
+			return nil, damaged(path, at, err.Error()+". "+wayOut)
 		}
 		switch rec.GetType() {
 		case wal.CrcType:

@@ -154,7 +154,7 @@ func (s *survey) records(f *os.File, whole []byte, sum uint32, first, last bool)
 }
 
 func damaged(path string, at int64, text string) error {
-	return &os.PathError{Op: "read journal", Path: path, Err: &reason{fmt.Sprintf("damaged at byte %d: %s. %s", at, text, wayOut), ErrDamaged}}
+	return &os.PathError{Op: "read journal", Path: path, Err: &reason{fmt.Sprintf("damaged at byte %d: %s", at, text), ErrDamaged}}
 }
 
 // wayOut is what to do about a folder that cannot be used. A copy from before would be worse than nothing: it has

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -162,7 +163,7 @@ func TestDamagedEndIsRefused(t *testing.T) {
 			changed := damage(whole, bytes.Index(whole, []byte("last")))
 			must(t, os.WriteFile(segment, changed, 0o600))
 			_, err = Open(config())
-			refusal(t, err, syscall.EIO, segment, "damaged at byte", wayOut)
+			refusal(t, err, syscall.EIO, segment, "damaged at byte")
 			_, err = Check(config().Dir, "")
 			refusal(t, err, syscall.EIO, segment, "damaged at byte")
 			commands, err := commandsIn(config().Dir)
@@ -302,13 +303,13 @@ func FuzzJournal(f *testing.F) {
 		}
 		s, err := surveyJournal(j.path, false)
 		if err != nil {
-			refusal(t, err, syscall.EIO, j.path, wayOut)
+			refusal(t, err, syscall.EIO, j.path, damageOrWayOut(err))
 		} else if s.last() != good.last() || !sameEntries(s.entries[s.countBelow(6):], good.entries) || s.state.GetTerm() != 2 || s.state.GetVote() != 1 {
 			t.Fatalf("the log ends at %v with the state %v, and is not refused", s.last(), s.state)
 		}
 		forgetSynced(t, j.path)
 		if s, err = surveyJournal(j.path, false); err != nil {
-			refusal(t, err, syscall.EIO, j.path, wayOut)
+			refusal(t, err, syscall.EIO, j.path, damageOrWayOut(err))
 			return
 		}
 		if kept := s.entries[s.countBelow(6):]; s.last().Term == 2 && !sameEntries(kept, good.entries[:min(len(kept), len(good.entries))]) {
@@ -319,4 +320,12 @@ func FuzzJournal(f *testing.F) {
 		must(t, err)
 		must(t, again.release())
 	})
+}
+
+// damageOrWayOut is what a refusal has to say: the place of the damage, to which the caller adds a remedy, or else the remedy.
+func damageOrWayOut(err error) string {
+	if errors.Is(err, ErrDamaged) {
+		return "damaged at byte"
+	}
+	return wayOut
 }

@@ -67,7 +67,7 @@ func (s *sourceMount) plan(e Env, network []string) (l local, holder Env, err er
 	// The options are not those of the mount in the namespace: its journal would keep the secrets, and use them after they have changed.
 	l.adjust = func(o *master.Options) {
 		o.RootUFS, o.RootReadOnly, o.UFSOptions = s.Source, !s.Writable, s.options
-		o.NewMountsOnly, o.SyncAtStart = !s.resumed, true
+		o.NewMountsOnly, o.SyncAtStart, o.SoleWorker = !s.resumed, true, s.sole
 		if s.attached != "/" {
 			o.RootUFS, o.RootReadOnly = "", false
 		}

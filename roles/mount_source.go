@@ -43,6 +43,7 @@ type sourceMount struct {
 	image    string                           // the frozen state that shows the same; empty: none
 	say      func(format string, args ...any) // to the user
 	alone    bool                             // its own cluster has no other host
+	sole     bool                             // nor had one: unlike a job, whose last run may have left files on other hosts
 	quiet    bool                             // it does not announce the mount
 	starter  *standalone.Starter              // nil in the foreground
 	store    connectionStore                  // nil: the service manager
@@ -52,7 +53,7 @@ type sourceMount struct {
 
 // runMount serves a request until it is unmounted, or the process is told to stop. Warnings and progress go to user.
 func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer, starter *standalone.Starter) error {
-	s := &sourceMount{Request: r, attached: "/", root: "/", alone: true, say: sayTo(user), starter: starter, resumed: os.Getenv("LISTEN_FDS") != ""}
+	s := &sourceMount{Request: r, attached: "/", root: "/", alone: true, sole: true, say: sayTo(user), starter: starter, resumed: os.Getenv("LISTEN_FDS") != ""}
 	e, cfg, err := s.probe(ctx, e, user)
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"goosefs/client"
@@ -58,9 +59,12 @@ func withJobRemedy(err error) error {
 	}
 	left := stuck.Left.Total()
 	reason, _, _ := strings.Cut(left.Reason, ": to choose one, run ")
+	carryOut := "\n    goosefs fs resolve --keep goosefs /   # carries them out; the source's versions are lost"
+	if slices.ContainsFunc(stuck.Left.Changes, client.LoggedChange.Lost) {
+		carryOut = ""
+	}
 	return fmt.Errorf(`%d of %d pending changes are parked: %s
 To decide them, repeat this goosefs run, for this source alone, with one of these programs after --:
-    goosefs fs resolve                    # lists them
-    goosefs fs resolve --keep goosefs /   # carries them out; the source's versions are lost
-    goosefs fs resolve --keep store /     # drops them; the job's versions are lost`, left.Parked, left.Changes, reason)
+    goosefs fs resolve                    # lists them%s
+    goosefs fs resolve --keep store /     # drops them; the job's versions are lost`, left.Parked, left.Changes, reason, carryOut)
 }

@@ -45,6 +45,6 @@ func (st *mountStatus) addDropped(m HostMount, files dropped.Files) {
 	st.Dropped = files
 	if len(files) > 0 && st.Problem == "" {
 		st.Problem = files.Problem()
-		st.Remedy = []string{"remove the cause and write the files again, or run:", resolveCommand(m, "store", "accepts the loss")}
+		st.Remedy = []string{"remove the cause and write the files again, or run:", resolveCommand(m, "/", "store", "accepts the loss")}
 	}
 }

@@ -133,6 +133,9 @@ func TestStatusOfABacklog(t *testing.T) {
 		"GOOSEFS_CONF_DIR='/my cache' goosefs fs resolve --keep goosefs /   # tries": {
 			Mounts: []client.MountBacklog{{Changes: 1, Parked: 1}}, Changes: []client.LoggedChange{{Path: "/f", Parked: "refused"}},
 		},
+		"again, or run: GOOSEFS_CONF_DIR='/my cache' goosefs fs resolve --keep store /f   # drops it; the source stays as it is]": {
+			Mounts: []client.MountBacklog{{Changes: 2, Parked: 2}}, Changes: []client.LoggedChange{{Path: "/e", Parked: "conflict"}, {Path: "/f", Parked: "lost"}},
+		},
 		"do not reach the source: timeout": {Mounts: []client.MountBacklog{{Changes: 1, Failing: 1, Reason: "timeout"}}},
 	} {
 		var st mountStatus

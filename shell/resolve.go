@@ -94,6 +94,12 @@ func (s *session) listParked(ctx context.Context, c cluster, path string) error 
 	}
 	s.printf("%d change(s) are parked:\n", count)
 	s.printLogged(parked, count)
+	if slices.ContainsFunc(parked, client.LoggedChange.Lost) {
+		err := s.printf("A lost file cannot be stored or copied. Write it again, or drop it: goosefs fs resolve --keep store PATH\n")
+		if decidable := slices.DeleteFunc(parked, client.LoggedChange.Lost); err != nil || len(decidable) == 0 {
+			return err
+		}
+	}
 	return s.printf(`Decide them by path, or by a directory above them:
     goosefs fs resolve --keep goosefs PATH   carries them out; what the under file system has there now is lost
     goosefs fs resolve --keep store PATH     drops them; what only goosefs has there is lost

@@ -275,20 +275,20 @@ func usageOfMount(workers []client.Worker, traffic hits.Counts) *mountUsage {
 	return u
 }
 
-// resolveCommand is the command that decides for a side in all of a mount.
-func resolveCommand(m HostMount, side, effect string) string {
-	command, at := "goosefs", shellWord(m.Point)
+// resolveCommand is the command that decides for a side at and below a path within a mount.
+func resolveCommand(m HostMount, within, side, effect string) string {
+	command, at := "goosefs", path.Join(m.Point, within)
 	if !m.Mounted {
-		command, at = "GOOSEFS_CONF_DIR="+shellWord(m.Folder)+" goosefs", "/"
+		command, at = "GOOSEFS_CONF_DIR="+shellWord(m.Folder)+" goosefs", within
 	}
-	return command + " fs resolve --keep " + side + " " + at + "   # " + effect
+	return command + " fs resolve --keep " + side + " " + shellWord(at) + "   # " + effect
 }
 
 func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
 	t := b.Total()
 	st.Pending = &mountWrites{Changes: t.Changes, Bytes: t.Bytes, OldestMs: t.Oldest.Milliseconds(), Parked: t.Parked, Failing: t.Failing}
 	refusedOnly := true
-	var grants []string
+	var grants, drops []string
 	for _, c := range b.Changes {
 		if c.Parked == "" && c.Reason == "" {
 			continue
@@ -298,13 +298,19 @@ func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
 		if _, advice := proof.CutAdvice(c.Reason); advice != "" && !slices.Contains(grants, advice) {
 			grants = append(grants, advice)
 		}
+		if c.Lost() { // by name: a command for the whole mount would drop changes that can be saved
+			drops = append(drops, resolveCommand(m, c.Path, "store", "drops it; the source stays as it is"))
+		}
 		if c.Path = path.Join(m.Point, c.Path); c.From != "" {
 			c.From = path.Join(m.Point, c.From)
 		}
 		st.named, st.Pending.Stuck = append(st.named, c), append(st.Pending.Stuck, jsonOfChange(c))
 	}
-	resolve := func(side, effect string) string { return resolveCommand(m, side, effect) }
+	resolve := func(side, effect string) string { return resolveCommand(m, "/", side, effect) }
 	switch {
+	case len(drops) > 0:
+		st.Problem = "pending files have lost bytes, so the source cannot get them"
+		st.Remedy = append([]string{"write each file again, or run:"}, drops...)
 	case t.Parked > 0 && refusedOnly:
 		st.Problem = "the source refuses changes"
 		then := "and then run:"

@@ -118,7 +118,7 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 		m.createdCluster = true
 	}
 	if m.core.Raft, err = raftlog.Open(cfg); err != nil {
-		return adviseSalvage(o, err)
+		return adviseOnDamage(o, err)
 	}
 	m.core.Quorum.Join(m.core.Raft)
 	m.followPermissions()

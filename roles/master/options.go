@@ -69,6 +69,9 @@ type Options struct {
 	WorkerTimeout time.Duration // without a report a worker is lost; 5 min by default
 	LostCheck     time.Duration // how often that is looked for; 1 s by default
 
+	// SoleWorker says that the only worker runs in this process. What that one lacks is lost: no other is waited for after a start.
+	SoleWorker bool
+
 	// NewMountsOnly is for a single master whose mount has ended with its last process, so that no program still has a lock.
 	NewMountsOnly bool
 
@@ -388,6 +391,6 @@ func (o Options) coreOptions(self Member) core.Options {
 		TTLEvery: o.TTLEvery, CopiesEvery: o.CopiesEvery, BacklogChanges: o.BacklogChanges, BacklogBytes: o.BacklogBytes,
 		PersistEvery: o.PersistEvery, PersistTries: o.PersistTries, Election: o.Election,
 		Heartbeat: o.Heartbeat, CacheShares: o.CacheShares, Auth: o.Auth,
-		Supergroup: o.Supergroup, User: o.User,
+		Supergroup: o.Supergroup, User: o.User, SoleWorker: o.SoleWorker,
 	}
 }

@@ -93,13 +93,22 @@ func (m *Master) orderRecovery(store *metastore.Store, cached []int64, salvage b
 	return order, writeMarker(m.options.JournalDir, recoverFile, text)
 }
 
-// adviseSalvage adds the remedy for a master that has no others to the error of a damaged journal.
-func adviseSalvage(o Options, err error) error {
-	if len(o.Masters) > 1 || !errors.Is(err, raftlog.ErrDamaged) {
+// adviseOnDamage adds the remedy to the error of a damaged journal. Others may have joined a master whose properties name only itself.
+func adviseOnDamage(o Options, err error) error {
+	const rejoin = "goosefs fsadmin journal rejoin (empties this master's folders; it joins the other masters again)"
+	switch {
+	case !errors.Is(err, raftlog.ErrDamaged):
 		return err
+	case len(o.Masters) > 1:
+		return fmt.Errorf("%w. Run: %s", err, rejoin)
+	case o.SoleWorker: // the cluster is this process
+		return fmt.Errorf("%w. To go on, %s", err, salvageAdvice(o))
 	}
-	return fmt.Errorf("%w. If this is the only master, create the empty file %s instead and start again: it keeps what is intact, and logs what is lost",
-		err, filepath.Join(o.JournalDir, recoverFile))
+	return fmt.Errorf("%w. If this is the only master, %s. Otherwise run: %s", err, salvageAdvice(o), rejoin)
+}
+
+func salvageAdvice(o Options) string {
+	return "create the empty file " + filepath.Join(o.JournalDir, recoverFile) + " and start again: it keeps what is intact, and logs what is lost"
 }
 
 // finishRecovery carries out the order in the journal's folder, if there is one. Journal and namespace are closed.

@@ -59,7 +59,9 @@ func TestSalvageOfTheOnlyMaster(t *testing.T) {
 	b[bytes.Index(b, []byte("before-the-damage"))] ^= 1
 	must(t, os.WriteFile(segments[0], b, 0o600))
 	order := filepath.Join(journal, "RECOVER")
-	q.refused(0, nil, syscall.EIO, "create the empty file "+order, 0)
+	q.refused(0, nil, syscall.EIO, "If this is the only master, create the empty file "+order, 0)
+	q.refused(0, func(o *master.Options) { o.SoleWorker = true }, syscall.EIO, "To go on, create the empty file "+order, 0)
+	q.refused(0, nil, syscall.EIO, "Run: goosefs fsadmin journal rejoin", 0, 1, 2)
 	must(t, os.WriteFile(order, nil, 0o600))
 	q.refused(0, nil, syscall.EBADMSG, "RECOVER is damaged", 0, 1, 2)
 	q.start(0, nil, 0)

@@ -29,7 +29,8 @@ type missingBlock struct {
 }
 
 func notHere(src *source, index int64) error {
-	err := readErrorf(src.GetPath(), syscall.ENODATA, "block %d of %s is not on this worker, and the file is not in the under file system: no known worker has it", index, src.GetPath())
+	err := readErrorf(src.GetPath(), syscall.ENODATA, "block %d of %s is not on this worker, and the file is not in the under file system: no known worker has it. "+
+		"Its copy is damaged, or its worker is away", index, src.GetPath())
 	return &missingBlock{err.(*readError), src, index}
 }
 

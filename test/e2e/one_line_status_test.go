@@ -1,7 +1,11 @@
 package e2e_test
 
 import (
+	"bytes"
+	"errors"
 	"os"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -30,6 +34,44 @@ func TestOneLineStatus(t *testing.T) {
 	must(t, syscall.Kill(pid, syscall.SIGKILL))
 	wait.Until(t, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
 	o.expect(o.command("status", "--json", "a"), 1, `"state":"dead"`)
+}
+
+// The only copies of pending files are damaged. They are parked at once, and both remedies that are offered work.
+func TestOneLineNamesDamagedPendingFiles(t *testing.T) {
+	t.Parallel()
+	o := newOneLine(t)
+	o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")
+	o.hold()
+	const mark = "the only copy"
+	data := append(make([]byte, 1<<20), mark...)
+	must(t, errors.Join(os.WriteFile(o.path("a", "file"), data, 0o644), os.WriteFile(o.path("a", "new"), data, 0o644)))
+	dir, pid := o.server()
+	must(t, syscall.Kill(pid, syscall.SIGKILL))
+	wait.Until(t, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
+	o.drop()
+	run(t, o.command("umount", "a"))
+	blocks, err := filepath.Glob(filepath.Join(dir, "worker-0/cache/blocks/*/*"))
+	must(t, err)
+	for _, block := range blocks {
+		if held, _ := os.ReadFile(block); bytes.Contains(held, []byte(mark)) {
+			must(t, os.WriteFile(block, bytes.ReplaceAll(held, []byte(mark), bytes.ToUpper([]byte(mark))), 0o600))
+		}
+	}
+
+	o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")
+	wait.Until(t, "both are parked", func() bool { return strings.Contains(run(t, o.command("status", "a")).stdout, "2 parked") })
+	for _, args := range [][]string{{"status", "a"}, {"fs", "resolve", "a"}} {
+		says := run(t, o.command(args...)).stdout
+		if !strings.Contains(says, "damaged") || !strings.Contains(says, "--keep store") || strings.Contains(says, "--keep goosefs") || strings.Contains(says, "fs cp") {
+			t.Errorf("goosefs %s:\n%s", args, says)
+		}
+	}
+	o.expect(o.command("fs", "resolve", "--keep", "store", "a/file"), 0, "Dropped 1")
+	must(t, os.WriteFile(o.path("a", "new"), data, 0o644))
+	o.expect(o.command("fs", "flush", "a"), 0, "are stored")
+	if got, err := o.store.Get(t.Context(), o.bucket, "p/new"); !bytes.Equal(got, data) || !o.shows("a/file", "old") {
+		t.Errorf("the bucket has %d bytes of the file that was written again (%v), or the dropped one is not the old one", len(got), err)
+	}
 }
 
 func TestOneLineLoadsAList(t *testing.T) {

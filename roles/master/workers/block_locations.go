@@ -46,7 +46,7 @@ func (r *Registry) blockStateLocked(block, length int64, now time.Time) blockSta
 
 // unreportedLocked is the fate of a block that no worker ever told of, or that whoever had it has no more.
 func (r *Registry) unreportedLocked(now time.Time) blockState {
-	if now.Sub(r.since) <= r.timeout {
+	if allKnown := r.Sole && len(r.mu.workers) > 0; !allKnown && now.Sub(r.since) <= r.timeout {
 		return blockOffline // who has it may not know yet that this master is there
 	}
 	for _, w := range r.mu.workers {

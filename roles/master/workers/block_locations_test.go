@@ -103,6 +103,19 @@ func TestFates(t *testing.T) {
 	}
 }
 
+// A new master waits for other workers, unless there can be none.
+func TestFatesWithASoleWorker(t *testing.T) {
+	c := newCrew(t)
+	c.Sole = true
+	c.wantFates("it has not connected", "away away away")
+	c.says(1, true, block(0), 10)
+	c.wantFates("it has not told all", "held away away")
+	c.tells(1, block(0), 10, block(1), 9, block(2), 5)
+	c.wantFates("it found a chunk damaged", "held lost held: block 1")
+	c.Sole = false
+	c.wantFates("others may come", "held away held")
+}
+
 // Whoever has a block is told in the order in which to ask, and who had it, too.
 func TestWhereabouts(t *testing.T) {
 	c := newCrew(t)

@@ -22,6 +22,9 @@ type Registry struct {
 	since        time.Time     // workers report
 	virtualNodes int           // places of the largest worker on the ring
 
+	// Sole says that the cluster has one worker, and can have no other. It is set before the first report.
+	Sole bool
+
 	mu struct {
 		sync.Mutex
 		workers   map[int64]*worker // by id

@@ -57,6 +57,7 @@ type Options struct {
 	StripeSize      int64
 	VirtualNodes    int
 	WorkerTimeout   time.Duration
+	SoleWorker      bool
 	NewMountsOnly   bool
 	AbandonedAfter  time.Duration
 	TTLEvery        time.Duration
@@ -117,6 +118,7 @@ func New(ctx context.Context, o Options, spawn func(func())) *Core {
 		Workers:  workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()),
 		Expiries: semaphore.NewWeighted(TTLRemovals), ctx: ctx, spawn: spawn,
 	}
+	co.Workers.Sole = o.SoleWorker
 	co.Keys, co.Settings = co.Sources.Keys(), &Settings{core: co}
 	return co
 }

@@ -18,7 +18,7 @@ func (l *Log) chooseSender(r *metastore.Record) (worker int64, err error) {
 		return 0, judged{errorf(l.pathOf(r), syscall.EIO, "%s", r.Reason), lost}
 	}
 	if l.Leader.PutLost(r) {
-		return 0, judged{errorf(l.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more; see goosefs fsadmin report lost", l.pathOf(r)), lost}
+		return 0, judged{errorf(l.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more: its copies in the cache are damaged or gone", l.pathOf(r)), lost}
 	}
 	return l.chooseHolder(r)
 }

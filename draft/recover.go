@@ -250,7 +250,7 @@ func (x *Files) reopen(number int64, s *state, names []string, now client.Info) 
 	}
 	f.stage, f.rewriting = unfinished, nil
 	f.useVersion(now)
-	return f, nil
+	return f, s.Digest.verify(f.data, c.Written)
 }
 
 // recoverable returns the changes that are to be published after a crash, over the version that the file has now.

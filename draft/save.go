@@ -20,15 +20,20 @@ const saveAfter = 20 * time.Second
 // and no writer waits for it. If the mount dies, the next one publishes those ranges (recover.go). It trusts no others: after a power cut
 // they may hold zeros, or the bytes of another file.
 //
-// Invariant: before saved bytes are freed or published, the disk has a state that says so. See [pledge].
+// The state also has a digest of the saved bytes, by which the next mount tells damage. It cannot tell that from a later write whose line
+// of the journal was lost, so the first write over such bytes withdraws the digest, and waits for one sync of the journal.
+//
+// Invariant: before saved bytes are freed or published, or those of a digest overwritten, the disk has a state that says so. See [pledge].
 type saves struct {
 	Saved   bool         `json:",omitempty"` // the changes count after a crash
 	OnDisk  extent.Spans `json:",omitempty"` // as far as they are in these ranges
 	Unsaved time.Time    `json:",omitzero"`  // of the oldest change that no save has begun with
 	Locked  bool         `json:",omitempty"` // the file was, on this host
+	Digest  digest       `json:",omitzero"`  // of some bytes in OnDisk
 
 	begun   bool         // a save is under way for these changes
 	syncing extent.Spans // and will have these ranges
+	next    digest       // and this digest
 }
 
 func (s saves) within(from, to int64) saves {
@@ -45,18 +50,20 @@ func (s saves) after(from int64) saves {
 
 // pledge is what a state makes the next mount do.
 type pledge struct {
-	saved   bool
-	bytes   int64
-	inDoubt bool
+	saved    bool
+	bytes    int64
+	inDoubt  bool
+	verified extent.Spans
 }
 
 func (s *state) pledge() pledge {
-	return pledge{s.Saved && s.Dirty && !s.Removed, s.OnDisk.Bytes(), s.Doubt != nil}
+	return pledge{s.Saved && s.Dirty && !s.Removed, s.OnDisk.Bytes(), s.Doubt != nil, s.Digest.Of}
 }
 
 // isBrokenBy reports whether the next mount would go wrong if it missed a later state.
 func (p pledge) isBrokenBy(next pledge) bool {
-	return p.saved && (!next.saved || next.bytes < p.bytes || next.inDoubt != p.inDoubt)
+	return p.saved && (!next.saved || next.bytes < p.bytes || next.inDoubt != p.inDoubt ||
+		p.verified.Common(next.verified).Bytes() < p.verified.Bytes())
 }
 
 // Origin says whose a saved draft is.
@@ -90,18 +97,19 @@ func (f *File) save() (err error) {
 		f.changed.Wait()
 	}
 	f.saving, f.begun, f.syncing, f.Unsaved = true, true, slices.Clone(f.Written), time.Time{}
+	f.next = f.sums.digest(f.local())
 	data, j := f.data, f.files.journal
 	f.unlocked(func() {
 		err = errors.Join(data.sync(), syncPath(f.files.opts.Dir), syncPath(filepath.Dir(f.files.opts.Dir)))
 	})
 	if err == nil && f.begun { // or they have been published meanwhile
-		f.Saved, f.OnDisk = true, f.syncing
+		f.Saved, f.OnDisk, f.Digest = true, f.syncing, f.next
 		f.Locked = f.Locked || f.files.opts.LockLease != nil && f.files.opts.LockLease(f.number) != 0
 		if err = f.note(); err == nil {
 			f.unlocked(func() { err = j.sync() })
 		}
 	}
-	f.saving, f.begun, f.syncing = false, false, nil
+	f.saving, f.begun, f.syncing, f.next = false, false, nil, digest{}
 	f.changed.Broadcast()
 	if err == nil {
 		return nil
@@ -110,6 +118,18 @@ func (f *File) save() (err error) {
 		f.Unsaved = time.Now()
 	}
 	return fmt.Errorf("cannot sync its draft, which a crash would lose: %w", err)
+}
+
+// withdrawDigest is called before a range of the data file is written.
+func (f *File) withdrawDigest(from, to int64) error {
+	if len(f.next.Of.Within(from, to)) > 0 {
+		f.next = digest{}
+	}
+	if len(f.Digest.Of.Within(from, to)) == 0 && len(f.pledge.verified.Within(from, to)) == 0 {
+		return nil
+	}
+	f.Digest = digest{}
+	return f.note()
 }
 
 func syncPath(path string) error {

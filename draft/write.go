@@ -125,6 +125,9 @@ func (f *File) writeData(p []byte, off int64) error {
 	if f.data == nil {
 		f.data = f.files.newData(f.number, f.info.BlockSize)
 	}
+	if err := f.withdrawDigest(off, off+int64(len(p))); err != nil {
+		return err
+	}
 	f.held += int64(len(p))
 	f.upload.Change(off, off+int64(len(p)))
 	if _, err := f.data.WriteAt(p, off); err != nil {

@@ -122,6 +122,45 @@ func TestOpenFileOutlivesItsHost(t *testing.T) {
 	}
 }
 
+// A saved draft is parked if its disk has changed it, but not if its writer has.
+func TestSavedDraftIsVerified(t *testing.T) {
+	t.Parallel()
+	tail := string(randomBytes(1, 2*mib))
+	for name, c := range map[string]struct {
+		then func(*testing.T, *draft.File)
+		want string // in the bucket
+	}{
+		"damaged":           {func(*testing.T, *draft.File) {}, "old bytes"},
+		"damaged, and more": {func(t *testing.T, d *draft.File) { writeText(t, d, "more", 3*mib) }, "old bytes"},
+		"overwritten":       {func(t *testing.T, d *draft.File) { writeText(t, d, "balance=2", 0) }, "balance=2000" + tail},
+		"shortened":         {func(t *testing.T, d *draft.File) { succeeds(t, d.Truncate(7)) }, "balance"},
+		"overwritten, saved, and damaged": {func(t *testing.T, d *draft.File) {
+			writeText(t, d, "balance=1000", 0)
+			time.Sleep(30 * time.Second)
+		}, "old bytes"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDoomedMount(t, func(t *testing.T, m *doomedMount, d *draft.File) {
+				succeeds(t, d.Truncate(0), writeOn(d, []byte("balance=1000"+tail), 0))
+				time.Sleep(30 * time.Second)
+				c.then(t, d)
+				parent := m.crash()
+				names, _ := filepath.Glob(parent + "/*/[0-9]*")
+				for _, name := range names {
+					edit(t, name, func(text []byte) []byte {
+						return bytes.ReplaceAll(text, []byte("balance=1000"), []byte("balance=9000"))
+					})
+				}
+				left := m.next(t.Context(), parent, "c.1")
+				m.flush()
+				if got := m.Objects()["f"].Data; string(got) != c.want || (len(left) > 0) != (c.want == "old bytes") {
+					t.Errorf("the bucket has %d bytes: %.20q; left: %q", len(got), got, left)
+				}
+			})
+		})
+	}
+}
+
 func TestSteadyWriterLosesOnlyItsLastSeconds(t *testing.T) {
 	withDoomedMount(t, func(t *testing.T, m *doomedMount, d *draft.File) {
 		succeeds(t, d.Truncate(0))

@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -355,6 +356,12 @@ func (c *checker) log(known map[uint64]*Record, f flushedState) {
 func (c *checker) contents() {
 	c.each(contents, func(key string, raw []byte) {
 		id, _ := splitNumber(key)
+		if key == contentSumKey(int64(id)) {
+			if content := c.get(contentKey(int64(id))); content == nil || !bytes.Equal(raw, binary.BigEndian.AppendUint32(nil, checksum(content))) {
+				c.bad("the content of file %d is missing, or differs from its checksum", id)
+			}
+			return
+		}
 		if c.puts[int64(id)] == int64(len(raw)) || c.inline[int64(id)] == int64(len(raw)) {
 			return
 		}

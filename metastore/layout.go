@@ -18,7 +18,7 @@ const (
 	jobs    space = 'j' // id (8) → JobRecord
 	// reserved ids, by groups: number of the group (8) → ReservedRecord
 	reserved space = 'r'
-	contents space = 'c' // id (8) → the bytes of a small file that is not persisted yet
+	contents space = 'c' // id (8) → the bytes of a small file that is not persisted yet; id (8) + "s" → their CRC-32C
 	pending  space = 'p' // number (8) → LogRecord: the write-back log
 	numbers  space = 'n' // number of a file (8) + parent id (8) + name → 1: the entries whose Number is set
 	lists    space = 'x' // number of a file (8) + id of a patched version (8) → ListRecord
@@ -170,6 +170,8 @@ func jobKey(id int64) string { return numberKey(jobs, uint64(id), "") }
 func reservedKey(group int64) string { return numberKey(reserved, uint64(group), "") }
 
 func contentKey(id int64) string { return numberKey(contents, uint64(id), "") }
+
+func contentSumKey(id int64) string { return numberKey(contents, uint64(id), "s") }
 
 func pendingKey(seq uint64) string { return numberKey(pending, seq, "") }
 

@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"bytes"
+	"syscall"
 
 	"goosefs/internal/extent"
 	"goosefs/metastore/metapb"
@@ -35,7 +36,7 @@ const (
 	layoutBytes  = 1 << 20
 )
 
-// Layout describes a version from an offset on. ENOENT says that the version is gone.
+// Layout describes a version from an offset on. ENOENT says that the version is gone, and EIO that content in it is damaged.
 func (s *Store) Layout(id, from int64) (l Layout, err error) {
 	err = s.read(func(t *tree) error {
 		number, known := t.patchedOf(id)
@@ -43,9 +44,9 @@ func (s *Store) Layout(id, from int64) (l Layout, err error) {
 			return errNoInode("layout", id)
 		}
 		if !l.Plain {
-			l = t.layout(patchedVersion{number, id}, from)
+			l, err = t.layout(patchedVersion{number, id}, from)
 		}
-		return nil
+		return err
 	})
 	return l, err
 }
@@ -61,10 +62,11 @@ func (t *tree) patchedOf(id int64) (number int64, known bool) {
 	}
 }
 
-func (t *tree) layout(v patchedVersion, from int64) Layout {
+func (t *tree) layout(v patchedVersion, from int64) (Layout, error) {
 	all := decodeList(t.get(listKey(v.number, v.id)))
 	l, size := Layout{End: 1<<63 - 1}, 0
 	var shown extent.List
+	verified := map[int64]bool{}
 	for _, e := range all.extents.From(from) {
 		if len(shown) == layoutPieces || size >= layoutBytes {
 			l.End = e.Offset
@@ -72,6 +74,10 @@ func (t *tree) layout(v patchedVersion, from int64) Layout {
 		}
 		p := Piece{Extent: e}
 		if content := t.get(contentKey(e.Source)); content != nil {
+			if !verified[e.Source] && t.damaged(e.Source) {
+				return Layout{}, errorf("read", "a changed file", syscall.EIO, "Bytes of this file are damaged in the master's metastore; check its disk")
+			}
+			verified[e.Source] = true
 			p.Content = bytes.Clone(content[e.At : e.At+e.Length])
 		}
 		l.Pieces, shown, size = append(l.Pieces, p), append(shown, e), size+len(p.Content)
@@ -82,7 +88,7 @@ func (t *tree) layout(v patchedVersion, from int64) Layout {
 			l.Replacing = l.Replacing || p.Stored && t.log().records[seq].Receipt != ""
 		}
 	}
-	return l
+	return l, nil
 }
 
 func (t *tree) parts(ids []int64) (parts []Part) {

@@ -55,7 +55,7 @@ func (c Link) apply(t *tree) (*Result, error) {
 	t.useReserved(c.ID)
 	n := c.copyOf(t, first, v)
 	if len(c.Content) > 0 {
-		t.add(contentKey(n.ID), c.Content)
+		t.addContent(n.ID, c.Content, true)
 	}
 	t.insert(n)
 	t.touchDir(n.ParentID, 1)

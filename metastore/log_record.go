@@ -97,6 +97,8 @@ type Record struct {
 
 	Held string // the encoded command that is applied when the UFS has followed, see [Header.Wait]
 	OpID OpID   // of that
+	// HeldSum is the checksum of the content in that command; 0 if it has none.
+	HeldSum uint32
 	// Conditional says that the UFS decides the condition of a held command: it must have exactly Over.
 	Conditional bool
 	// Doubted says that the request of a held record has failed, and may have had its effect. It is not repeated: the leader finds out
@@ -165,7 +167,7 @@ func encodeRecord(r *Record) []byte {
 		Older: r.Older, Newest: r.Newest, Placed: r.Placed, Token: r.Token, Tried: r.Tried, Upload: r.Upload, Receipt: r.Receipt,
 		Held: []byte(r.Held), Park: uint32(r.Park), Reason: r.Reason, Restored: r.Restored, Renamed: r.Renamed, Doubted: r.Doubted,
 		Patched: r.Patched, Multipart: r.Multipart, Early: r.Early, KeepsName: r.KeepsName, Binding: uint32(r.Binding),
-		First: r.First, Conditional: r.Conditional,
+		First: r.First, Conditional: r.Conditional, HeldSum: r.HeldSum,
 	}
 	if r.OpID != (OpID{}) {
 		m.OpId = r.OpID[:]
@@ -184,7 +186,7 @@ func decodeRecord(seq uint64, raw []byte) *Record {
 		Older: m.Older, Newest: m.Newest, Placed: m.Placed, Token: m.Token, Tried: m.Tried, Upload: m.Upload, Receipt: m.Receipt,
 		Held: string(m.Held), Park: Park(m.Park), Reason: m.Reason, Restored: m.Restored, Renamed: m.Renamed, Doubted: m.Doubted,
 		Patched: m.Patched, Multipart: m.Multipart, Early: m.Early, KeepsName: m.KeepsName, Binding: Binding(m.Binding),
-		First: m.First, Conditional: m.Conditional,
+		First: m.First, Conditional: m.Conditional, HeldSum: m.HeldSum,
 	}
 	copy(r.OpID[:], m.OpId)
 	return r

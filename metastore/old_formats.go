@@ -23,7 +23,8 @@ package metastore
 //	14 withheld files, followed links, CopyStored
 //	15 early uploads that follow their files; RetireID; BeginUpload.Mount
 //	16 ApplyList, grants
-//	17 Inode.StatusTime; the times of directories follow the names in their UFS; SetLockLeases; the order of small files; conditional records
+//	17 Inode.StatusTime; the times of directories follow the names in their UFS; SetLockLeases; the order of small files; conditional records;
+//	   checksums of content
 const (
 	firstFormat        = 2  // of a state before any [RaiseFormat]
 	changeTimeFormat   = 7  // commands set [Inode.ChangeTime]
@@ -36,5 +37,6 @@ const (
 	withholdingFormat  = 14 // files can be withheld, see [Withholding]
 	timesFormat        = 17 // see change_time.go
 	lockLeasesFormat   = 17 // see [SetLockLeases]
+	contentSumFormat   = 17 // see content.go
 	pointerFormat      = 17 // every small file waits for large ones, see old_order.go
 )

@@ -3,6 +3,7 @@ package metastore
 import (
 	"cmp"
 	"math"
+	"slices"
 	"syscall"
 
 	"goosefs/internal/extent"
@@ -246,9 +247,10 @@ func (c PatchFile) publish(t *tree, v patched, alone bool) *Inode {
 	switch {
 	case v.length == 0, whole && len(c.Content) == 0:
 	case whole:
-		t.add(contentKey(id), c.Content)
+		t.addContent(id, c.Content, true)
 	case small:
-		t.add(contentKey(id), c.flatten(t, v))
+		all, intact := c.flatten(t, v)
+		t.addContent(id, all, intact)
 	default:
 		c.addSources(t, v)
 		t.setList(patchedVersion{old.FileNumber(), id}, v.list)
@@ -266,9 +268,9 @@ func (c PatchFile) publish(t *tree, v patched, alone bool) *Inode {
 	})
 }
 
-// flatten gives all bytes of a version whose sources are all here.
-func (c PatchFile) flatten(t *tree, v patched) []byte {
-	all := make([]byte, v.length)
+// flatten gives all bytes of a version whose sources are all here, and reports whether those are intact.
+func (c PatchFile) flatten(t *tree, v patched) (all []byte, intact bool) {
+	all = make([]byte, v.length)
 	for _, e := range v.list.extents {
 		from := c.Content
 		if e.Source != c.ID {
@@ -276,7 +278,7 @@ func (c PatchFile) flatten(t *tree, v patched) []byte {
 		}
 		copy(all[e.Offset:e.End()], from[e.At:])
 	}
-	return all
+	return all, !slices.ContainsFunc(v.list.extents.Sources(), t.damaged)
 }
 
 // addSources has the patch, and the version before if that is plain, kept for a list.
@@ -284,7 +286,7 @@ func (c PatchFile) addSources(t *tree, v patched) {
 	old := v.inode
 	if c.Size > 0 && t.source(c.ID) == nil {
 		if len(c.Content) > 0 {
-			t.add(contentKey(c.ID), c.Content)
+			t.addContent(c.ID, c.Content, true)
 		}
 		t.setSource(c.ID, &metapb.SourceRecord{Number: old.FileNumber(), Length: c.Size, BlockSize: c.BlockSize, Inline: len(c.Content) > 0})
 	}

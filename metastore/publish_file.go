@@ -172,7 +172,7 @@ func (c PublishFile) setContent(t *tree, n *Inode) {
 	n.BlockSize = cmp.Or(c.BlockSize, t.s.options.BlockSize)
 	n.ModTime, n.ModNanos = cmp.Or(c.ModTime, t.header.Time), c.ModNanos
 	if len(c.Content) > 0 {
-		t.add(contentKey(n.ID), c.Content)
+		t.addContent(n.ID, c.Content, true)
 	}
 	n.Persistence = NotPersisted
 	if c.Persist {

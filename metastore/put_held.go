@@ -25,6 +25,9 @@ func (c PutObject) plan(t *tree) (*Record, error) {
 		n.ID, n.Length = c.Upload, lengthOf(parts)
 	}
 	r := t.putRecord(f.path, &n, over)
+	if t.s.mu.state.format >= contentSumFormat {
+		r.HeldSum = checksum(c.Content)
+	}
 	if r.Conditional = conditional; len(parts) > 0 {
 		r.Multipart = c.Upload
 	}
@@ -45,6 +48,11 @@ func (r *Record) HeldPut() (c PutObject) {
 		c, _ = held.(PutObject)
 	}
 	return c
+}
+
+// HeldDamaged reports whether the content of a held put differs from its checksum.
+func (r *Record) HeldDamaged() bool {
+	return r.Held != "" && r.HeldSum != 0 && r.HeldSum != checksum(r.HeldPut().Content)
 }
 
 // PartsJoinedBy lists the parts of a held put of a [Multipart] upload, in their order.

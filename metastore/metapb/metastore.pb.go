@@ -3132,6 +3132,7 @@ type LogRecord struct {
 	Binding       uint32                 `protobuf:"varint,72,opt,name=binding" json:"binding,omitempty"`
 	First         uint64                 `protobuf:"varint,80,opt,name=first" json:"first,omitempty"`
 	Conditional   bool                   `protobuf:"varint,81,opt,name=conditional" json:"conditional,omitempty"`
+	HeldSum       uint32                 `protobuf:"fixed32,82,opt,name=held_sum,json=heldSum" json:"held_sum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3458,6 +3459,13 @@ func (x *LogRecord) GetConditional() bool {
 		return x.Conditional
 	}
 	return false
+}
+
+func (x *LogRecord) GetHeldSum() uint32 {
+	if x != nil {
+		return x.HeldSum
+	}
+	return 0
 }
 
 type ReserveIDs struct {
@@ -8300,7 +8308,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04mode\x18\b \x01(\rR\x04mode\x12\x18\n" +
 	"\afollows\x18\t \x01(\bR\afollows\x12\x14\n" +
 	"\x05mount\x18\n" +
-	" \x01(\x03R\x05mount\"\xa2\b\n" +
+	" \x01(\x03R\x05mount\"\xbd\b\n" +
 	"\tLogRecord\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
@@ -8347,7 +8355,8 @@ const file_metastore_proto_rawDesc = "" +
 	"keeps_name\x18G \x01(\bR\tkeepsName\x12\x18\n" +
 	"\abinding\x18H \x01(\rR\abinding\x12\x14\n" +
 	"\x05first\x18P \x01(\x04R\x05first\x12 \n" +
-	"\vconditional\x18Q \x01(\bR\vconditional\"\f\n" +
+	"\vconditional\x18Q \x01(\bR\vconditional\x12\x19\n" +
+	"\bheld_sum\x18R \x01(\aR\aheldSum\"\f\n" +
 	"\n" +
 	"ReserveIDs\"\xc7\x02\n" +
 	"\vPublishFile\x12\x12\n" +

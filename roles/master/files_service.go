@@ -95,6 +95,9 @@ func (s *filesService) Layout(ctx context.Context, req *clusterpb.LayoutRequest)
 		p = at
 	}
 	l, err := s.core.Store.Layout(req.GetFileId(), req.GetOffset())
+	if fserr.Errno(err) == syscall.EIO {
+		return nil, err
+	}
 	if err == nil {
 		if err = s.core.Rights.AllowRead(ctx, req.GetFileId()); fserr.Errno(err) == syscall.EACCES {
 			return nil, fserr.Path("read", "a changed file", syscall.EACCES)

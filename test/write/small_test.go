@@ -1,8 +1,11 @@
 package write
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -100,6 +103,37 @@ func TestSmallFileIsNotLost(t *testing.T) {
 	wait.Until(t, "what only the worker had is lost", func() bool { return stat(t, f, "/large").Persistence == "LOST" })
 	if state := stat(t, f, "/small").Persistence; state != "TO_BE_PERSISTED" {
 		t.Errorf("the small file is %s", state)
+	}
+}
+
+// The master's disk changes a byte of a small pending file, of which no worker has a copy.
+func TestDamagedSmallFileIsParked(t *testing.T) {
+	t.Parallel()
+	c, sick := startMoody(t, rolestest.Options{Masters: 1, Workers: 1})
+	sick.Store(true)
+	putDraft(t, c.Client(), client.AsyncThrough, "/f", []byte("balance=1000"))
+	c.StopWorker(0)
+	c.StopMaster(0)
+	succeeds(t, os.RemoveAll(filepath.Join(c.Dir(), rolestest.WorkerName(0))))
+	edit(t, filepath.Join(c.Dir(), rolestest.MasterName(0), "metastore", "metastore.db"), func(db []byte) []byte {
+		return bytes.ReplaceAll(db, []byte("balance=1000"), []byte("balance=9000"))
+	})
+	sick.Store(false)
+	c.StartMaster(0)
+	c.StartWorker(0)
+	f := c.Client()
+	wait.Until(t, "the file is parked", func() bool {
+		b, err := f.Backlog(t.Context(), "/", 1)
+		return err == nil && b.Total().Parked == 1
+	})
+	wants(t, f.Flush(t.Context(), "/", nil), syscall.EBUSY, "damaged in the master's metastore")
+	_, _, err := f.Resolve(t.Context(), "/f", client.KeepGooseFS)
+	wants(t, err, syscall.EBUSY, "no worker has its bytes")
+	if _, err := get(t, f, "/f"); !errors.Is(err, syscall.EIO) {
+		t.Errorf("a read: %v", err)
+	}
+	if text, err := os.ReadFile(filepath.Join(c.Root, "f")); err == nil {
+		t.Errorf("the source has %q", text)
 	}
 }
 

@@ -66,6 +66,9 @@ func (t *try) write(s store, k *task) (ufs.Info, error) {
 
 // sendBytes finds out the situation of a file, and takes the way that follows from it.
 func (t *try) sendBytes(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	if k.HeldDamaged() {
+		return ufs.Info{}, t.errDamaged(k.Record)
+	}
 	content := t.Store.Content(k.File)
 	if held := k.HeldPut().Content; len(held) > 0 {
 		content = held

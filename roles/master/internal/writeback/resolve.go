@@ -87,7 +87,7 @@ func (l *Log) overrule(ctx context.Context, s store, r *metastore.Record, step *
 	impossible := func(why string) error {
 		return errorf(l.pathOf(r), syscall.EBUSY, "Cannot keep goosefs's version of %s: %s. Mend that, or use --keep store", l.pathOf(r), why)
 	}
-	if r.Park == metastore.BytesLost && l.Leader.PutLost(r) || l.stillLost(r) {
+	if r.Park == metastore.BytesLost && (l.Leader.PutLost(r) || l.onlyDamaged(r)) || l.stillLost(r) {
 		return impossible("no worker has its bytes")
 	}
 	if r.Park == metastore.BytesLost && l.needsObject(r) {

@@ -17,10 +17,22 @@ func (l *Log) chooseSender(r *metastore.Record) (worker int64, err error) {
 	if l.stillLost(r) {
 		return 0, judged{errorf(l.pathOf(r), syscall.EIO, "%s", r.Reason), lost}
 	}
+	if l.Workers.AnyLive() && l.onlyDamaged(r) {
+		return 0, l.errDamaged(r)
+	}
 	if l.Leader.PutLost(r) {
 		return 0, judged{errorf(l.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more: its copies in the cache are damaged or gone", l.pathOf(r)), lost}
 	}
 	return l.chooseHolder(r)
+}
+
+// onlyDamaged reports whether this master's content of a put is damaged, and no worker has told of a copy of the file.
+func (l *Log) onlyDamaged(r *metastore.Record) bool {
+	return l.Store.ContentDamaged(r.File) && (r.Patched != 0 || len(l.Workers.CachedBytes(r.File)) == 0)
+}
+
+func (l *Log) errDamaged(r *metastore.Record) error {
+	return judged{errorf(l.pathOf(r), syscall.EIO, "the bytes of %s are damaged in the master's metastore; check its disk", l.pathOf(r)), lost}
 }
 
 // chooseHolder chooses the worker that holds most of a file.

@@ -26,6 +26,10 @@ func TestRestoreNamesFilesWithoutBytes(t *testing.T) {
 	f, ctx := q.client(0), t.Context()
 	publish := func(name, content string) {
 		t.Helper()
+		wait.Until(t, "the worker has found the master", func() bool {
+			workers, _ := f.Workers(ctx)
+			return len(workers) > 0
+		})
 		p := client.Publication{Path: name, Over: client.OverAnyFile, Default: client.AsyncThrough, Content: []byte(content)}
 		var err error
 		p.Written, err = f.Reserve(ctx)
@@ -82,10 +86,6 @@ func TestRestoreNamesFilesWithoutBytes(t *testing.T) {
 	if _, count, err := f.Resolve(ctx, "/ann's model", client.KeepStore); err != nil || count != 1 {
 		t.Fatalf("dropped %d changes: %v", count, err)
 	}
-	wait.Until(t, "the worker has found the restored master", func() bool {
-		workers, _ := f.Workers(ctx)
-		return len(workers) > 0
-	})
 	publish("/again", "written again")
 	wait.Until(t, "the marker is stored", func() bool { return stored("_SUCCESS") && stored("again") && stored("latest") })
 }

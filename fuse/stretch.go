@@ -91,7 +91,7 @@ func (n node) settleStretch(o *openNode) {
 
 // passStretch is [node.confirmEnd] while an append overshoots. Readahead gives way soon: the kernel then asks again for each page that is needed.
 func (n node) passStretch(o *openNode, p *stretch, off int64, size int) (confirmed bool, err error) {
-	wait, readahead, holdsUp := settleWait, size > os.Getpagesize(), false
+	wait, readahead, holdsUp := shortenWait, size > os.Getpagesize(), false
 	if readahead {
 		wait = stretchWait
 	}

@@ -35,6 +35,10 @@ func (u *UFS) removeStrictly(ctx context.Context, op, name string, o store.Objec
 		err := u.do(ctx, op, name, func(ctx context.Context) error {
 			err := u.store.RemoveMatching(ctx, store.Ref{Key: o.Key, ETag: o.ETag})
 			understood = store.Details(err).Kind != store.NotUnderstood
+			if understood && ufs.Errno(u.explain(ctx, op, name, err)) == syscall.ESTALE { // some stores take no such condition for met
+				now, unseen := u.store.Head(ctx, o.Key, "")
+				understood = unseen != nil || now.ETag != o.ETag
+			}
 			return err
 		})
 		if understood {

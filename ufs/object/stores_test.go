@@ -1,6 +1,7 @@
 package object
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -90,11 +91,14 @@ func TestOrderOfALargeTree(t *testing.T) {
 	}{"by tree": {[]string{"a-b/x", "c"}, false}, "none": {[]string{"b/x", "a/late"}, true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var ended atomic.Bool
+			// A listing asks for a page ahead. The last one is held back, so a listing that waits for it fails at its timeout.
+			passedOn, passOn := context.WithCancel(t.Context())
+			defer passOn()
 			u := serve(t, func(w http.ResponseWriter, r *http.Request) {
 				var page strings.Builder
 				at, _ := strconv.Atoi(r.URL.Query().Get("continuation-token"))
-				if ended.Store(at == trialKeys); at == trialKeys {
+				if at == trialKeys {
+					<-passedOn.Done()
 					page.WriteString("<Contents><Key>" + strings.Join(test.last, "</Key></Contents><Contents><Key>") + "</Key></Contents>")
 				} else {
 					for i := range mostKeys {
@@ -106,9 +110,12 @@ func TestOrderOfALargeTree(t *testing.T) {
 			}, Options{IdleTimeout: time.Minute})
 			var failure error
 			for info, err := range u.ListAll(t.Context(), "") {
-				if failure = err; info.Name == "a" && ended.Load() {
-					t.Error("the listing was read to its end first")
+				if failure = err; info.Name == "a" {
+					passOn()
 				}
+			}
+			if passedOn.Err() == nil {
+				t.Fatalf("nothing was passed on before the last page: %v", failure)
 			}
 			if (failure != nil) != test.fails || ufs.Retryable(failure) != test.fails {
 				t.Fatalf("it ended with %v", failure)

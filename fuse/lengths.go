@@ -45,9 +45,9 @@ func (n node) showWritten(length int64) {
 	}
 }
 
-// showAttributes is [node.show] for an answer with attributes, which a read that holds pages may be waiting for: see [node.shorten]. shown
-// says whether the pages are up to date. If not, the answer cannot make the file longer. thread is the caller of a stat, and entry says
-// that there is none.
+// showAttributes is [node.show] for an answer with attributes, which a read that holds pages may be waiting for: see [node.shorten] and
+// [node.passStretch]. Such an answer must not wait for a drop of pages. shown says whether the pages are up to date. If not, the answer cannot
+// make the file longer. thread is the caller of a stat, and entry says that there is none.
 func (n node) showAttributes(info client.Info, entry bool, thread uint32) (_ client.Info, shown bool) {
 	o := n.m.openNodes.find(n.id)
 	if o == nil {
@@ -58,7 +58,8 @@ func (n node) showAttributes(info client.Info, entry bool, thread uint32) (_ cli
 		info.Length = min(info.Length, o.cleared.Load())
 		o.cleared.Store(info.Length)
 	}
-	if shown = !own && info.Length >= believed && (!entry || believed == 0); shown {
+	watched := believed != 0 || o.stretches.waiting.Load() > 0 // a read looks the file up to see the kernel's length
+	if shown = !own && info.Length >= believed && !(entry && watched); shown {
 		info = n.show(info)
 	}
 	if shown && !entry { // a reader waits here, before it locks pages

@@ -46,9 +46,9 @@ func TestPagesOfACutFileAreDroppedAgain(t *testing.T) {
 	}
 }
 
-// A short read is answered when the kernel has confirmed the length. That may take longer than other hosts wait for this one.
-func TestShortenOutlastsASlowStat(t *testing.T) {
-	t.Parallel()
+// openUncached opens /d/f in a mount whose kernel asks for each name and attribute again.
+func openUncached(t *testing.T) (*memTree, node) {
+	t.Helper()
 	tree := newMemTree()
 	tree.put("/d/f", []byte("content"))
 	dir, m := mounted(t, tree, Options{Raw: []string{"attr_timeout=0,entry_timeout=0"}})
@@ -56,13 +56,19 @@ func TestShortenOutlastsASlowStat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
+	t.Cleanup(func() { f.Close() })
 	info, err := f.Stat()
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := node{m, info.Sys().(*syscall.Stat_t).Ino}
-	m.pushes.noteCut(n.id)
+	return tree, node{m, info.Sys().(*syscall.Stat_t).Ino}
+}
+
+// A short read is answered when the kernel has confirmed the length. That may take longer than other hosts wait for this one.
+func TestShortenOutlastsASlowStat(t *testing.T) {
+	t.Parallel()
+	tree, n := openUncached(t)
+	n.m.pushes.noteCut(n.id)
 	release := tree.hold("stat /d")
 	for range 2 { // a wait that runs out fails, and leaves the doubt
 		if _, err := n.shorten(blockedAfter); !errors.Is(err, syscall.EIO) {
@@ -123,5 +129,45 @@ func TestPendingAppendHoldsShortReads(t *testing.T) {
 	wait.Until(t, "the end is confirmed", func() bool { confirmed, _ := n.confirmEnd(0, readahead); return confirmed })
 	if got, _ := kernelLength(unix.AT_STATX_DONT_SYNC); got != 7 {
 		t.Errorf("the end is confirmed at the length %d", got)
+	}
+}
+
+// The thread of an append that has ended may be blocked in another call. A read that took that append for held up would let the kernel
+// take a smaller length, and nobody would ever see the append end.
+func TestEndedAppendIsNotHeldUp(t *testing.T) {
+	t.Parallel()
+	tree, n := openUncached(t)
+	o := n.m.openNodes.find(n.id)
+	for to, wantEnded := range map[int64]bool{n.length(): true, n.length() + 1: false} {
+		p := &stretch{to: to}
+		o.stretches.pending.Store(p)
+		release, asked := tree.hold("stat /d"), 0 // as on a busy host, the kernel's length is seen late
+		ended, stuck := n.awaitStretch(o, p, shortenWait, func() bool {
+			if asked++; asked == 3 {
+				release()
+			}
+			return true
+		})
+		if asked < 3 {
+			release()
+		}
+		if ended != wantEnded || stuck == wantEnded {
+			t.Errorf("an append up to %d of %d bytes: ended %v, stuck %v", to, n.length(), ended, stuck)
+		}
+	}
+}
+
+// A drop of pages waits for the reads that hold some. Such a read must see the end of an append all the same.
+func TestShortReadDuringADropOfPages(t *testing.T) {
+	t.Parallel()
+	_, n := openUncached(t)
+	o := n.m.openNodes.find(n.id)
+	const stretched = 110
+	n.m.notifier.lengthen(n.id, stretched)
+	o.stretches.pending.Store(&stretch{from: 100, to: stretched})
+	o.following.Lock() // as [node.showOpen] does
+	defer o.following.Unlock()
+	if _, err := n.confirmEnd(0, os.Getpagesize()); err != nil || o.stretches.pending.Load() != nil {
+		t.Errorf("the append is not seen to have ended: %v", err)
 	}
 }

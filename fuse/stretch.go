@@ -25,6 +25,7 @@ import (
 type stretches struct {
 	endReads atomic.Uint64           // short reads that were about to be answered
 	pending  atomic.Pointer[stretch] // nil: the kernel has taken the lengths of all appends
+	waiting  atomic.Int32            // reads that hold pages, and wait to see the pending append end
 	spared   uint64                  // endReads at the last pause for readers; guarded by [openNode.following]
 }
 
@@ -64,22 +65,31 @@ func (n node) appendsEnded() {
 // stretchWait is for those who lose nothing if they do not see an append end.
 const stretchWait = 10 * blockedAfter
 
-// awaitStretch reports whether an append has ended, after a wait that enough may cut short.
-func (n node) awaitStretch(o *openNode, p *stretch, wait time.Duration, enough func() bool) bool {
+// awaitStretch waits for an append to end. It returns early, with stuck set, if blocked says so and the append is still pending afterwards.
+// blocked alone proves nothing: the append may have ended long ago, and its thread may wait in another call.
+func (n node) awaitStretch(o *openNode, p *stretch, wait time.Duration, blocked func() bool) (ended, stuck bool) {
 	waiting, stop := context.WithTimeout(context.Background(), wait)
 	defer stop()
-	ended := func() bool { return o.stretches.pending.Load() != p }
-	runUntil(func() bool { return ended() || waiting.Err() != nil || enough() }, func() { // a directory on the way may be locked
-		taken := false
+	var suspected, proven atomic.Bool
+	over := func() bool { return o.stretches.pending.Load() != p }
+	runUntil(func() bool {
+		if blocked() {
+			suspected.Store(true)
+		}
+		return over() || waiting.Err() != nil
+	}, func() { // a directory on the way may be locked
+		taken, suspectedBefore := false, false
 		found := n.m.notifier.watchLength(waiting, n.hostPath(), n.ino(), func(length int64) (done, stat bool) {
 			taken = length >= p.to
-			return taken || ended(), false
+			proven.Store(!taken && suspectedBefore)
+			suspectedBefore = suspected.Load()
+			return taken || over() || proven.Load(), false
 		})
 		if taken || !found { // without a path, the kernel's length cannot be seen
 			n.endStretch(o, p)
 		}
 	})
-	return ended()
+	return over(), proven.Load()
 }
 
 // settleStretch gives an append that overshoots a moment to end.
@@ -91,13 +101,14 @@ func (n node) settleStretch(o *openNode) {
 
 // passStretch is [node.confirmEnd] while an append overshoots. Readahead gives way soon: the kernel then asks again for each page that is needed.
 func (n node) passStretch(o *openNode, p *stretch, off int64, size int) (confirmed bool, err error) {
-	wait, readahead, holdsUp := shortenWait, size > os.Getpagesize(), false
+	wait, readahead := shortenWait, size > os.Getpagesize()
 	if readahead {
 		wait = stretchWait
 	}
-	ended := n.awaitStretch(o, p, wait, func() bool {
-		holdsUp = off < p.to && p.from < off+int64(size) && n.m.callers.Blocked(p.thread)
-		return holdsUp
+	o.stretches.waiting.Add(1)
+	defer o.stretches.waiting.Add(-1)
+	ended, holdsUp := n.awaitStretch(o, p, wait, func() bool {
+		return off < p.to && p.from < off+int64(size) && n.m.callers.Blocked(p.thread)
 	})
 	switch {
 	case ended:

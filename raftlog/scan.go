@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
@@ -148,7 +149,7 @@ func (s *survey) records(f *os.File, whole []byte, sum uint32, first, last bool)
 	case verdict == torn && !last:
 		return 0, damaged(path, s.end.at, "invalid record before the last segment")
 	case verdict == torn:
-		s.torn = int64(len(bytes.TrimRight(rest, "\x00")))
+		s.torn = int64(cmp.Or(len(bytes.TrimRight(rest, "\x00")), len(rest)))
 	}
 	return decoder.LastCRC(), nil
 }

@@ -282,6 +282,7 @@ func FuzzJournal(f *testing.F) {
 	whole = whole[:good.end.at+2*sectorBytes]
 	replacing := bytes.Index(whole, []byte("replacing"))
 	f.Add(uint16(replacing), []byte{}, uint16(bytes.LastIndex(whole, []byte("xxxx"))-replacing), uint16(0))
+	f.Add(uint16(0), []byte{}, uint16(0), uint16(2*sectorBytes-2)) // the file ends in the length of the next record
 	for at := 0; at < len(whole); at += 331 {
 		f.Add(uint16(at), []byte{1}, uint16(0), uint16(0))
 		f.Add(uint16(at&^511), []byte{}, uint16(512), uint16(0))

@@ -30,6 +30,9 @@ const (
 // judge decides what the bytes behind the last good record are. end is their offset in the file, err what
 // the decoder said of them. The package comment has the rule about batches.
 func judge(rest []byte, end int64, err error) (verdict, string) {
+	if 0 < len(rest) && len(rest) < frameBytes { // even if they are zeros: etcd cannot read a part of a length
+		return torn, ""
+	}
 	if bytes.Count(rest, []byte{0}) == len(rest) { // up to a whole segment: Count is vectorized
 		return clean, ""
 	}
@@ -60,9 +63,6 @@ func judge(rest []byte, end int64, err error) (verdict, string) {
 // unfinished reports whether rest begins with a record of which a part never reached the disk: the file
 // ends in it, or a whole sector of it is still zero. Anything else in it must be consistent.
 func unfinished(rest []byte, end int64) bool {
-	if len(rest) < frameBytes {
-		return true
-	}
 	toSector := func(at int64) int { return int(sectorBytes - (end+at)%sectorBytes) }
 	if n := min(toSector(0), len(rest)); allZero(rest[:n]) {
 		return true

@@ -36,7 +36,7 @@ var mayImport = map[string][]string{
 	"roles/master/workers":            {"metastore", "wire", "internal/shares", "internal/smallmap"},
 	"roles/worker":                    {"internal/ping", "roles/internal/ownstate", "internal/uploads", "internal/link", "internal/outage", "internal/memory", "internal/blockcodec", "internal/extent", "roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room", "internal/lane", "internal/pagecache", "internal/portcheck"},
 	"roles/bench":                     {"client", "conf", "diskspace", "fuse/mountinfo", "metastore", "wire", "internal/ports"},
-	"roles/proxy":                     {"internal/memory", "client", "wire", "conf", "latency", "roles/metrics", "internal/pki", "internal/history"},
+	"roles/proxy":                     {"secrets", "internal/memory", "client", "wire", "conf", "latency", "roles/metrics", "internal/pki", "internal/history"},
 	"roles/usage":                     {"ufs", "wire"},
 	"roles/metrics":                   {"latency", "ufs", "wire"},
 	"roles/web":                       {"roles/metrics"},

@@ -15,6 +15,7 @@ import (
 	"goosefs/raftlog"
 	"goosefs/roles/master"
 	"goosefs/roles/standalone"
+	"goosefs/secrets"
 	"goosefs/ufs/scheme"
 )
 
@@ -117,5 +118,5 @@ func takeDrafts(dir string, resumed bool) string {
 // prepareFolder makes the drafts folder, and writes the properties by which commands reach the cluster.
 func prepareFolder(dir string, properties []string, resumed bool) error {
 	text := strings.ReplaceAll(strings.Join(properties, "\n"), `\`, `\\`) + "\n"
-	return errors.Join(os.MkdirAll(takeDrafts(dir, resumed), 0o700), os.WriteFile(filepath.Join(dir, conf.SiteFile), []byte(text), 0o600))
+	return errors.Join(os.MkdirAll(takeDrafts(dir, resumed), 0o700), secrets.WriteFile(filepath.Join(dir, conf.SiteFile), []byte(text)))
 }

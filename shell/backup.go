@@ -3,7 +3,6 @@ package shell
 import (
 	"compress/gzip"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -73,7 +72,7 @@ func downloadBackup(ctx context.Context, c cluster, output string) (b client.Bac
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return b, err
 	}
-	f, err := os.OpenFile(filepath.Join(dir, ".goosefs-backup-"+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	f, err := os.CreateTemp(dir, ".goosefs-backup-*") // of mode 600: it has the keys of sources
 	if err != nil {
 		return b, err
 	}

@@ -42,6 +42,9 @@ func TestBackupOutput(t *testing.T) {
 	if got, err := write("b.gz", sendsBackup{text: "second"}); err != nil || got == first {
 		t.Errorf("the first backup stays: %v", err)
 	}
+	if info, err := os.Stat(filepath.Join(dir, "b.gz")); err != nil || info.Mode() != 0o600 {
+		t.Errorf("others may read the backup: %v, %v", info, err)
+	}
 	if err := os.WriteFile(filepath.Join(dir, "theirs"), []byte("theirs"), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/hostcheck"
+	"goosefs/secrets"
 )
 
 func consoleVerb() verb {
@@ -33,9 +34,11 @@ func consoleVerb() verb {
 				return err
 			}
 			link, err := c.ConsoleLink(ctx, s.arg(0))
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
+			}
+			secrets.Protect(s.flags.App.Writer)
+			switch {
 			case s.wantsJSON():
 				return s.json(map[string]any{"url": link.URL, "user": link.User, "validMs": link.Valid.Milliseconds()})
 			case s.watched:

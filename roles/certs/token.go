@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"goosefs/conf"
 	"goosefs/internal/pki"
+	"goosefs/secrets"
 
 	"github.com/urfave/cli/v2"
 )
@@ -87,13 +87,8 @@ func printToken(c *cli.Context, cfg setup, name pki.Name) error {
 	return printSecret(c.App.Writer, token.Reveal())
 }
 
-// printSecret prints a line. If that goes to a new file, it first takes the file from other users, whom the usual umask lets read it.
 func printSecret(w io.Writer, secret string) error {
-	if f, ok := w.(*os.File); ok {
-		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() == 0 {
-			f.Chmod(0o600) // some file systems have no modes
-		}
-	}
+	secrets.Protect(w)
 	_, err := fmt.Fprintln(w, secret)
 	return err
 }

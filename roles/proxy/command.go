@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/secrets"
 
 	"github.com/urfave/cli/v2"
 )
@@ -64,13 +65,14 @@ func printed(k client.AccessKey) printedKey {
 
 func issueKey(c *cli.Context, fs *client.FS) error {
 	k, err := fs.IssueAccessKey(c.Context, c.Args().First())
-	switch {
-	case err != nil:
-	case c.Bool("json"):
-		err = json.NewEncoder(c.App.Writer).Encode(printed(k))
-	default:
-		_, err = fmt.Fprintf(c.App.Writer, "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", k.ID, k.Secret)
+	if err != nil {
+		return err
 	}
+	secrets.Protect(c.App.Writer)
+	if c.Bool("json") {
+		return json.NewEncoder(c.App.Writer).Encode(printed(k))
+	}
+	_, err = fmt.Fprintf(c.App.Writer, "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", k.ID, k.Secret)
 	return err
 }
 

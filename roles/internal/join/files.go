@@ -108,6 +108,9 @@ func put(path string, text []byte, mode fs.FileMode, o units.Owner) (changed boo
 		path = target
 	}
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, text) {
+		if mode == 0o600 { // it holds a secret
+			return false, os.Chmod(path, mode)
+		}
 		return false, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

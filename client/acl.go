@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"goosefs/internal/rights"
 	"goosefs/wire/pb"
 )
 
@@ -23,6 +24,17 @@ func (i Info) ModeWithoutACL() uint32 {
 		}
 	}
 	return mode
+}
+
+// Rights is who may use the file.
+func (i Info) Rights() rights.File {
+	f := rights.File{Dir: i.Dir, Mode: i.Mode, Group: i.Group}
+	for _, e := range i.ACL {
+		if e.Kind == ACLNamedUser || e.Kind == ACLOwningGroup || e.Kind == ACLNamedGroup {
+			f.ACL = append(f.ACL, rights.Entry{Kind: rights.Kind(e.Kind), Name: e.Name, Rights: e.Rights})
+		}
+	}
+	return f
 }
 
 // ACLKind says whom an entry is about.

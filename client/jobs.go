@@ -96,13 +96,14 @@ type CopyOptions struct {
 	Bandwidth int64     // bytes a second
 	Type      WriteType // of the copies; by default as the namespace that each is in says
 	Default   WriteType // of those in no namespace that says anything; MustCache by default
+	Umask     uint32    // permission bits that the copies do not get
 }
 
 // StartCopy starts a job that copies what is at src to dst, or moves it there.
 func (f *FS) StartCopy(ctx context.Context, src, dst string, o CopyOptions) (Job, error) {
 	req := &clusterpb.StartCopyRequest{
 		Path: src, Target: dst, Operation: randomID(), Move: o.Move, Files: int32(o.Files), Batch: int32(o.Batch), Bandwidth: o.Bandwidth,
-		WriteType: int32(o.Type), DefaultWriteType: int32(o.Default), SyncIntervalMs: o.syncIntervalMs(),
+		WriteType: int32(o.Type), DefaultWriteType: int32(o.Default), Umask: o.Umask, SyncIntervalMs: o.syncIntervalMs(),
 	}
 	return callJobs(ctx, f, src, clusterpb.JobsClient.StartCopy, req)
 }

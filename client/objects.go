@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 
@@ -40,9 +41,12 @@ func (f *FS) CheckObject(ctx context.Context, req *clusterpb.PutObjectRequest) e
 	return err
 }
 
-// PutObject gives a path a new file in one step, and makes its parents. It sets the mode of the request by the umask.
+// Umask is the permission bits that new files do not get.
+func (f *FS) Umask() uint32 { return f.cfg.Umask }
+
+// PutObject gives a path a new file in one step, and makes its parents. It takes the umask from the mode of the request, which is 0666 by default.
 func (f *FS) PutObject(ctx context.Context, req *clusterpb.PutObjectRequest) (Info, error) {
-	req.Operation, req.Mode = operationID(), 0o666&^f.cfg.Umask
+	req.Operation, req.Mode = operationID(), cmp.Or(req.Mode, 0o666)&^f.cfg.Umask
 	reply, err := changeObject(ctx, f, "put", req, clusterpb.ObjectsClient.PutObject)
 	if err != nil {
 		return Info{}, f.noteContentRefused(err)

@@ -32,7 +32,7 @@ func everyCommand() []command {
 		CreateSymlink{h, "/l", "../f\xff", 0o700, true},
 		SetACL{h, "/f", 9, ACLRemove, []ACLEntry{{ACLNamedGroup, "g\xff", 7, true}, {Kind: ACLOther}}, true},
 		FinishIntent{h, "/m", "d\xff", "e", 5},
-		StartJob{h, JobKind(1), "/d\xff", JobOptions{1, 2, 3, 4, 5, true, true, 6, "\x00\xff", "w1,w2", "/e\xff", WriteThrough, WriteAsyncThrough}},
+		StartJob{h, JobKind(1), "/d\xff", JobOptions{1, 2, 3, 4, 5, true, true, 6, "\x00\xff", "w1,w2", "/e\xff", WriteThrough, WriteAsyncThrough, 0o22}},
 		AdvanceJob{h, 7, JobProgress{"/d/f\xff", 1, 2, 3, 4, 5, []JobFailure{{"/d/e", "why"}}}},
 		EndJob{h, 7, JobFailed, "why"},
 		RaiseFormat{h, 3, "1.2.3"},
@@ -104,7 +104,7 @@ func TestRecords(t *testing.T) {
 	if got := resultOf(resultRecord(&r)); !reflect.DeepEqual(*got, r) {
 		t.Errorf("%+v came back as %+v", r, *got)
 	}
-	j := Job{1, JobKind(1), "/d", JobOptions{1, 2, 3, 4, 5, true, true, 6, "\x00\xff", "w1,w2", "/e\xff", WriteThrough, WriteAsyncThrough}, "u", 2, 3, JobCanceled, "why", JobProgress{"/d/f", 1, 2, 3, 4, 5, []JobFailure{{"/d/e", "why"}}}}
+	j := Job{1, JobKind(1), "/d", JobOptions{1, 2, 3, 4, 5, true, true, 6, "\x00\xff", "w1,w2", "/e\xff", WriteThrough, WriteAsyncThrough, 0o22}, "u", 2, 3, JobCanceled, "why", JobProgress{"/d/f", 1, 2, 3, 4, 5, []JobFailure{{"/d/e", "why"}}}}
 	if got := jobOf(jobRecord(j)); !reflect.DeepEqual(got, j) {
 		t.Errorf("%+v came back as %+v", j, got)
 	}

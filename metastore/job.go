@@ -64,6 +64,7 @@ type JobOptions struct {
 	Target       string      // path of the copy
 	Write        WritePolicy // of copies, wherever they are
 	DefaultWrite WritePolicy // of copies for which no namespace has a policy
+	Umask        uint32      // permission bits that copies do not get
 }
 
 // JobProgress is about all files up to Cursor, in the order of the tree: a directory's children by name, and what is below each
@@ -181,7 +182,7 @@ func jobOptionsRecord(o JobOptions) *metapb.JobOptions {
 	return &metapb.JobOptions{
 		Replicas: o.Replicas, Files: o.Files, Batch: o.Batch, Bandwidth: o.Bandwidth, MaxAge: o.MaxAge,
 		OverCapacity: o.OverCapacity, Atomic: o.Atomic, ExpiresMs: o.Expires, List: []byte(o.List), Hosts: o.Hosts,
-		Target: o.Target, WriteType: metapb.WritePolicy(o.Write), DefaultWriteType: metapb.WritePolicy(o.DefaultWrite),
+		Target: o.Target, WriteType: metapb.WritePolicy(o.Write), DefaultWriteType: metapb.WritePolicy(o.DefaultWrite), Umask: o.Umask,
 	}
 }
 
@@ -189,7 +190,7 @@ func jobOptionsOf(r *metapb.JobOptions) JobOptions {
 	return JobOptions{
 		Replicas: r.GetReplicas(), Files: r.GetFiles(), Batch: r.GetBatch(), Bandwidth: r.GetBandwidth(), MaxAge: r.GetMaxAge(),
 		OverCapacity: r.GetOverCapacity(), Atomic: r.GetAtomic(), Expires: r.GetExpiresMs(), List: string(r.GetList()), Hosts: r.GetHosts(),
-		Target: r.GetTarget(), Write: WritePolicy(r.GetWriteType()), DefaultWrite: WritePolicy(r.GetDefaultWriteType()),
+		Target: r.GetTarget(), Write: WritePolicy(r.GetWriteType()), DefaultWrite: WritePolicy(r.GetDefaultWriteType()), Umask: r.GetUmask(),
 	}
 }
 

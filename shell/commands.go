@@ -63,6 +63,7 @@ type env struct {
 	built        func() sourceState   // what it was built from
 	zone         *time.Location       // times are printed in it
 	terminal     func(io.Writer) bool // whether a person reads it
+	umask        func() uint32        // of the process
 
 	surroundings
 
@@ -97,6 +98,7 @@ func Commands(d Deps) []*cli.Command {
 		built:           func() sourceState { return cmp.Or(sourceState{revision: d.Commit, date: d.Date}, readSourceState()) },
 		zone:            time.Local,
 		terminal:        isTerminal,
+		umask:           processUmask,
 
 		surroundings: thisHost(d.Properties),
 

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
+	"goosefs/internal/rights"
 
 	"github.com/urfave/cli/v2"
 )
@@ -65,9 +66,14 @@ func runCopyFromLocal(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
+	rule, err := s.copying()
+	if err != nil {
+		return err
+	}
 	var failures []error
-	err = inParallelOf(ctx, threads, uploads(ctx, c, source, top, target),
-		func(ctx context.Context, x upload) error { return x.make(ctx, c, w) },
+	host := new(localRights)
+	err = inParallelOf(ctx, threads, uploads(ctx, c, host, upload{source, target, rule}, top),
+		func(ctx context.Context, x upload) error { return x.make(ctx, c, host, w) },
 		func(x upload, err error) error {
 			switch {
 			case stops(err):
@@ -104,29 +110,40 @@ func (s *session) target(ctx context.Context, c cluster, dst, name string) (stri
 }
 
 // upload is a local file and the path that its copy has.
-type upload struct{ from, to string }
+type upload struct {
+	from, to string
+	rule     rights.Copying
+}
 
 // uploads yields the local files that there are to copy. Directories are made on the way, so that they are there before what
 // is in them. What is neither is an error.
-func uploads(ctx context.Context, c cluster, source string, top fs.FileInfo, target string) iter.Seq2[upload, error] {
+func uploads(ctx context.Context, c cluster, host *localRights, all upload, top fs.FileInfo) iter.Seq2[upload, error] {
 	return func(yield func(upload, error) bool) {
 		if !top.IsDir() {
-			yield(upload{source, target}, nil)
+			yield(all, nil)
 			return
 		}
-		err := filepath.WalkDir(source, func(p string, d fs.DirEntry, err error) error {
+		inside := map[string]rights.Copying{} // by the path of an original
+		err := filepath.WalkDir(all.from, func(p string, d fs.DirEntry, err error) error {
 			if err != nil {
 				return err
 			}
-			below, err := filepath.Rel(source, p)
+			below, err := filepath.Rel(all.from, p)
 			if err != nil {
 				return err
 			}
-			to := path.Join(target, filepath.ToSlash(below))
+			to, rule := path.Join(all.to, filepath.ToSlash(below)), all.rule
+			if p != all.from {
+				rule = inside[filepath.Dir(p)]
+			}
 			if d.IsDir() {
-				return c.Mkdir(ctx, to, client.MkdirOptions{Recursive: true, AllowExists: true})
+				info, err := d.Info()
+				if err == nil {
+					inside[p], err = copyDirectory(ctx, c, to, rule, host.of(p, info))
+				}
+				return err
 			}
-			if !yield(upload{p, to}, nil) {
+			if !yield(upload{p, to, rule}, nil) {
 				return fs.SkipAll
 			}
 			return ctx.Err()
@@ -138,7 +155,7 @@ func uploads(ctx context.Context, c cluster, source string, top fs.FileInfo, tar
 }
 
 // make copies one file.
-func (x upload) make(ctx context.Context, c cluster, w writing) error {
+func (x upload) make(ctx context.Context, c cluster, host *localRights, w writing) error {
 	local, err := os.Open(x.from)
 	if err != nil {
 		return err
@@ -151,7 +168,7 @@ func (x upload) make(ctx context.Context, c cluster, w writing) error {
 	if !stat.Mode().IsRegular() {
 		return faultf("copy", x.from, syscall.EINVAL, "%s was not copied: it is neither a file nor a directory", x.from)
 	}
-	return w.fill(ctx, c, x.to, func(to newFile) error {
+	return w.fillCopy(ctx, c, x.to, x.rule, host.of(x.from, stat), func(to newFile) error {
 		if writer, ok := to.(*client.Writer); ok { // so that it outlives a worker
 			writer.ResendFrom(local)
 		}

@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -8,11 +9,13 @@ import (
 	"io/fs"
 	"iter"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"syscall"
 
 	"goosefs/client"
+	"goosefs/internal/rights"
 
 	"github.com/urfave/cli/v2"
 )
@@ -89,7 +92,7 @@ func (s *session) copyTree(ctx context.Context, c cluster, source, target string
 	}
 	m := s.startMeter("Copying "+shown(source), total.bytes, inBytes)
 	var failures []error
-	err = inParallel(ctx, copies(ctx, c, top, target),
+	err = inParallel(ctx, copies(ctx, c, localCopy{top, target, rights.Copying{Umask: s.env.umask()}, new(localRights)}),
 		func(ctx context.Context, x localCopy) error { return x.make(ctx, c, buffer, m) },
 		func(x localCopy, err error) error {
 			switch {
@@ -122,34 +125,38 @@ func (s *session) reportAll(failures []error) {
 type localCopy struct {
 	from client.Info
 	to   string
+	rule rights.Copying
+	host *localRights
 }
 
 // copies yields all there is to copy. Local directories are made on the way, so that they are there before what is in
 // them. Names of the namespace that would lead elsewhere locally end it.
-func copies(ctx context.Context, c cluster, top client.Info, target string) iter.Seq2[localCopy, error] {
+func copies(ctx context.Context, c cluster, top localCopy) iter.Seq2[localCopy, error] {
 	return func(yield func(localCopy, error) bool) {
-		if !top.Dir {
-			yield(localCopy{top, target}, nil)
+		if !top.from.Dir {
+			yield(top, nil)
 			return
 		}
-		if err := makeDir(target); err != nil {
+		rule, err := top.makeDir()
+		if err != nil {
 			yield(localCopy{}, err)
 			return
 		}
-		for info, err := range tree(ctx, c, top.Path, client.StatOptions{}) {
+		inside := map[string]rights.Copying{top.from.Path: rule} // by the path of an original
+		for info, err := range tree(ctx, c, top.from.Path, client.StatOptions{}) {
 			if err != nil {
 				yield(localCopy{}, err)
 				return
 			}
-			below := strings.TrimPrefix(strings.TrimPrefix(info.Path, top.Path), "/")
-			to := filepath.Join(target, below)
+			below := strings.TrimPrefix(strings.TrimPrefix(info.Path, top.from.Path), "/")
+			x := localCopy{info, filepath.Join(top.to, below), inside[path.Dir(info.Path)], top.host}
 			switch {
 			case !filepath.IsLocal(below) || filepath.Clean(below) != below:
 				err = notLocal(info.Path)
 			case info.Dir:
-				err = makeDir(to)
+				inside[info.Path], err = x.makeDir()
 			}
-			if !yield(localCopy{info, to}, err) || err != nil {
+			if !yield(x, err) || err != nil {
 				return
 			}
 		}
@@ -160,17 +167,28 @@ func notLocal(path string) error {
 	return faultf("copy", path, syscall.EINVAL, "%q was not copied: its name is not valid in a local file system", path)
 }
 
-// makeDir takes an existing directory for made.
-func makeDir(path string) error {
-	err := os.Mkdir(path, 0o777)
-	if err == nil || !os.IsExist(err) {
-		return err
+// makeDir takes an existing directory for made. It returns the rule for what is copied into it.
+func (x localCopy) makeDir() (rights.Copying, error) {
+	original := x.from.Rights()
+	err := syscall.Mkdir(x.to, x.rule.First(original))
+	if err == nil {
+		var made *os.File
+		if made, err = os.OpenFile(x.to, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_DIRECTORY, 0); err != nil {
+			return x.rule, err
+		}
+		err = errors.Join(x.host.widen(made, x.rule, original), made.Close())
 	}
-	stat, err := os.Stat(path)
-	if err == nil && !stat.IsDir() {
-		err = &fs.PathError{Op: "mkdir", Path: path, Err: syscall.ENOTDIR}
+	if err != nil && err != syscall.EEXIST {
+		return x.rule, &fs.PathError{Op: "mkdir", Path: x.to, Err: err}
 	}
-	return err
+	stat, err := os.Stat(x.to)
+	if err != nil {
+		return x.rule, err
+	}
+	if !stat.IsDir() {
+		return x.rule, &fs.PathError{Op: "mkdir", Path: x.to, Err: syscall.ENOTDIR}
+	}
+	return x.rule.Into(original, x.host.of(x.to, stat)), nil
 }
 
 // make writes the copy under another name and renames it when it is whole.
@@ -196,19 +214,25 @@ func (x localCopy) make(ctx context.Context, c cluster, buffer int, m *meter) er
 	return fmt.Errorf("%s was not copied: %w", x.from.Path, err)
 }
 
-// fill writes what is in the file to the local path part, which must not exist.
+// fill writes what is in the file to the local path part, which must not exist. A file that it will replace limits its mode too.
 func (x localCopy) fill(ctx context.Context, c cluster, part string, buffer int, m *meter) error {
-	local, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
-	if err != nil {
+	return withFile(ctx, c, x.from.Path, func(f file) error {
+		rule, original := x.rule, f.Info().Rights()
+		if old, err := os.Stat(x.to); err == nil {
+			rule.Umask |= 0o077 &^ x.host.of(x.to, old).ModeWithoutACL()
+		}
+		local, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, fs.FileMode(rule.First(original)))
+		if err != nil {
+			return err
+		}
+		if err = x.host.widen(local, rule, original); err == nil {
+			err = copyRange(ctx, &metered{local, m}, f, 0, f.Info().Length, buffer)
+		}
+		if err = cmp.Or(err, local.Close()); err != nil {
+			os.Remove(part) // another version may be tried
+		}
 		return err
-	}
-	err = withFile(ctx, c, x.from.Path, func(f file) error {
-		return copyRange(ctx, &metered{local, m}, f, 0, f.Info().Length, buffer)
 	})
-	if closed := local.Close(); err == nil {
-		err = closed
-	}
-	return err
 }
 
 // metered tells a meter of what is written.

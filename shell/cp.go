@@ -3,11 +3,14 @@ package shell
 import (
 	"context"
 	"iter"
+	"path"
+	"slices"
 	"strings"
 	"syscall"
 
 	"goosefs/client"
 	"goosefs/internal/linkscope"
+	"goosefs/internal/rights"
 
 	"github.com/urfave/cli/v2"
 )
@@ -15,13 +18,14 @@ import (
 func cpVerb() verb {
 	return verb{
 		name: "cp", args: "[-R] [-p] [--thread <n>] [--buffersize <bytes>] <src> <dst>",
-		summary:  "copy a file or, with -R, a directory and everything in it",
-		about:    "If dst is a directory, the copy goes into it. Otherwise dst is the name of the copy and must not exist. A path that begins with file:// is local.",
+		summary: "copy a file or, with -R, a directory and everything in it",
+		about: "If dst is a directory, the copy goes into it. Otherwise dst is the name of the copy and must not exist. A path that begins with file:// is local. " +
+			"A copy has the mode of its original less the umask, and is never more open.",
 		examples: []string{"goosefs fs cp /data/a /data/b", "goosefs fs cp -R /data /backup", "goosefs fs cp file:///tmp/a /data/"},
 		flags: func() []cli.Flag {
 			return []cli.Flag{
 				toggle("R", "copy directories, too"),
-				&cli.BoolFlag{Name: "p", Aliases: []string{"preserve"}, Usage: "give copies the owner, group and permission bits of the files", DisableDefaultText: true},
+				&cli.BoolFlag{Name: "p", Aliases: []string{"preserve"}, Usage: "give copies the mode and ACLs of their originals, and the owner and group as far as you may", DisableDefaultText: true},
 				&cli.IntFlag{Name: "thread", Usage: "number of files to copy in parallel", Value: parallel},
 				bufferFlag(),
 			}
@@ -87,9 +91,17 @@ func (s *session) copyWithin(ctx context.Context, c cluster, source string, w wr
 	if top.Dir && (target == source || strings.HasPrefix(target, strings.TrimSuffix(source, "/")+"/")) {
 		return faultf("copy", source, syscall.EINVAL, "%s cannot be copied into itself, to %s", source, target)
 	}
+	rule, err := s.copying()
+	if err != nil {
+		return err
+	}
 	var failures []error
-	err = inParallelOf(ctx, s.flags.Int("thread"), clusterCopies(ctx, c, top, target),
+	var dirs []clusterCopy
+	err = inParallelOf(ctx, s.flags.Int("thread"), clusterCopies(ctx, c, top, target, rule),
 		func(ctx context.Context, x clusterCopy) error {
+			if x.from.Dir {
+				return nil
+			}
 			err := x.make(ctx, c, w)
 			if err == nil && s.flags.Bool("p") {
 				err = x.preserve(ctx, c)
@@ -103,42 +115,44 @@ func (s *session) copyWithin(ctx context.Context, c cluster, source string, w wr
 			case err != nil:
 				failures = append(failures, err)
 				return nil
+			case x.from.Dir:
+				dirs = append(dirs, x)
+				return nil
 			}
-			return s.sayf("Copied %s to %s\n", s.name(x.from), s.name(x.to))
+			return s.sayf("Copied %s to %s\n", s.name(x.from.Path), s.name(x.to))
 		})
+	for _, x := range slices.Backward(dirs) { // a directory may bar the way to those in it
+		if err == nil && s.flags.Bool("p") {
+			err = x.preserve(ctx, c)
+		}
+	}
 	s.reportAll(failures)
 	return err
 }
 
-// clusterCopy is a file of the cluster and the path that its copy has.
-type clusterCopy struct{ from, to string }
+// clusterCopy is a file or directory of the cluster, and the path that its copy has.
+type clusterCopy struct {
+	from client.Info
+	to   string
+	rule rights.Copying
+}
 
 // clusterCopies yields all there is to copy. Directories are made on the way.
-func clusterCopies(ctx context.Context, c cluster, top client.Info, target string) iter.Seq2[clusterCopy, error] {
+func clusterCopies(ctx context.Context, c cluster, top client.Info, target string, rule rights.Copying) iter.Seq2[clusterCopy, error] {
 	return func(yield func(clusterCopy, error) bool) {
-		if !top.Dir {
-			yield(clusterCopy{top.Path, target}, nil)
-			return
+		inside := map[string]rights.Copying{} // by the path of an original
+		visit := func(x clusterCopy, err error) bool {
+			if err == nil && x.from.Dir {
+				inside[x.from.Path], err = copyDirectory(ctx, c, x.to, x.rule, x.from.Rights())
+			}
+			return yield(x, err) && err == nil
 		}
-		made := client.MkdirOptions{Recursive: true, AllowExists: true}
-		if err := c.Mkdir(ctx, target, made); err != nil {
-			yield(clusterCopy{}, err)
+		if !visit(clusterCopy{top, target, rule}, nil) || !top.Dir {
 			return
 		}
 		for info, err := range tree(ctx, c, top.Path, client.StatOptions{}) {
-			if err != nil {
-				yield(clusterCopy{}, err)
-				return
-			}
 			to := join(target, strings.TrimPrefix(strings.TrimPrefix(info.Path, top.Path), "/"))
-			if info.Dir {
-				if err := c.Mkdir(ctx, to, made); err != nil {
-					yield(clusterCopy{}, err)
-					return
-				}
-				continue
-			}
-			if !yield(clusterCopy{info.Path, to}, nil) {
+			if !visit(clusterCopy{info, to, inside[path.Dir(info.Path)]}, err) {
 				return
 			}
 		}
@@ -147,18 +161,21 @@ func clusterCopies(ctx context.Context, c cluster, top client.Info, target strin
 
 // make copies one file.
 func (x clusterCopy) make(ctx context.Context, c cluster, w writing) error {
-	return withFile(ctx, c, x.from, func(from file) error {
-		return w.fill(ctx, c, x.to, func(to newFile) error {
+	return withFile(ctx, c, x.from.Path, func(from file) error {
+		return w.fillCopy(ctx, c, x.to, x.rule, from.Info().Rights(), func(to newFile) error {
 			return copyRange(ctx, to, from, 0, from.Info().Length, w.buffer)
 		})
 	})
 }
 
-// preserve gives a copy the owner, group and permission bits of the file.
+// preserve gives a copy the rights of its original, unless more users can reach it.
 func (x clusterCopy) preserve(ctx context.Context, c cluster) error {
-	info, err := c.Stat(ctx, x.from, client.StatOptions{})
+	like, err := c.Stat(ctx, x.from.Path, client.StatOptions{})
 	if err != nil {
 		return err
 	}
-	return c.SetAttributes(linkscope.With(ctx, x.to), x.to, client.Attributes{Mode: &info.Mode, Owner: &info.Owner, Group: &info.Group})
+	if x.rule.Exposed {
+		like.Mode, like.ACL = like.Mode&^0o077, nil
+	}
+	return giveRights(linkscope.With(ctx, x.to), c, like, x.to)
 }

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
+	"goosefs/internal/rights"
 
 	"github.com/urfave/cli/v2"
 )
@@ -80,8 +81,13 @@ func (s *session) decompress(ctx context.Context, c cluster, w writing, at strin
 			return err
 		}
 	}
-	err := withFile(ctx, c, at, func(f file) error {
-		u := unpacking{ctx: ctx, c: c, w: w, from: at, into: into}
+	rule, err := s.copying()
+	if err != nil {
+		return err
+	}
+	err = withFile(ctx, c, at, func(f file) error {
+		u := unpacking{ctx: ctx, c: c, w: w, from: at, into: into, rule: rule, archive: f.Info().Rights()}
+		u.archive.Mode = u.archive.Mode&0o066 | 0o600
 		if strings.HasSuffix(at, ".zip") {
 			return u.zip(f)
 		}
@@ -99,6 +105,8 @@ type unpacking struct {
 	c          cluster
 	w          writing
 	from, into string
+	rule       rights.Copying
+	archive    rights.File // all that is unpacked is a copy of it
 }
 
 // put makes a file of the archive.
@@ -106,14 +114,16 @@ func (u unpacking) put(name string, from io.Reader) error {
 	if !filepath.IsLocal(name) {
 		return faultf("decompress", u.from, syscall.EINVAL, "%s has the entry %q, which leads out of %s", u.from, name, u.into)
 	}
-	return u.w.fill(u.ctx, u.c, join(u.into, path.Clean(name)), func(to newFile) error { return pour(to, from, u.w.buffer) })
+	return u.w.fillCopy(u.ctx, u.c, join(u.into, path.Clean(name)), u.rule, u.archive, func(to newFile) error { return pour(to, from, u.w.buffer) })
 }
 
 func (u unpacking) mkdir(name string) error {
 	if !filepath.IsLocal(name) {
 		return faultf("decompress", u.from, syscall.EINVAL, "%s has the entry %q, which leads out of %s", u.from, name, u.into)
 	}
-	return u.c.Mkdir(u.ctx, path.Join(u.into, name), client.MkdirOptions{Recursive: true, AllowExists: true})
+	mode := u.archive.ModeWithoutACL()
+	_, err := copyDirectory(u.ctx, u.c, path.Join(u.into, name), u.rule, rights.File{Dir: true, Mode: mode | mode&0o444>>2, Group: u.archive.Group})
+	return err
 }
 
 // stream unpacks what is read in order.

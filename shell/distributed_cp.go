@@ -73,6 +73,13 @@ func (s *session) copyOptions(move bool) (o client.CopyOptions, err error) {
 	if o.Files, o.Batch, o.Bandwidth, err = s.jobLimits(); err != nil {
 		return o, err
 	}
+	if !move {
+		rule, err := s.copying()
+		if err != nil {
+			return o, err
+		}
+		o.Umask = rule.Umask
+	}
 	w, err := s.writingBy(0)
 	o.Move, o.Type, o.Default = move, w.named, w.otherwise
 	return o, err

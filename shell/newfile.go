@@ -68,9 +68,9 @@ func (s *session) buffer() (int, error) {
 	return int(size), nil
 }
 
-// fill makes a new file and has it filled. What fails leaves nothing.
-func (w writing) fill(ctx context.Context, c cluster, path string, fill func(newFile) error) error {
-	to, err := c.Create(ctx, path, client.CreateOptions{Recursive: true, Type: w.named, Default: w.otherwise})
+// fill makes a new file and has it filled. The mode 0 is the default. What fails leaves nothing.
+func (w writing) fill(ctx context.Context, c cluster, path string, mode uint32, fill func(newFile) error) error {
+	to, err := c.Create(ctx, path, client.CreateOptions{Recursive: true, Type: w.named, Default: w.otherwise, Mode: mode})
 	if err != nil {
 		return err
 	}

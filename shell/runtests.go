@@ -120,7 +120,7 @@ func testFile(ctx context.Context, c cluster, path string, whole bool, read clie
 	random := rand.NewChaCha8([32]byte([]byte(fmt.Sprintf("%-32.32s", path))))
 	random.Read(data)
 	w := writing{named: write, buffer: readChunk}
-	err := w.fill(ctx, c, path, func(to newFile) error { return pour(to, bytes.NewReader(data), w.buffer) })
+	err := w.fill(ctx, c, path, 0, func(to newFile) error { return pour(to, bytes.NewReader(data), w.buffer) })
 	if err != nil {
 		return err
 	}

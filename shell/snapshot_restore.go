@@ -234,35 +234,8 @@ func (r *restoration) content(ctx context.Context, step restoreStep) (err error)
 	return err
 }
 
-// giveRights gives a path the mode and the access control lists of its entry, and its owner and group as far as the user may.
 func (r *restoration) giveRights(ctx context.Context, step restoreStep) error {
-	like, to := step.want, step.to
-	is, err := r.c.Stat(ctx, to, client.StatOptions{})
-	if err != nil || sameRights(&is, like) {
-		return err
-	}
-	if is.Owner != like.Owner || is.Group != like.Group {
-		if err = r.c.SetAttributes(ctx, to, client.Attributes{Owner: &like.Owner, Group: &like.Group}); errors.Is(err, fs.ErrPermission) {
-			err = r.c.SetAttributes(ctx, to, client.Attributes{Group: &like.Group})
-			like.Mode &^= syscall.S_ISUID // it would run as another user
-			if errors.Is(err, fs.ErrPermission) {
-				like.Mode, err = like.Mode&^syscall.S_ISGID, nil
-			}
-		}
-	}
-	if err != nil || like.Symlink != "" {
-		return err
-	}
-	if !sameACLs(&is, like) {
-		err = r.c.SetACL(ctx, to, client.ACLRemoveAll, nil, false)
-		if entries := slices.Concat(like.ACL, like.DefaultACL); err == nil && len(entries) > 0 {
-			err = r.c.SetACL(ctx, to, client.ACLModify, entries, false)
-		}
-	}
-	if err == nil && (is.Mode != like.Mode || !sameACLs(&is, like)) {
-		err = r.c.SetAttributes(ctx, to, client.Attributes{Mode: &like.Mode})
-	}
-	return err
+	return giveRights(ctx, r.c, *step.want, step.to)
 }
 
 // writeWhole writes a file that appears at its path only when it is complete.

@@ -32,6 +32,7 @@ type stage struct {
 func newStage() *stage {
 	f := newFakeCluster()
 	return &stage{cluster: f, env: env{
+		umask:   func() uint32 { return 0o022 },
 		open:    func(*cli.Context) (cluster, error) { return f, nil },
 		version: "1.2.3",
 		built:   func() sourceState { return sourceState{"0123456789abcdef", "2026-01-02T03:04:05Z", true} }, release: "0.5.0", formats: "journal 1 to 2, cache 1",

@@ -7,7 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"syscall"
+
+	"goosefs/internal/rights"
 
 	"golang.org/x/sys/unix"
 )
@@ -43,20 +46,28 @@ func listOf(path string) []byte {
 
 // withList takes from the group and from others what the list denies to anybody who may be among them.
 func withList(mode fs.FileMode, list []byte) fs.FileMode {
-	const namedUser, owningGroup, namedGroup = 0x02, 0x04, 0x08
-	mask := mode >> 3 & 7
+	return fs.FileMode(rights.File{Mode: uint32(mode), ACL: parse(list)}.ModeWithoutACL())
+}
+
+// ACL is the access control list of the file at a path, with numbers for names. It is nil if the mode says all.
+func ACL(path string) []rights.Entry { return parse(listOf(path)) }
+
+func parse(list []byte) (entries []rights.Entry) {
 	for b := list[min(4, len(list)):]; len(b) >= 8; b = b[8:] {
-		denied := 7 &^ (fs.FileMode(binary.LittleEndian.Uint16(b[2:])) & mask)
+		e := rights.Entry{Name: strconv.FormatUint(uint64(binary.LittleEndian.Uint32(b[4:])), 10), Rights: uint32(binary.LittleEndian.Uint16(b[2:]))}
 		switch binary.LittleEndian.Uint16(b) {
-		case namedUser:
-			mode &^= denied<<3 | denied
-		case owningGroup:
-			mode &^= denied << 3
-		case namedGroup:
-			mode &^= denied
+		case 0x02:
+			e.Kind = rights.NamedUser
+		case 0x04:
+			e.Kind = rights.OwningGroup
+		case 0x08:
+			e.Kind = rights.NamedGroup
+		default:
+			continue
 		}
+		entries = append(entries, e)
 	}
-	return mode
+	return entries
 }
 
 // Behind is [Of] for a file that is reached through the directories above it, as far as passed says that these are not checked already.

@@ -5351,6 +5351,7 @@ type JobOptions struct {
 	DefaultWriteType WritePolicy            `protobuf:"varint,11,opt,name=default_write_type,json=defaultWriteType,enum=goosefs.metastore.WritePolicy" json:"default_write_type,omitempty"` // where no namespace has a policy
 	List             []byte                 `protobuf:"bytes,12,opt,name=list" json:"list,omitempty"`                                                                                       // of the paths to load, encoded by internal/pathlist
 	Hosts            string                 `protobuf:"bytes,13,opt,name=hosts" json:"hosts,omitempty"`                                                                                     // to load on, separated by commas
+	Umask            uint32                 `protobuf:"varint,14,opt,name=umask" json:"umask,omitempty"`                                                                                    // permission bits that copies do not get
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -5474,6 +5475,13 @@ func (x *JobOptions) GetHosts() string {
 		return x.Hosts
 	}
 	return ""
+}
+
+func (x *JobOptions) GetUmask() uint32 {
+	if x != nil {
+		return x.Umask
+	}
+	return 0
 }
 
 // JobProgress is about the files up to one in the order of the tree. Those behind it may be at work.
@@ -8519,7 +8527,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\n" +
 	"block_size\x18\x03 \x01(\x03R\tblockSize\x12\x16\n" +
 	"\x06stored\x18\x04 \x01(\bR\x06stored\x12\x16\n" +
-	"\x06inline\x18\x05 \x01(\bR\x06inline\"\xb6\x03\n" +
+	"\x06inline\x18\x05 \x01(\bR\x06inline\"\xcc\x03\n" +
 	"\n" +
 	"JobOptions\x12\x1a\n" +
 	"\breplicas\x18\x01 \x01(\x05R\breplicas\x12\x14\n" +
@@ -8537,7 +8545,8 @@ const file_metastore_proto_rawDesc = "" +
 	" \x01(\x0e2\x1e.goosefs.metastore.WritePolicyR\twriteType\x12L\n" +
 	"\x12default_write_type\x18\v \x01(\x0e2\x1e.goosefs.metastore.WritePolicyR\x10defaultWriteType\x12\x12\n" +
 	"\x04list\x18\f \x01(\fR\x04list\x12\x14\n" +
-	"\x05hosts\x18\r \x01(\tR\x05hosts\"\xea\x01\n" +
+	"\x05hosts\x18\r \x01(\tR\x05hosts\x12\x14\n" +
+	"\x05umask\x18\x0e \x01(\rR\x05umask\"\xea\x01\n" +
 	"\vJobProgress\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\tR\x06cursor\x12\x14\n" +
 	"\x05files\x18\x02 \x01(\x03R\x05files\x12\x14\n" +

@@ -117,7 +117,7 @@ func (l snapshotLeader) Copy(ctx context.Context, from ufs.Object, target metast
 		return fserr.Path("restore", dir.Path, syscall.ENOENT)
 	}
 	e := diff.EntryOf(made)
-	e.Name, e.Mode, e.Owner, e.Group = path.Base(target.Path), like.UFSMode(), like.Owner, like.Group
+	e.Name, e.Mode, e.Owner, e.Group = path.Base(target.Path), core.RightsOf(like).ModeWithoutACL()&0o777, like.Owner, like.Group
 	err = l.core.Metadata.LoadEntries(ctx, look, dir, metastore.LoadEntries{Header: l.core.Header(), Entries: []metastore.Entry{e}}, target.Path)
 	if metasync.Outdated(err) {
 		return l.core.Metadata.SyncPath(ctx, target.Path)

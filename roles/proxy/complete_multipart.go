@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/rights"
 	"goosefs/roles/proxy/internal/checksum"
 	"goosefs/roles/proxy/internal/s3err"
 	"goosefs/roles/proxy/internal/sigv4"
@@ -58,7 +59,7 @@ func (q *request) completeMultipartUpload() error {
 		return err
 	}
 	return q.sendWhenDone(func() (any, error) {
-		info, err := q.fs.PutObject(context.WithoutCancel(q.ctx), req)
+		info, err := q.publish(context.WithoutCancel(q.ctx), req)
 		if errnoOf(err) == syscall.ENODATA {
 			err = s3err.InvalidPart.Errorf("%v", err)
 		}
@@ -91,6 +92,9 @@ func (q *request) completion(chosen []chosenPart) (*clusterpb.PutObjectRequest, 
 	var size int64
 	for _, p := range parts {
 		req.Parts, size = append(req.Parts, p.GetId()), size+p.GetLength()
+		if original := p.GetDescription().GetOriginal(); original != nil {
+			q.originals = append(q.originals, rights.File{Mode: original.GetMode(), Group: original.GetGroup()})
+		}
 	}
 	req.Description = joined(page.GetUpload(), parts)
 	return req, checkJoined(q.r.Header, req.Description, size)

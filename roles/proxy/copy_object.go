@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/rights"
 	"goosefs/roles/proxy/internal/checksum"
 	"goosefs/roles/proxy/internal/s3err"
 	"goosefs/wire/clusterpb"
@@ -88,6 +89,7 @@ func descriptionOfCopy(h http.Header, source *clusterpb.ObjectDescription, itsel
 func (q *request) copyBytes(from object, info client.Info, s span, use func(*body) (copyResult, error)) error {
 	file := q.about(from).fs.OpenChecked(info)
 	defer file.Close()
+	q.originals = []rights.File{info.Rights()}
 	b, err := newBody(io.NewSectionReader(fileAt{q.ctx, file}, s.offset, s.length), s.length)
 	if err != nil {
 		return err

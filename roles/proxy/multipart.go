@@ -121,6 +121,9 @@ func (q *request) addPart(b *body) (*clusterpb.ObjectDescription, error) {
 		b.keep(a)
 	}
 	d := &clusterpb.ObjectDescription{}
+	if len(q.originals) > 0 {
+		d.Original = &clusterpb.CopiedRights{Mode: q.originals[0].ModeWithoutACL(), Group: q.originals[0].Group}
+	}
 	return d, q.store(b, q.placePart(page.GetUpload().GetId(), number, b.length), func(ctx context.Context, written *clusterpb.NewBytes) error {
 		return q.fs.AddPart(ctx, &clusterpb.AddPartRequest{Path: q.path(), Upload: page.GetUpload().GetId(), Number: number, Bytes: written, Description: b.describe(d)})
 	})

@@ -34,7 +34,7 @@ func (q *request) putLarge(b *body, req *clusterpb.PutObjectRequest) (modified t
 	})
 	if err == nil {
 		req.Bytes, req.Description = nil, b.describe(req.GetDescription())
-		info, failed := q.fs.PutObject(lasting, req)
+		info, failed := q.publish(lasting, req)
 		modified, err = info.Modified, failed
 	}
 	if err != nil {

@@ -59,7 +59,7 @@ func (q *request) put(b *body, d *clusterpb.ObjectDescription) (modified time.Ti
 	}
 	err = q.store(b, nil, func(ctx context.Context, written *clusterpb.NewBytes) error {
 		req.Bytes, req.Description = written, b.describe(d)
-		info, err := q.fs.PutObject(ctx, req)
+		info, err := q.publish(ctx, req)
 		modified = info.Modified
 		return err
 	})

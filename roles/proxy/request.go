@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/rights"
 	"goosefs/roles/proxy/internal/s3err"
 	"goosefs/roles/proxy/internal/sigv4"
 )
@@ -33,6 +34,8 @@ type request struct {
 	user      string
 	sources   sources    // with the clients that act for user
 	fs        *client.FS // the one that has the object
+
+	originals []rights.File // of the bytes that it copies
 
 	answering bool // the status is sent
 }

@@ -5497,6 +5497,7 @@ type StartCopyRequest struct {
 	SyncIntervalMs   *int64                 `protobuf:"varint,8,opt,name=sync_interval_ms,json=syncIntervalMs,proto3,oneof" json:"sync_interval_ms,omitempty"`  // as in StartLoadRequest
 	WriteType        int32                  `protobuf:"varint,9,opt,name=write_type,json=writeType,proto3" json:"write_type,omitempty"`                         // WritePType of all copies; 0: as the namespace of each says
 	DefaultWriteType int32                  `protobuf:"varint,10,opt,name=default_write_type,json=defaultWriteType,proto3" json:"default_write_type,omitempty"` // where none says anything
+	Umask            uint32                 `protobuf:"varint,11,opt,name=umask,proto3" json:"umask,omitempty"`                                                 // permission bits that the copies do not get
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -5597,6 +5598,13 @@ func (x *StartCopyRequest) GetWriteType() int32 {
 func (x *StartCopyRequest) GetDefaultWriteType() int32 {
 	if x != nil {
 		return x.DefaultWriteType
+	}
+	return 0
+}
+
+func (x *StartCopyRequest) GetUmask() uint32 {
+	if x != nil {
+		return x.Umask
 	}
 	return 0
 }
@@ -7553,7 +7561,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\rLoadSelection\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04list\x18\x02 \x01(\fR\x04list\x12\x14\n" +
-	"\x05hosts\x18\x03 \x03(\tR\x05hosts\"\xcb\x02\n" +
+	"\x05hosts\x18\x03 \x03(\tR\x05hosts\"\xe1\x02\n" +
 	"\x10StartCopyRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1c\n" +
@@ -7566,7 +7574,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\n" +
 	"write_type\x18\t \x01(\x05R\twriteType\x12,\n" +
 	"\x12default_write_type\x18\n" +
-	" \x01(\x05R\x10defaultWriteTypeB\x13\n" +
+	" \x01(\x05R\x10defaultWriteType\x12\x14\n" +
+	"\x05umask\x18\v \x01(\rR\x05umaskB\x13\n" +
 	"\x11_sync_interval_ms\"\x91\x01\n" +
 	"\x13StartPersistRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +

@@ -72,8 +72,9 @@ type ObjectDescription struct {
 	Parts             int32                  `protobuf:"varint,7,opt,name=parts,proto3" json:"parts,omitempty"`
 	PartRuns          []*PartRun             `protobuf:"bytes,8,rep,name=part_runs,json=partRuns,proto3" json:"part_runs,omitempty"` // none if there are too many
 	Tags              map[string]string      `protobuf:"bytes,9,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Put               bool                   `protobuf:"varint,10,opt,name=put,proto3" json:"put,omitempty"`   // a client has given the headers and tags, and the bucket gets them
-	Read              bool                   `protobuf:"varint,11,opt,name=read,proto3" json:"read,omitempty"` // they were read from the bucket
+	Put               bool                   `protobuf:"varint,10,opt,name=put,proto3" json:"put,omitempty"`          // a client has given the headers and tags, and the bucket gets them
+	Read              bool                   `protobuf:"varint,11,opt,name=read,proto3" json:"read,omitempty"`        // they were read from the bucket
+	Original          *CopiedRights          `protobuf:"bytes,12,opt,name=original,proto3" json:"original,omitempty"` // of a part that is a copy
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -185,6 +186,66 @@ func (x *ObjectDescription) GetRead() bool {
 	return false
 }
 
+func (x *ObjectDescription) GetOriginal() *CopiedRights {
+	if x != nil {
+		return x.Original
+	}
+	return nil
+}
+
+// CopiedRights say who may use the original of a part.
+type CopiedRights struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mode          uint32                 `protobuf:"varint,1,opt,name=mode,proto3" json:"mode,omitempty"` // without the rights that its ACL denies
+	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiedRights) Reset() {
+	*x = CopiedRights{}
+	mi := &file_cluster_objects_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiedRights) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiedRights) ProtoMessage() {}
+
+func (x *CopiedRights) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_objects_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiedRights.ProtoReflect.Descriptor instead.
+func (*CopiedRights) Descriptor() ([]byte, []int) {
+	return file_cluster_objects_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CopiedRights) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
+func (x *CopiedRights) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
 // PartRun is parts of one length that follow each other.
 type PartRun struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -196,7 +257,7 @@ type PartRun struct {
 
 func (x *PartRun) Reset() {
 	*x = PartRun{}
-	mi := &file_cluster_objects_proto_msgTypes[2]
+	mi := &file_cluster_objects_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -208,7 +269,7 @@ func (x *PartRun) String() string {
 func (*PartRun) ProtoMessage() {}
 
 func (x *PartRun) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[2]
+	mi := &file_cluster_objects_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -221,7 +282,7 @@ func (x *PartRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRun.ProtoReflect.Descriptor instead.
 func (*PartRun) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{2}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PartRun) GetCount() int32 {
@@ -255,7 +316,7 @@ type PutObjectRequest struct {
 
 func (x *PutObjectRequest) Reset() {
 	*x = PutObjectRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[3]
+	mi := &file_cluster_objects_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -267,7 +328,7 @@ func (x *PutObjectRequest) String() string {
 func (*PutObjectRequest) ProtoMessage() {}
 
 func (x *PutObjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[3]
+	mi := &file_cluster_objects_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -280,7 +341,7 @@ func (x *PutObjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObjectRequest.ProtoReflect.Descriptor instead.
 func (*PutObjectRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{3}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PutObjectRequest) GetPath() string {
@@ -359,7 +420,7 @@ type MarkDirectoryRequest struct {
 
 func (x *MarkDirectoryRequest) Reset() {
 	*x = MarkDirectoryRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[4]
+	mi := &file_cluster_objects_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -371,7 +432,7 @@ func (x *MarkDirectoryRequest) String() string {
 func (*MarkDirectoryRequest) ProtoMessage() {}
 
 func (x *MarkDirectoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[4]
+	mi := &file_cluster_objects_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -384,7 +445,7 @@ func (x *MarkDirectoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDirectoryRequest.ProtoReflect.Descriptor instead.
 func (*MarkDirectoryRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{4}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MarkDirectoryRequest) GetPath() string {
@@ -433,7 +494,7 @@ type DescribeObjectRequest struct {
 
 func (x *DescribeObjectRequest) Reset() {
 	*x = DescribeObjectRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[5]
+	mi := &file_cluster_objects_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -445,7 +506,7 @@ func (x *DescribeObjectRequest) String() string {
 func (*DescribeObjectRequest) ProtoMessage() {}
 
 func (x *DescribeObjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[5]
+	mi := &file_cluster_objects_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -458,7 +519,7 @@ func (x *DescribeObjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeObjectRequest.ProtoReflect.Descriptor instead.
 func (*DescribeObjectRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{5}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DescribeObjectRequest) GetPath() string {
@@ -492,7 +553,7 @@ type DescribedObject struct {
 
 func (x *DescribedObject) Reset() {
 	*x = DescribedObject{}
-	mi := &file_cluster_objects_proto_msgTypes[6]
+	mi := &file_cluster_objects_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -504,7 +565,7 @@ func (x *DescribedObject) String() string {
 func (*DescribedObject) ProtoMessage() {}
 
 func (x *DescribedObject) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[6]
+	mi := &file_cluster_objects_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -517,7 +578,7 @@ func (x *DescribedObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribedObject.ProtoReflect.Descriptor instead.
 func (*DescribedObject) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{6}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DescribedObject) GetDescription() *ObjectDescription {
@@ -544,7 +605,7 @@ type TagObjectRequest struct {
 
 func (x *TagObjectRequest) Reset() {
 	*x = TagObjectRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[7]
+	mi := &file_cluster_objects_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -556,7 +617,7 @@ func (x *TagObjectRequest) String() string {
 func (*TagObjectRequest) ProtoMessage() {}
 
 func (x *TagObjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[7]
+	mi := &file_cluster_objects_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -569,7 +630,7 @@ func (x *TagObjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagObjectRequest.ProtoReflect.Descriptor instead.
 func (*TagObjectRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{7}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TagObjectRequest) GetPath() string {
@@ -598,7 +659,7 @@ type DeleteObjectRequest struct {
 
 func (x *DeleteObjectRequest) Reset() {
 	*x = DeleteObjectRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[8]
+	mi := &file_cluster_objects_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -610,7 +671,7 @@ func (x *DeleteObjectRequest) String() string {
 func (*DeleteObjectRequest) ProtoMessage() {}
 
 func (x *DeleteObjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[8]
+	mi := &file_cluster_objects_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -623,7 +684,7 @@ func (x *DeleteObjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteObjectRequest.ProtoReflect.Descriptor instead.
 func (*DeleteObjectRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{8}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DeleteObjectRequest) GetPath() string {
@@ -669,7 +730,7 @@ type ListObjectsRequest struct {
 
 func (x *ListObjectsRequest) Reset() {
 	*x = ListObjectsRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[9]
+	mi := &file_cluster_objects_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -681,7 +742,7 @@ func (x *ListObjectsRequest) String() string {
 func (*ListObjectsRequest) ProtoMessage() {}
 
 func (x *ListObjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[9]
+	mi := &file_cluster_objects_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -694,7 +755,7 @@ func (x *ListObjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListObjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListObjectsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{9}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListObjectsRequest) GetPath() string {
@@ -756,7 +817,7 @@ type ObjectPage struct {
 
 func (x *ObjectPage) Reset() {
 	*x = ObjectPage{}
-	mi := &file_cluster_objects_proto_msgTypes[10]
+	mi := &file_cluster_objects_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -768,7 +829,7 @@ func (x *ObjectPage) String() string {
 func (*ObjectPage) ProtoMessage() {}
 
 func (x *ObjectPage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[10]
+	mi := &file_cluster_objects_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -781,7 +842,7 @@ func (x *ObjectPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObjectPage.ProtoReflect.Descriptor instead.
 func (*ObjectPage) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{10}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ObjectPage) GetObjects() []*ListedObject {
@@ -812,7 +873,7 @@ type ListedObject struct {
 
 func (x *ListedObject) Reset() {
 	*x = ListedObject{}
-	mi := &file_cluster_objects_proto_msgTypes[11]
+	mi := &file_cluster_objects_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -824,7 +885,7 @@ func (x *ListedObject) String() string {
 func (*ListedObject) ProtoMessage() {}
 
 func (x *ListedObject) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[11]
+	mi := &file_cluster_objects_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -837,7 +898,7 @@ func (x *ListedObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedObject.ProtoReflect.Descriptor instead.
 func (*ListedObject) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{11}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListedObject) GetKey() string {
@@ -893,7 +954,7 @@ type StartMultipartRequest struct {
 
 func (x *StartMultipartRequest) Reset() {
 	*x = StartMultipartRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[12]
+	mi := &file_cluster_objects_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +966,7 @@ func (x *StartMultipartRequest) String() string {
 func (*StartMultipartRequest) ProtoMessage() {}
 
 func (x *StartMultipartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[12]
+	mi := &file_cluster_objects_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +979,7 @@ func (x *StartMultipartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMultipartRequest.ProtoReflect.Descriptor instead.
 func (*StartMultipartRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{12}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StartMultipartRequest) GetPath() string {
@@ -957,7 +1018,7 @@ type MultipartUpload struct {
 
 func (x *MultipartUpload) Reset() {
 	*x = MultipartUpload{}
-	mi := &file_cluster_objects_proto_msgTypes[13]
+	mi := &file_cluster_objects_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -969,7 +1030,7 @@ func (x *MultipartUpload) String() string {
 func (*MultipartUpload) ProtoMessage() {}
 
 func (x *MultipartUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[13]
+	mi := &file_cluster_objects_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -982,7 +1043,7 @@ func (x *MultipartUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultipartUpload.ProtoReflect.Descriptor instead.
 func (*MultipartUpload) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{13}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MultipartUpload) GetPath() string {
@@ -1047,7 +1108,7 @@ type PlacePartRequest struct {
 
 func (x *PlacePartRequest) Reset() {
 	*x = PlacePartRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[14]
+	mi := &file_cluster_objects_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1059,7 +1120,7 @@ func (x *PlacePartRequest) String() string {
 func (*PlacePartRequest) ProtoMessage() {}
 
 func (x *PlacePartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[14]
+	mi := &file_cluster_objects_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1072,7 +1133,7 @@ func (x *PlacePartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacePartRequest.ProtoReflect.Descriptor instead.
 func (*PlacePartRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{14}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PlacePartRequest) GetPath() string {
@@ -1121,7 +1182,7 @@ type PartPlace struct {
 
 func (x *PartPlace) Reset() {
 	*x = PartPlace{}
-	mi := &file_cluster_objects_proto_msgTypes[15]
+	mi := &file_cluster_objects_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1133,7 +1194,7 @@ func (x *PartPlace) String() string {
 func (*PartPlace) ProtoMessage() {}
 
 func (x *PartPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[15]
+	mi := &file_cluster_objects_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1146,7 +1207,7 @@ func (x *PartPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartPlace.ProtoReflect.Descriptor instead.
 func (*PartPlace) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{15}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PartPlace) GetMountId() int64 {
@@ -1177,7 +1238,7 @@ type AddPartRequest struct {
 
 func (x *AddPartRequest) Reset() {
 	*x = AddPartRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[16]
+	mi := &file_cluster_objects_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1250,7 @@ func (x *AddPartRequest) String() string {
 func (*AddPartRequest) ProtoMessage() {}
 
 func (x *AddPartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[16]
+	mi := &file_cluster_objects_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1263,7 @@ func (x *AddPartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPartRequest.ProtoReflect.Descriptor instead.
 func (*AddPartRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{16}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AddPartRequest) GetPath() string {
@@ -1259,7 +1320,7 @@ type ListPartsRequest struct {
 
 func (x *ListPartsRequest) Reset() {
 	*x = ListPartsRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[17]
+	mi := &file_cluster_objects_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1332,7 @@ func (x *ListPartsRequest) String() string {
 func (*ListPartsRequest) ProtoMessage() {}
 
 func (x *ListPartsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[17]
+	mi := &file_cluster_objects_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1345,7 @@ func (x *ListPartsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{17}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListPartsRequest) GetPath() string {
@@ -1326,7 +1387,7 @@ type PartPage struct {
 
 func (x *PartPage) Reset() {
 	*x = PartPage{}
-	mi := &file_cluster_objects_proto_msgTypes[18]
+	mi := &file_cluster_objects_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1338,7 +1399,7 @@ func (x *PartPage) String() string {
 func (*PartPage) ProtoMessage() {}
 
 func (x *PartPage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[18]
+	mi := &file_cluster_objects_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1351,7 +1412,7 @@ func (x *PartPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartPage.ProtoReflect.Descriptor instead.
 func (*PartPage) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{18}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PartPage) GetUpload() *MultipartUpload {
@@ -1388,7 +1449,7 @@ type UploadedPart struct {
 
 func (x *UploadedPart) Reset() {
 	*x = UploadedPart{}
-	mi := &file_cluster_objects_proto_msgTypes[19]
+	mi := &file_cluster_objects_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1461,7 @@ func (x *UploadedPart) String() string {
 func (*UploadedPart) ProtoMessage() {}
 
 func (x *UploadedPart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[19]
+	mi := &file_cluster_objects_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1474,7 @@ func (x *UploadedPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadedPart.ProtoReflect.Descriptor instead.
 func (*UploadedPart) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{19}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *UploadedPart) GetNumber() int32 {
@@ -1462,7 +1523,7 @@ type AbortMultipartRequest struct {
 
 func (x *AbortMultipartRequest) Reset() {
 	*x = AbortMultipartRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[20]
+	mi := &file_cluster_objects_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1535,7 @@ func (x *AbortMultipartRequest) String() string {
 func (*AbortMultipartRequest) ProtoMessage() {}
 
 func (x *AbortMultipartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[20]
+	mi := &file_cluster_objects_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1548,7 @@ func (x *AbortMultipartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortMultipartRequest.ProtoReflect.Descriptor instead.
 func (*AbortMultipartRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{20}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AbortMultipartRequest) GetPath() string {
@@ -1525,7 +1586,7 @@ type ListMultipartsRequest struct {
 
 func (x *ListMultipartsRequest) Reset() {
 	*x = ListMultipartsRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[21]
+	mi := &file_cluster_objects_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1537,7 +1598,7 @@ func (x *ListMultipartsRequest) String() string {
 func (*ListMultipartsRequest) ProtoMessage() {}
 
 func (x *ListMultipartsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[21]
+	mi := &file_cluster_objects_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1550,7 +1611,7 @@ func (x *ListMultipartsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMultipartsRequest.ProtoReflect.Descriptor instead.
 func (*ListMultipartsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{21}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListMultipartsRequest) GetPath() string {
@@ -1605,7 +1666,7 @@ type MultipartPage struct {
 
 func (x *MultipartPage) Reset() {
 	*x = MultipartPage{}
-	mi := &file_cluster_objects_proto_msgTypes[22]
+	mi := &file_cluster_objects_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1617,7 +1678,7 @@ func (x *MultipartPage) String() string {
 func (*MultipartPage) ProtoMessage() {}
 
 func (x *MultipartPage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[22]
+	mi := &file_cluster_objects_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1630,7 +1691,7 @@ func (x *MultipartPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultipartPage.ProtoReflect.Descriptor instead.
 func (*MultipartPage) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{22}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MultipartPage) GetUploads() []*MultipartUpload {
@@ -1659,7 +1720,7 @@ type AccessKey struct {
 
 func (x *AccessKey) Reset() {
 	*x = AccessKey{}
-	mi := &file_cluster_objects_proto_msgTypes[23]
+	mi := &file_cluster_objects_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1732,7 @@ func (x *AccessKey) String() string {
 func (*AccessKey) ProtoMessage() {}
 
 func (x *AccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[23]
+	mi := &file_cluster_objects_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1745,7 @@ func (x *AccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKey.ProtoReflect.Descriptor instead.
 func (*AccessKey) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{23}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AccessKey) GetId() string {
@@ -1725,7 +1786,7 @@ type IssueAccessKeyRequest struct {
 
 func (x *IssueAccessKeyRequest) Reset() {
 	*x = IssueAccessKeyRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[24]
+	mi := &file_cluster_objects_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1798,7 @@ func (x *IssueAccessKeyRequest) String() string {
 func (*IssueAccessKeyRequest) ProtoMessage() {}
 
 func (x *IssueAccessKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[24]
+	mi := &file_cluster_objects_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1811,7 @@ func (x *IssueAccessKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueAccessKeyRequest.ProtoReflect.Descriptor instead.
 func (*IssueAccessKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{24}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *IssueAccessKeyRequest) GetKey() *AccessKey {
@@ -1775,7 +1836,7 @@ type ListAccessKeysRequest struct {
 
 func (x *ListAccessKeysRequest) Reset() {
 	*x = ListAccessKeysRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[25]
+	mi := &file_cluster_objects_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1848,7 @@ func (x *ListAccessKeysRequest) String() string {
 func (*ListAccessKeysRequest) ProtoMessage() {}
 
 func (x *ListAccessKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[25]
+	mi := &file_cluster_objects_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1861,7 @@ func (x *ListAccessKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAccessKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListAccessKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{25}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{26}
 }
 
 type AccessKeyList struct {
@@ -1812,7 +1873,7 @@ type AccessKeyList struct {
 
 func (x *AccessKeyList) Reset() {
 	*x = AccessKeyList{}
-	mi := &file_cluster_objects_proto_msgTypes[26]
+	mi := &file_cluster_objects_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +1885,7 @@ func (x *AccessKeyList) String() string {
 func (*AccessKeyList) ProtoMessage() {}
 
 func (x *AccessKeyList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[26]
+	mi := &file_cluster_objects_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +1898,7 @@ func (x *AccessKeyList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyList.ProtoReflect.Descriptor instead.
 func (*AccessKeyList) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{26}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AccessKeyList) GetKeys() []*AccessKey {
@@ -1857,7 +1918,7 @@ type AccessKeyRequest struct {
 
 func (x *AccessKeyRequest) Reset() {
 	*x = AccessKeyRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[27]
+	mi := &file_cluster_objects_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +1930,7 @@ func (x *AccessKeyRequest) String() string {
 func (*AccessKeyRequest) ProtoMessage() {}
 
 func (x *AccessKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[27]
+	mi := &file_cluster_objects_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +1943,7 @@ func (x *AccessKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyRequest.ProtoReflect.Descriptor instead.
 func (*AccessKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{27}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AccessKeyRequest) GetId() string {
@@ -1904,7 +1965,7 @@ var File_cluster_objects_proto protoreflect.FileDescriptor
 const file_cluster_objects_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/objects.proto\x12\x12goosefs.cluster.v1\x1a\x13cluster/files.proto\x1a\x1dgrpc/file_system_master.proto\"\x0e\n" +
-	"\fObjectsReply\"\xa6\x04\n" +
+	"\fObjectsReply\"\xe4\x04\n" +
 	"\x11ObjectDescription\x12\x12\n" +
 	"\x04etag\x18\x01 \x01(\tR\x04etag\x12L\n" +
 	"\aheaders\x18\x02 \x03(\v22.goosefs.cluster.v1.ObjectDescription.HeadersEntryR\aheaders\x12-\n" +
@@ -1917,13 +1978,17 @@ const file_cluster_objects_proto_rawDesc = "" +
 	"\x04tags\x18\t \x03(\v2/.goosefs.cluster.v1.ObjectDescription.TagsEntryR\x04tags\x12\x10\n" +
 	"\x03put\x18\n" +
 	" \x01(\bR\x03put\x12\x12\n" +
-	"\x04read\x18\v \x01(\bR\x04read\x1a:\n" +
+	"\x04read\x18\v \x01(\bR\x04read\x12<\n" +
+	"\boriginal\x18\f \x01(\v2 .goosefs.cluster.v1.CopiedRightsR\boriginal\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"7\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"8\n" +
+	"\fCopiedRights\x12\x12\n" +
+	"\x04mode\x18\x01 \x01(\rR\x04mode\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\"7\n" +
 	"\aPartRun\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x05R\x05count\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x03R\x06length\"\xc2\x02\n" +
@@ -2089,101 +2154,103 @@ func file_cluster_objects_proto_rawDescGZIP() []byte {
 	return file_cluster_objects_proto_rawDescData
 }
 
-var file_cluster_objects_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_cluster_objects_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_cluster_objects_proto_goTypes = []any{
 	(*ObjectsReply)(nil),          // 0: goosefs.cluster.v1.ObjectsReply
 	(*ObjectDescription)(nil),     // 1: goosefs.cluster.v1.ObjectDescription
-	(*PartRun)(nil),               // 2: goosefs.cluster.v1.PartRun
-	(*PutObjectRequest)(nil),      // 3: goosefs.cluster.v1.PutObjectRequest
-	(*MarkDirectoryRequest)(nil),  // 4: goosefs.cluster.v1.MarkDirectoryRequest
-	(*DescribeObjectRequest)(nil), // 5: goosefs.cluster.v1.DescribeObjectRequest
-	(*DescribedObject)(nil),       // 6: goosefs.cluster.v1.DescribedObject
-	(*TagObjectRequest)(nil),      // 7: goosefs.cluster.v1.TagObjectRequest
-	(*DeleteObjectRequest)(nil),   // 8: goosefs.cluster.v1.DeleteObjectRequest
-	(*ListObjectsRequest)(nil),    // 9: goosefs.cluster.v1.ListObjectsRequest
-	(*ObjectPage)(nil),            // 10: goosefs.cluster.v1.ObjectPage
-	(*ListedObject)(nil),          // 11: goosefs.cluster.v1.ListedObject
-	(*StartMultipartRequest)(nil), // 12: goosefs.cluster.v1.StartMultipartRequest
-	(*MultipartUpload)(nil),       // 13: goosefs.cluster.v1.MultipartUpload
-	(*PlacePartRequest)(nil),      // 14: goosefs.cluster.v1.PlacePartRequest
-	(*PartPlace)(nil),             // 15: goosefs.cluster.v1.PartPlace
-	(*AddPartRequest)(nil),        // 16: goosefs.cluster.v1.AddPartRequest
-	(*ListPartsRequest)(nil),      // 17: goosefs.cluster.v1.ListPartsRequest
-	(*PartPage)(nil),              // 18: goosefs.cluster.v1.PartPage
-	(*UploadedPart)(nil),          // 19: goosefs.cluster.v1.UploadedPart
-	(*AbortMultipartRequest)(nil), // 20: goosefs.cluster.v1.AbortMultipartRequest
-	(*ListMultipartsRequest)(nil), // 21: goosefs.cluster.v1.ListMultipartsRequest
-	(*MultipartPage)(nil),         // 22: goosefs.cluster.v1.MultipartPage
-	(*AccessKey)(nil),             // 23: goosefs.cluster.v1.AccessKey
-	(*IssueAccessKeyRequest)(nil), // 24: goosefs.cluster.v1.IssueAccessKeyRequest
-	(*ListAccessKeysRequest)(nil), // 25: goosefs.cluster.v1.ListAccessKeysRequest
-	(*AccessKeyList)(nil),         // 26: goosefs.cluster.v1.AccessKeyList
-	(*AccessKeyRequest)(nil),      // 27: goosefs.cluster.v1.AccessKeyRequest
-	nil,                           // 28: goosefs.cluster.v1.ObjectDescription.HeadersEntry
-	nil,                           // 29: goosefs.cluster.v1.ObjectDescription.TagsEntry
-	nil,                           // 30: goosefs.cluster.v1.TagObjectRequest.TagsEntry
-	(*NewBytes)(nil),              // 31: goosefs.cluster.v1.NewBytes
-	(*pb.GetStatusPResponse)(nil), // 32: com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	(*CopiedRights)(nil),          // 2: goosefs.cluster.v1.CopiedRights
+	(*PartRun)(nil),               // 3: goosefs.cluster.v1.PartRun
+	(*PutObjectRequest)(nil),      // 4: goosefs.cluster.v1.PutObjectRequest
+	(*MarkDirectoryRequest)(nil),  // 5: goosefs.cluster.v1.MarkDirectoryRequest
+	(*DescribeObjectRequest)(nil), // 6: goosefs.cluster.v1.DescribeObjectRequest
+	(*DescribedObject)(nil),       // 7: goosefs.cluster.v1.DescribedObject
+	(*TagObjectRequest)(nil),      // 8: goosefs.cluster.v1.TagObjectRequest
+	(*DeleteObjectRequest)(nil),   // 9: goosefs.cluster.v1.DeleteObjectRequest
+	(*ListObjectsRequest)(nil),    // 10: goosefs.cluster.v1.ListObjectsRequest
+	(*ObjectPage)(nil),            // 11: goosefs.cluster.v1.ObjectPage
+	(*ListedObject)(nil),          // 12: goosefs.cluster.v1.ListedObject
+	(*StartMultipartRequest)(nil), // 13: goosefs.cluster.v1.StartMultipartRequest
+	(*MultipartUpload)(nil),       // 14: goosefs.cluster.v1.MultipartUpload
+	(*PlacePartRequest)(nil),      // 15: goosefs.cluster.v1.PlacePartRequest
+	(*PartPlace)(nil),             // 16: goosefs.cluster.v1.PartPlace
+	(*AddPartRequest)(nil),        // 17: goosefs.cluster.v1.AddPartRequest
+	(*ListPartsRequest)(nil),      // 18: goosefs.cluster.v1.ListPartsRequest
+	(*PartPage)(nil),              // 19: goosefs.cluster.v1.PartPage
+	(*UploadedPart)(nil),          // 20: goosefs.cluster.v1.UploadedPart
+	(*AbortMultipartRequest)(nil), // 21: goosefs.cluster.v1.AbortMultipartRequest
+	(*ListMultipartsRequest)(nil), // 22: goosefs.cluster.v1.ListMultipartsRequest
+	(*MultipartPage)(nil),         // 23: goosefs.cluster.v1.MultipartPage
+	(*AccessKey)(nil),             // 24: goosefs.cluster.v1.AccessKey
+	(*IssueAccessKeyRequest)(nil), // 25: goosefs.cluster.v1.IssueAccessKeyRequest
+	(*ListAccessKeysRequest)(nil), // 26: goosefs.cluster.v1.ListAccessKeysRequest
+	(*AccessKeyList)(nil),         // 27: goosefs.cluster.v1.AccessKeyList
+	(*AccessKeyRequest)(nil),      // 28: goosefs.cluster.v1.AccessKeyRequest
+	nil,                           // 29: goosefs.cluster.v1.ObjectDescription.HeadersEntry
+	nil,                           // 30: goosefs.cluster.v1.ObjectDescription.TagsEntry
+	nil,                           // 31: goosefs.cluster.v1.TagObjectRequest.TagsEntry
+	(*NewBytes)(nil),              // 32: goosefs.cluster.v1.NewBytes
+	(*pb.GetStatusPResponse)(nil), // 33: com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
 }
 var file_cluster_objects_proto_depIdxs = []int32{
-	28, // 0: goosefs.cluster.v1.ObjectDescription.headers:type_name -> goosefs.cluster.v1.ObjectDescription.HeadersEntry
-	2,  // 1: goosefs.cluster.v1.ObjectDescription.part_runs:type_name -> goosefs.cluster.v1.PartRun
-	29, // 2: goosefs.cluster.v1.ObjectDescription.tags:type_name -> goosefs.cluster.v1.ObjectDescription.TagsEntry
-	31, // 3: goosefs.cluster.v1.PutObjectRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	1,  // 4: goosefs.cluster.v1.PutObjectRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	1,  // 5: goosefs.cluster.v1.MarkDirectoryRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	1,  // 6: goosefs.cluster.v1.DescribedObject.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	30, // 7: goosefs.cluster.v1.TagObjectRequest.tags:type_name -> goosefs.cluster.v1.TagObjectRequest.TagsEntry
-	11, // 8: goosefs.cluster.v1.ObjectPage.objects:type_name -> goosefs.cluster.v1.ListedObject
-	1,  // 9: goosefs.cluster.v1.StartMultipartRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	1,  // 10: goosefs.cluster.v1.MultipartUpload.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	31, // 11: goosefs.cluster.v1.AddPartRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	1,  // 12: goosefs.cluster.v1.AddPartRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	13, // 13: goosefs.cluster.v1.PartPage.upload:type_name -> goosefs.cluster.v1.MultipartUpload
-	19, // 14: goosefs.cluster.v1.PartPage.parts:type_name -> goosefs.cluster.v1.UploadedPart
-	1,  // 15: goosefs.cluster.v1.UploadedPart.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	13, // 16: goosefs.cluster.v1.MultipartPage.uploads:type_name -> goosefs.cluster.v1.MultipartUpload
-	23, // 17: goosefs.cluster.v1.IssueAccessKeyRequest.key:type_name -> goosefs.cluster.v1.AccessKey
-	23, // 18: goosefs.cluster.v1.AccessKeyList.keys:type_name -> goosefs.cluster.v1.AccessKey
-	3,  // 19: goosefs.cluster.v1.Objects.CheckObject:input_type -> goosefs.cluster.v1.PutObjectRequest
-	3,  // 20: goosefs.cluster.v1.Objects.PutObject:input_type -> goosefs.cluster.v1.PutObjectRequest
-	4,  // 21: goosefs.cluster.v1.Objects.MarkDirectory:input_type -> goosefs.cluster.v1.MarkDirectoryRequest
-	8,  // 22: goosefs.cluster.v1.Objects.DeleteObject:input_type -> goosefs.cluster.v1.DeleteObjectRequest
-	9,  // 23: goosefs.cluster.v1.Objects.ListObjects:input_type -> goosefs.cluster.v1.ListObjectsRequest
-	12, // 24: goosefs.cluster.v1.Objects.StartMultipart:input_type -> goosefs.cluster.v1.StartMultipartRequest
-	14, // 25: goosefs.cluster.v1.Objects.PlacePart:input_type -> goosefs.cluster.v1.PlacePartRequest
-	16, // 26: goosefs.cluster.v1.Objects.AddPart:input_type -> goosefs.cluster.v1.AddPartRequest
-	17, // 27: goosefs.cluster.v1.Objects.ListParts:input_type -> goosefs.cluster.v1.ListPartsRequest
-	20, // 28: goosefs.cluster.v1.Objects.AbortMultipart:input_type -> goosefs.cluster.v1.AbortMultipartRequest
-	21, // 29: goosefs.cluster.v1.Objects.ListMultiparts:input_type -> goosefs.cluster.v1.ListMultipartsRequest
-	5,  // 30: goosefs.cluster.v1.Descriptions.DescribeObject:input_type -> goosefs.cluster.v1.DescribeObjectRequest
-	7,  // 31: goosefs.cluster.v1.Descriptions.TagObject:input_type -> goosefs.cluster.v1.TagObjectRequest
-	24, // 32: goosefs.cluster.v1.AccessKeys.IssueAccessKey:input_type -> goosefs.cluster.v1.IssueAccessKeyRequest
-	25, // 33: goosefs.cluster.v1.AccessKeys.ListAccessKeys:input_type -> goosefs.cluster.v1.ListAccessKeysRequest
-	27, // 34: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
-	27, // 35: goosefs.cluster.v1.AccessKeys.FindAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
-	0,  // 36: goosefs.cluster.v1.Objects.CheckObject:output_type -> goosefs.cluster.v1.ObjectsReply
-	32, // 37: goosefs.cluster.v1.Objects.PutObject:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
-	0,  // 38: goosefs.cluster.v1.Objects.MarkDirectory:output_type -> goosefs.cluster.v1.ObjectsReply
-	0,  // 39: goosefs.cluster.v1.Objects.DeleteObject:output_type -> goosefs.cluster.v1.ObjectsReply
-	10, // 40: goosefs.cluster.v1.Objects.ListObjects:output_type -> goosefs.cluster.v1.ObjectPage
-	13, // 41: goosefs.cluster.v1.Objects.StartMultipart:output_type -> goosefs.cluster.v1.MultipartUpload
-	15, // 42: goosefs.cluster.v1.Objects.PlacePart:output_type -> goosefs.cluster.v1.PartPlace
-	0,  // 43: goosefs.cluster.v1.Objects.AddPart:output_type -> goosefs.cluster.v1.ObjectsReply
-	18, // 44: goosefs.cluster.v1.Objects.ListParts:output_type -> goosefs.cluster.v1.PartPage
-	0,  // 45: goosefs.cluster.v1.Objects.AbortMultipart:output_type -> goosefs.cluster.v1.ObjectsReply
-	22, // 46: goosefs.cluster.v1.Objects.ListMultiparts:output_type -> goosefs.cluster.v1.MultipartPage
-	6,  // 47: goosefs.cluster.v1.Descriptions.DescribeObject:output_type -> goosefs.cluster.v1.DescribedObject
-	0,  // 48: goosefs.cluster.v1.Descriptions.TagObject:output_type -> goosefs.cluster.v1.ObjectsReply
-	0,  // 49: goosefs.cluster.v1.AccessKeys.IssueAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
-	26, // 50: goosefs.cluster.v1.AccessKeys.ListAccessKeys:output_type -> goosefs.cluster.v1.AccessKeyList
-	0,  // 51: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
-	23, // 52: goosefs.cluster.v1.AccessKeys.FindAccessKey:output_type -> goosefs.cluster.v1.AccessKey
-	36, // [36:53] is the sub-list for method output_type
-	19, // [19:36] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	29, // 0: goosefs.cluster.v1.ObjectDescription.headers:type_name -> goosefs.cluster.v1.ObjectDescription.HeadersEntry
+	3,  // 1: goosefs.cluster.v1.ObjectDescription.part_runs:type_name -> goosefs.cluster.v1.PartRun
+	30, // 2: goosefs.cluster.v1.ObjectDescription.tags:type_name -> goosefs.cluster.v1.ObjectDescription.TagsEntry
+	2,  // 3: goosefs.cluster.v1.ObjectDescription.original:type_name -> goosefs.cluster.v1.CopiedRights
+	32, // 4: goosefs.cluster.v1.PutObjectRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	1,  // 5: goosefs.cluster.v1.PutObjectRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	1,  // 6: goosefs.cluster.v1.MarkDirectoryRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	1,  // 7: goosefs.cluster.v1.DescribedObject.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	31, // 8: goosefs.cluster.v1.TagObjectRequest.tags:type_name -> goosefs.cluster.v1.TagObjectRequest.TagsEntry
+	12, // 9: goosefs.cluster.v1.ObjectPage.objects:type_name -> goosefs.cluster.v1.ListedObject
+	1,  // 10: goosefs.cluster.v1.StartMultipartRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	1,  // 11: goosefs.cluster.v1.MultipartUpload.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	32, // 12: goosefs.cluster.v1.AddPartRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	1,  // 13: goosefs.cluster.v1.AddPartRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	14, // 14: goosefs.cluster.v1.PartPage.upload:type_name -> goosefs.cluster.v1.MultipartUpload
+	20, // 15: goosefs.cluster.v1.PartPage.parts:type_name -> goosefs.cluster.v1.UploadedPart
+	1,  // 16: goosefs.cluster.v1.UploadedPart.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	14, // 17: goosefs.cluster.v1.MultipartPage.uploads:type_name -> goosefs.cluster.v1.MultipartUpload
+	24, // 18: goosefs.cluster.v1.IssueAccessKeyRequest.key:type_name -> goosefs.cluster.v1.AccessKey
+	24, // 19: goosefs.cluster.v1.AccessKeyList.keys:type_name -> goosefs.cluster.v1.AccessKey
+	4,  // 20: goosefs.cluster.v1.Objects.CheckObject:input_type -> goosefs.cluster.v1.PutObjectRequest
+	4,  // 21: goosefs.cluster.v1.Objects.PutObject:input_type -> goosefs.cluster.v1.PutObjectRequest
+	5,  // 22: goosefs.cluster.v1.Objects.MarkDirectory:input_type -> goosefs.cluster.v1.MarkDirectoryRequest
+	9,  // 23: goosefs.cluster.v1.Objects.DeleteObject:input_type -> goosefs.cluster.v1.DeleteObjectRequest
+	10, // 24: goosefs.cluster.v1.Objects.ListObjects:input_type -> goosefs.cluster.v1.ListObjectsRequest
+	13, // 25: goosefs.cluster.v1.Objects.StartMultipart:input_type -> goosefs.cluster.v1.StartMultipartRequest
+	15, // 26: goosefs.cluster.v1.Objects.PlacePart:input_type -> goosefs.cluster.v1.PlacePartRequest
+	17, // 27: goosefs.cluster.v1.Objects.AddPart:input_type -> goosefs.cluster.v1.AddPartRequest
+	18, // 28: goosefs.cluster.v1.Objects.ListParts:input_type -> goosefs.cluster.v1.ListPartsRequest
+	21, // 29: goosefs.cluster.v1.Objects.AbortMultipart:input_type -> goosefs.cluster.v1.AbortMultipartRequest
+	22, // 30: goosefs.cluster.v1.Objects.ListMultiparts:input_type -> goosefs.cluster.v1.ListMultipartsRequest
+	6,  // 31: goosefs.cluster.v1.Descriptions.DescribeObject:input_type -> goosefs.cluster.v1.DescribeObjectRequest
+	8,  // 32: goosefs.cluster.v1.Descriptions.TagObject:input_type -> goosefs.cluster.v1.TagObjectRequest
+	25, // 33: goosefs.cluster.v1.AccessKeys.IssueAccessKey:input_type -> goosefs.cluster.v1.IssueAccessKeyRequest
+	26, // 34: goosefs.cluster.v1.AccessKeys.ListAccessKeys:input_type -> goosefs.cluster.v1.ListAccessKeysRequest
+	28, // 35: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
+	28, // 36: goosefs.cluster.v1.AccessKeys.FindAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
+	0,  // 37: goosefs.cluster.v1.Objects.CheckObject:output_type -> goosefs.cluster.v1.ObjectsReply
+	33, // 38: goosefs.cluster.v1.Objects.PutObject:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	0,  // 39: goosefs.cluster.v1.Objects.MarkDirectory:output_type -> goosefs.cluster.v1.ObjectsReply
+	0,  // 40: goosefs.cluster.v1.Objects.DeleteObject:output_type -> goosefs.cluster.v1.ObjectsReply
+	11, // 41: goosefs.cluster.v1.Objects.ListObjects:output_type -> goosefs.cluster.v1.ObjectPage
+	14, // 42: goosefs.cluster.v1.Objects.StartMultipart:output_type -> goosefs.cluster.v1.MultipartUpload
+	16, // 43: goosefs.cluster.v1.Objects.PlacePart:output_type -> goosefs.cluster.v1.PartPlace
+	0,  // 44: goosefs.cluster.v1.Objects.AddPart:output_type -> goosefs.cluster.v1.ObjectsReply
+	19, // 45: goosefs.cluster.v1.Objects.ListParts:output_type -> goosefs.cluster.v1.PartPage
+	0,  // 46: goosefs.cluster.v1.Objects.AbortMultipart:output_type -> goosefs.cluster.v1.ObjectsReply
+	23, // 47: goosefs.cluster.v1.Objects.ListMultiparts:output_type -> goosefs.cluster.v1.MultipartPage
+	7,  // 48: goosefs.cluster.v1.Descriptions.DescribeObject:output_type -> goosefs.cluster.v1.DescribedObject
+	0,  // 49: goosefs.cluster.v1.Descriptions.TagObject:output_type -> goosefs.cluster.v1.ObjectsReply
+	0,  // 50: goosefs.cluster.v1.AccessKeys.IssueAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
+	27, // 51: goosefs.cluster.v1.AccessKeys.ListAccessKeys:output_type -> goosefs.cluster.v1.AccessKeyList
+	0,  // 52: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
+	24, // 53: goosefs.cluster.v1.AccessKeys.FindAccessKey:output_type -> goosefs.cluster.v1.AccessKey
+	37, // [37:54] is the sub-list for method output_type
+	20, // [20:37] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_cluster_objects_proto_init() }
@@ -2198,7 +2265,7 @@ func file_cluster_objects_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_objects_proto_rawDesc), len(file_cluster_objects_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

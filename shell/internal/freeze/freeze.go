@@ -18,10 +18,10 @@ import (
 	"goosefs/ufs/frozen"
 )
 
-// EntryOf returns the entry of a path in a tree. It belongs to root.
+// EntryOf returns the entry of a path in a tree. It belongs to root, and has no ACL.
 func EntryOf(tree string, i client.Info) frozen.Entry {
 	e := frozen.Entry{
-		Path: strings.TrimPrefix(strings.TrimPrefix(i.Path, tree), "/"), ID: i.ID, Length: i.Length, Kind: fs.FileMode(i.ModeWithoutACL()).Perm(),
+		Path: strings.TrimPrefix(strings.TrimPrefix(i.Path, tree), "/"), ID: i.ID, Length: i.Length, Kind: fs.FileMode(i.Rights().ModeWithoutACL()).Perm(),
 		Modified: i.Modified, Target: i.Symlink,
 	}
 	switch {

@@ -54,7 +54,7 @@ func (t copyTask) find(ctx context.Context, f foundFile) error {
 		if there.Inode != nil && there.Inode.Dir {
 			return nil
 		}
-		return t.makeDirectories(ctx, at, f.inode.Mode|0o700, t.writeType(at))
+		return t.copyDirectory(ctx, f)
 	case there.Inode != nil && there.Inode.Symlink == f.inode.Symlink:
 		return nil
 	}
@@ -151,18 +151,22 @@ func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clust
 	if placed, err := t.placed(ctx, to, n); placed || err != nil {
 		return nil, err
 	}
-	head := t.HeaderOf(ctx, nil)
-	if t.job.Kind == metastore.MoveJob && (t.Rights.Off() || t.Rights.Superusers.Has(t.job.User)) {
-		head.User, head.Group = n.Owner, n.Group
+	rule, dir, err := t.ruleFor(at)
+	if err != nil {
+		return nil, err
 	}
+	head := t.ownersOf(ctx, &n)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
 	ctx = t.asUser(t.term) // a command that is not waited for may still be applied, and a canceled job could not remove that file
 	info, err := t.CreateFile(ctx, metastore.CreateFile{
-		Header: head, Path: to, Mode: n.Mode, BlockSize: n.BlockSize, Recursive: true, Persisted: core.WritesThrough(kind), CopyOf: n.ID,
+		Header: head, Path: to, Mode: t.modeOf(rule, &n, dir, head), BlockSize: n.BlockSize, Recursive: true, Persisted: core.WritesThrough(kind), CopyOf: n.ID,
 	}, o)
 	if err != nil || info.GetCompleted() {
+		return nil, err
+	}
+	if err := t.moveACLs(ctx, rule, &n, to); err != nil {
 		return nil, err
 	}
 	target := &clusterpb.CopyTarget{

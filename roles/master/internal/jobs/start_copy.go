@@ -22,7 +22,7 @@ func (s *Service) StartCopy(ctx context.Context, req *clusterpb.StartCopyRequest
 	}
 	start := metastore.StartJob{Header: s.HeaderOf(ctx, nil), Kind: metastore.CopyJob, Options: metastore.JobOptions{
 		Files: req.GetFiles(), Batch: req.GetBatch(), Bandwidth: req.GetBandwidth(), MaxAge: -1,
-		Write: metastore.WritePolicy(req.GetWriteType()), DefaultWrite: metastore.WritePolicy(req.GetDefaultWriteType()),
+		Write: metastore.WritePolicy(req.GetWriteType()), DefaultWrite: metastore.WritePolicy(req.GetDefaultWriteType()), Umask: req.GetUmask(),
 	}}
 	if req.GetMove() {
 		start.Kind = metastore.MoveJob

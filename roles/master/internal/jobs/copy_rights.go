@@ -1,0 +1,120 @@
+package jobs
+
+import (
+	"context"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+
+	"goosefs/internal/rights"
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/writeback"
+)
+
+// A copy gets its mode by [rights.Copying]. What is moved also keeps its owner and group as far as the job's user may give them, and with
+// its group its whole mode and its ACLs.
+
+// ruleFor returns the rule for the copy of what is at p, and the nearest directory above that copy.
+func (t copyTask) ruleFor(p string) (rule rights.Copying, dir *metastore.Inode, err error) {
+	rule.Umask = t.job.Options.Umask
+	targets, _, whole, err := t.Store.Chain(path.Dir(t.target(p)))
+	if err != nil {
+		return rule, nil, err
+	}
+	dir = &targets[len(targets)-1]
+	depth := strings.Count(strings.TrimPrefix(p, strings.TrimSuffix(t.job.Path, "/")), "/")
+	if p == t.job.Path {
+		return rule, dir, nil
+	}
+	originals, _, there, err := t.Store.Chain(path.Dir(p))
+	if err != nil || !there {
+		return rule, nil, fserr.Path("copy", p, syscall.ESTALE)
+	}
+	if !whole { // the missing directories will get a default mode
+		rule.Exposed = true
+		return rule, dir, nil
+	}
+	for up := depth; up > 0; up-- {
+		rule = rule.Into(core.RightsOf(&originals[len(originals)-up]), core.RightsOf(&targets[len(targets)-up]))
+	}
+	return rule, dir, nil
+}
+
+// ownersOf returns the header that makes the copy of an inode. It names the copy's owner and group.
+func (t copyTask) ownersOf(ctx context.Context, original *metastore.Inode) metastore.Header {
+	head := t.HeaderOf(ctx, nil)
+	switch {
+	case t.job.Kind != metastore.MoveJob:
+	case t.Rights.Off() || t.Rights.Superusers.Has(t.job.User):
+		head.User, head.Group = original.Owner, original.Group
+	case slices.Contains(t.Options.Auth.Groups.Of(t.job.User), original.Group):
+		head.Group = original.Group
+	}
+	return head
+}
+
+// keepsRights reports whether a copy with this group gets the ACLs and the whole mode of its original.
+func (t copyTask) keepsRights(rule rights.Copying, original *metastore.Inode, group string) bool {
+	return t.job.Kind == metastore.MoveJob && !rule.Exposed && group == original.Group
+}
+
+// modeOf is the mode with which a copy is made in a directory, by a header of [copyTask.ownersOf].
+func (t copyTask) modeOf(rule rights.Copying, original, dir *metastore.Inode, head metastore.Header) uint32 {
+	mode := rule.First(core.RightsOf(original))
+	if len(dir.DefaultACL) == 0 {
+		mode = rule.Mode(core.RightsOf(original), rights.File{Group: head.Group})
+	}
+	if t.keepsRights(rule, original, head.Group) && head.User == original.Owner {
+		mode |= original.Mode &^ 0o777
+	}
+	return mode
+}
+
+// moveACLs gives what has just been made at a path the ACLs of its original, and with them its mode, if it is to keep them.
+func (t copyTask) moveACLs(ctx context.Context, rule rights.Copying, original *metastore.Inode, at string) error {
+	r, err := t.Store.Resolve(at)
+	if err != nil || r.Inode == nil || !t.keepsRights(rule, original, r.Inode.Group) {
+		return err
+	}
+	like := *original
+	if like.Dir {
+		like.Mode |= 0o700 // its owner has to fill it
+	}
+	if slices.Equal(like.FullACL(), r.Inode.FullACL()) && len(like.DefaultACL) == 0 {
+		return nil
+	}
+	_, err = t.Propose(ctx, metastore.SetACL{
+		Header: t.Header(), Path: at, IfID: r.Inode.ID, Action: metastore.ACLReplace, Entries: slices.Concat(like.FullACL(), like.DefaultACL),
+	}, at)
+	return err
+}
+
+// copyDirectory makes the copy of a directory, and its missing parents.
+func (t copyTask) copyDirectory(ctx context.Context, f foundFile) error {
+	rule, dir, err := t.ruleFor(f.path)
+	if err != nil {
+		return err
+	}
+	at, maker, head := t.target(f.path), t.HeaderOf(ctx, nil), t.ownersOf(ctx, &f.inode)
+	if err := t.makeDirectories(ctx, at, t.modeOf(rule, &f.inode, dir, maker), t.writeType(at)); err != nil {
+		return err
+	}
+	r, err := t.Store.Resolve(at)
+	if err != nil || r.Inode == nil || r.Inode.Owner != maker.User { // another user was faster
+		return err
+	}
+	if head.User != maker.User || head.Group != maker.Group {
+		set := metastore.SetAttribute{Path: at, IfID: r.Inode.ID, Owner: &head.User, Group: &head.Group, Mode: new(t.modeOf(rule, &f.inode, dir, head))}
+		_, err = t.Change(ctx, writeback.Change{
+			Path: at, Header: t.Header(), Touched: []string{at},
+			Command: func(h metastore.Header) writeback.Command { set.Header = h; return set },
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return t.moveACLs(ctx, rule, &f.inode, at)
+}

@@ -17,7 +17,7 @@ import (
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
 	".":                               {"conf", "roles", "secrets", "shell", "ufs/s3", "ufs/scheme"},
-	"roles":                           {"internal/shorthand", "internal/hidden", "internal/dropped", "internal/memory", "roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "ufs/s3", "internal/pki", "internal/hostmode", "internal/activity", "hostcheck", "internal/ports", "internal/instant", "shell", "draft", "internal/kernel", "internal/queue"},
+	"roles":                           {"internal/owneronly", "internal/shorthand", "internal/hidden", "internal/dropped", "internal/memory", "roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "ufs/s3", "internal/pki", "internal/hostmode", "internal/activity", "hostcheck", "internal/ports", "internal/instant", "shell", "draft", "internal/kernel", "internal/queue"},
 	"roles/master":                    {"internal/rights", "internal/ping", "internal/hidden", "roles/internal/ownstate", "roles/internal/enroll", "roles/internal/backup", "roles/internal/offline", "internal/hits", "roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence", "internal/namesonly", "internal/grant", "internal/linkscope", "internal/portcheck"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki", "ufs/frozen"},
 	"roles/master/internal/writeback": {"internal/piggyback", "internal/uploads", "internal/extent", "metastore", "ufs", "wire", "secrets"},
@@ -40,7 +40,7 @@ var mayImport = map[string][]string{
 	"roles/usage":                     {"ufs", "wire"},
 	"roles/metrics":                   {"latency", "ufs", "wire"},
 	"roles/web":                       {"roles/metrics"},
-	"roles/up":                        {"internal/memory", "client", "fuse/mountinfo", "fuse/servers", "conf", "manifest", "wire", "roles/up", "roles/apply", "roles/internal/discovery", "diskspace", "secrets"},
+	"roles/up":                        {"internal/owneronly", "internal/memory", "client", "fuse/mountinfo", "fuse/servers", "conf", "manifest", "wire", "roles/up", "roles/apply", "roles/internal/discovery", "diskspace", "secrets"},
 	"roles/apply":                     {"client", "conf", "manifest"},
 	"roles/csi":                       {"fuse", "wire", "ufs/frozen", "internal/bucketvolume"},
 	"roles/standalone":                {"internal/link", "internal/ping", "conf", "secrets", "ufs", "fuse", "wire", "diskspace", "roles/internal/background", "internal/instant", "internal/shorthand"},
@@ -82,6 +82,7 @@ var mayImport = map[string][]string{
 	"internal/activity":               {"wire"},
 	"roles/internal/console":          {"internal/hits", "client", "shell", "conf", "secrets", "internal/visitors"},
 	"internal/visitors":               {"wire"},
+	"internal/owneronly":              {"wire"},
 	"internal/lane":                   {"internal/blockcodec", "wire"},
 	"internal/pagecache":              {},
 	"internal/memory":                 {"diskspace"},

@@ -15,6 +15,8 @@ func securityProperties() []Property {
 			Meaning: "Not in GooseFS. Whether masters and workers ask the kernel who calls from their own host. Set it to false behind a proxy on that host, such as a sidecar, whose user all callers would be. With false, a process with a token also does not vouch for the users of its host."},
 		{Name: "goosefs.security.unverified.networks", Type: List,
 			Meaning: "Not in GooseFS. Where TLS is REQUIRED: the networks, such as 10.1.0.0/16, from which masters and workers take clients without a certificate, as unverified users. Not set: none."},
+		{Name: "goosefs.security.owner.only", Type: Bool, Default: "false",
+			Meaning: "Not in GooseFS. Whether the ports and the mount of a process serve only its own user and root, on its host. For `goosefs local` and `goosefs up` the default is true."},
 		{Name: "goosefs.security.login.username", Env: "GOOSEFS_AUTH_USERNAME",
 			Meaning: "The user name that a process sends to masters and workers. This user owns what the process creates. Not set: the user that runs the process. A verified caller that is neither root nor a superuser cannot choose it."},
 		{Name: "goosefs.security.login.impersonation.username", Default: "_NONE_",

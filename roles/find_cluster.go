@@ -14,6 +14,7 @@ import (
 
 	"goosefs/accounts"
 	"goosefs/conf"
+	"goosefs/internal/owneronly"
 	"goosefs/roles/internal/discovery"
 	"goosefs/roles/internal/ownstate"
 	"goosefs/wire"
@@ -39,7 +40,7 @@ func publish(role conf.Role, c *conf.Conf, log *slog.Logger) (stop func()) {
 }
 
 func recordOf(role conf.Role, c *conf.Conf) discovery.Record {
-	r := discovery.Record{Role: string(role), Masters: c.MasterAddresses(), Hosts: c.HostTable(), Properties: map[string]string{}}
+	r := discovery.Record{Role: string(role), Masters: c.MasterAddresses(), Hosts: c.HostTable(), Properties: map[string]string{}, OwnerOnly: c.Bool(owneronly.Property)}
 	switch role {
 	case conf.RoleMaster:
 		r.Folder, _ = filepath.Abs(c.String("goosefs.master.journal.folder"))

@@ -17,6 +17,7 @@ import (
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
 	"goosefs/internal/memory"
+	"goosefs/internal/owneronly"
 	"goosefs/roles/standalone"
 	"goosefs/ufs/frozen"
 
@@ -224,7 +225,7 @@ func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fus
 	budget, readAhead := mountMemory(c)
 	o := fuse.Options{
 		OnlyServes: true,
-		AllowOther: os.Geteuid() == 0, // modes and owners decide who may do what; others than root need a line in /etc/fuse.conf for it
+		AllowOther: os.Geteuid() == 0 && !c.Bool(owneronly.Property), // modes and owners decide who may do what; others than root need a line in /etc/fuse.conf for it
 		Root:       root, Log: log, UID: -1, GID: -1, FsName: c.String("goosefs.fuse.fs.name"),
 		AttrTimeout:   orNone(c.Duration("goosefs.fuse.attribute.timeout")),
 		EntryTimeout:  orNone(c.Duration("goosefs.fuse.entry.timeout")),

@@ -17,6 +17,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/internal/memory"
+	"goosefs/internal/owneronly"
 	"goosefs/internal/pki"
 	"goosefs/roles/master"
 	"goosefs/roles/metrics"
@@ -31,7 +32,8 @@ import (
 
 const (
 	localDir     = ".goosefs-local"
-	localKey     = "secrets.key" // in that folder
+	localKey     = "secrets.key"    // in that folder
+	localStorage = "underFSStorage" // in that folder: the default root
 	localQuota   = "4GB"
 	localWorkers = 16 // at most; each has a loopback address of its own
 	localLimit   = 60 * time.Second
@@ -46,6 +48,7 @@ func (e Env) localCommand() *cli.Command {
 		Description: "SOURCE, a folder or a URI, is mounted at /. By default it is a folder below --dir, which also holds state and cache. --dir must be outside of\n" +
 			"SOURCE, and belongs to one SOURCE. The cluster runs until Ctrl-C. The command sets folders and addresses itself, unless -D\n" +
 			"does; it reads all other properties from the usual places.\n" +
+			"It serves only you and root, unless -D" + owneronly.Property + "=false.\n" +
 			"Ctrl-C waits for pending changes; a second one leaves them to the next start.\n" +
 			"Worker i listens on 127.0.0.i, so that clients see separate hosts: versions from 0.2.1 need two workers for ASYNC_THROUGH.\n\n" +
 			"Examples:\n" +
@@ -93,7 +96,7 @@ func newLocal(dir string, folders []string, workers int, typed []string) (local,
 	if l.dir, err = plainPath("--dir", dir); err != nil {
 		return local{}, err
 	}
-	l.root = filepath.Join(l.dir, "underFSStorage")
+	l.root = filepath.Join(l.dir, localStorage)
 	if len(folders) == 1 {
 		if l.root, err = localRoot(folders[0]); err != nil {
 			return local{}, err
@@ -139,6 +142,7 @@ func plainPath(name, path string) (string, error) {
 // runLocal runs the cluster until ctx ends, or the master fails.
 func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) error {
 	e.Properties, e.quiet = l.master, true
+	e.detected = conf.Detected{Origin: "goosefs local", Properties: map[string]string{owneronly.Property: "true"}}
 	return e.run(ctx, conf.RoleMaster, stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		if err := localFolders(cfg); err != nil {
 			return service{}, err
@@ -147,6 +151,9 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 			if err := probeRoot(ctx, cfg, stderr); err != nil {
 				return service{}, err
 			}
+		}
+		if err := restrictLocal(cfg); err != nil {
+			return service{}, err
 		}
 		c, err := e.startLocal(ctx, l, cfg, log)
 		if err != nil {

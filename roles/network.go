@@ -17,7 +17,7 @@ func network(c *conf.Conf, tcp wire.Network) wire.Network {
 	if dir := c.String(socketsProperty); dir != "" {
 		return wire.Unix{Dir: dir}
 	}
-	return tcp
+	return admitting(c, tcp)
 }
 
 // serverNetwork is the network of a master or a worker, with TLS if that is configured. Its certificate is kept fresh until ctx ends.

@@ -10,6 +10,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/roles/web"
+	"goosefs/wire"
 )
 
 const profileProperty = "goosefs.profile.address"
@@ -24,7 +25,7 @@ func profile(cfg *conf.Conf, log *slog.Logger) (stop func(), err error) {
 	if err := loopback(addr); err != nil {
 		return nil, err
 	}
-	l, err := net.Listen("tcp", addr)
+	l, err := admitting(cfg, wire.TCP{}).Listen(addr)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", profileProperty, err)
 	}

@@ -80,7 +80,7 @@ func startProxy(ctx context.Context, cfg *conf.Conf, share memory.Share, log *sl
 		return nil, own, nil, err
 	}
 	o.Writes, o.Client.ReadAheadTotal = configuredWrites(cfg), share.ProxyReadAhead()
-	l, err := tcp.Listen(proxy.Address(cfg))
+	l, err := admitting(cfg, tcp).Listen(proxy.Address(cfg))
 	if errors.Is(err, syscall.EADDRINUSE) {
 		err = fmt.Errorf("%s is in use: is another goosefs proxy running here? Stop it or choose another goosefs.proxy.web.port: %w", proxy.Address(cfg), syscall.EADDRINUSE)
 	}

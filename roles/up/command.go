@@ -28,6 +28,7 @@ func Command(version string, properties []string) *cli.Command {
 		Description: "Without -f it starts three masters, three workers and a small sample dataset, served by a web server in the same process.\n" +
 			"This needs no network and no configuration. --dir keeps state and cache, so the next `up` starts warm: it does not ask the\n" +
 			"source for known files. `goosefs fs loadMetadata -R -F PATH` finds what changed there.\n" +
+			"Its ports, mount and folder are only for you and root, unless -Dgoosefs.security.owner.only=false.\n" +
 			"The cluster runs until Ctrl-C, which unmounts, waits for pending changes and stops. A second Ctrl-C kills the processes.\n\n" +
 			"Examples:\n" +
 			"  goosefs up\n" +

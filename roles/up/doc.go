@@ -10,6 +10,8 @@
 // A stopped cluster holds no addresses, so commands know it by its id. Names are resolved by the host table in each pod's
 // properties, not by DNS.
 //
+// Ports, mount and folder are for the user of `up` and root alone, unless the runtime says otherwise: see package owneronly.
+//
 // All files are below one folder, ./.goosefs by default:
 //
 //	conf/goosefs-site.properties      for clients: GOOSEFS_CONF_DIR=.goosefs/conf goosefs fs ls /

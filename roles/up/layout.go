@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/owneronly"
 )
 
 // layout names every file of a cluster. Both paths are absolute, and Mount has no symbolic links.
@@ -47,6 +48,11 @@ func (l layout) state(name string) string  { return filepath.Join(l.Dir, "state"
 func (l layout) key() string               { return filepath.Join(l.Dir, "secrets.key") }
 func (l layout) tiers() string             { return filepath.Join(l.Dir, "tiers") }
 func (l layout) sample() string            { return filepath.Join(l.Dir, "sample") }
+
+// folder names all that is directly in Dir.
+func (l layout) folder() owneronly.Folder {
+	return owneronly.Folder{Dir: l.Dir, Readable: []string{"conf", "run", "logs", "state"}, Rest: []string{"secrets.key", "tiers", "sample", "mnt"}}
+}
 
 // short is a path as a user in the working directory would type it.
 func short(path string) string {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"goosefs/conf"
+	"goosefs/internal/owneronly"
 	"goosefs/manifest"
 	"goosefs/manifest/properties"
 )
@@ -39,6 +40,7 @@ func makePlan(d manifest.Dataset, r manifest.Runtime, s settings) (Plan, error) 
 	b.plan = Plan{
 		Name: r.Name, Namespace: d.Namespace, Mount: s.layout.Mount,
 		Hosts: map[string]string{}, Dataset: d.Mounts, Mounts: d.Mounts,
+		OwnerOnly: !strings.EqualFold(strings.TrimSpace(r.Properties[owneronly.Property]), "false"),
 	}
 	b.chooseNames()
 	b.chooseRoot()

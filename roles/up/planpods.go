@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"goosefs/conf"
+	"goosefs/internal/owneronly"
 	"goosefs/manifest"
 	"goosefs/manifest/properties"
 	"goosefs/wire"
@@ -23,6 +25,7 @@ func (b *builder) commonProperties() map[string]string {
 		"goosefs.master.rpc.port":      strconv.Itoa(b.ports.master),
 		"goosefs.master.web.port":      strconv.Itoa(b.ports.masterWeb),
 		"goosefs.network.hosts":        wire.FormatHosts(b.plan.Hosts),
+		owneronly.Property:             strconv.FormatBool(b.plan.OwnerOnly),
 		"goosefs.logs.dir":             b.settings.layout.logs(),
 	})
 	return p
@@ -35,6 +38,7 @@ func (b *builder) properties(pod string, layers ...map[string]string) map[string
 	for _, l := range layers {
 		maps.Copy(p, l)
 	}
+	p[owneronly.Property] = b.common[owneronly.Property] // no pod differs from the others
 	return p
 }
 
@@ -109,13 +113,14 @@ func (b *builder) tierProperties(worker int) (tiers map[string]string, folders [
 
 const (
 	unmountTimeout = "goosefs.fuse.umount.timeout"
+	mountOptions   = "goosefs.fuse.mount.options"
 	fuseWebPort    = "goosefs.fuse.web.port"
 )
 
 func (b *builder) fuse() Pod {
 	name := b.fuseName()
 	options := map[string]string{
-		"goosefs.fuse.mount.options": strings.Join(properties.FuseOptions(b.dataset, b.runtime, b.settings.root), ","),
+		mountOptions:                 strings.Join(properties.FuseOptions(b.dataset, b.runtime, b.settings.root && !b.plan.OwnerOnly), ","),
 		"goosefs.fuse.web.bind.host": b.plan.Hosts[name],
 	}
 	if b.common[unmountTimeout] == "" {
@@ -124,10 +129,15 @@ func (b *builder) fuse() Pod {
 	if b.common[fuseWebPort] == "" { // its address is its own, so the port is free
 		options[fuseWebPort] = strconv.Itoa(portFuseWeb)
 	}
+	all := b.properties(name, options, b.runtime.Fuse.Properties)
+	if b.plan.OwnerOnly && slices.Contains(conf.SplitList(all[mountOptions]), "allow_other") { // which manifests have for the sake of Kubernetes
+		all[mountOptions] += ",no_allow_other"
+		b.plan.Notes = append(b.plan.Notes, "the mount is only yours, in spite of allow_other; to share the cluster, give -D"+owneronly.Property+"=false")
+	}
 	return Pod{
 		Name: name, Role: RoleFuse, Address: b.plan.Hosts[name],
 		Args:       []string{"fuse", b.settings.layout.Mount, "/"},
-		Properties: b.properties(name, options, b.runtime.Fuse.Properties),
+		Properties: all,
 		Env:        b.runtime.Fuse.Env,
 		Folders:    []string{b.settings.layout.Mount},
 	}
@@ -146,7 +156,7 @@ func (b *builder) proxy() Pod {
 	}
 }
 
-// clientProperties are for whoever uses the cluster from a shell. Anybody may read that file, so secrets stay out.
+// clientProperties are for whoever uses the cluster from a shell. Anybody may read that file of a shared cluster, so secrets stay out.
 func (b *builder) clientProperties() map[string]string {
 	p := maps.Clone(b.common)
 	maps.DeleteFunc(p, func(name, _ string) bool {

@@ -42,6 +42,7 @@ type Plan struct {
 	Mounts          []manifest.Mount  // of these, what is to be mounted in the namespace: not the root
 	Levels          []LevelRecord     // the tiers of each worker
 	tiers           []tier
+	OwnerOnly       bool     // it serves only the user of `up`, and root
 	Notes           []string // what was decided differently from what the manifest says
 }
 

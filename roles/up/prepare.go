@@ -232,6 +232,9 @@ func (u *session) decide() error {
 
 // writeFiles makes the folders and the properties of every pod and of clients.
 func (u *session) writeFiles() error {
+	if err := u.layout.folder().Restrict(u.plan.OwnerOnly); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(u.layout.logs(), 0o755); err != nil {
 		return err
 	}
@@ -282,7 +285,7 @@ func (u *session) open() error {
 	}
 	if u.quickStart() {
 		address := hostIn(netip.MustParsePrefix(u.network), hostSample)
-		if u.sample, err = serveSample(u.layout.sample(), address); err != nil {
+		if u.sample, err = serveSample(u.layout.sample(), address, u.plan.OwnerOnly); err != nil {
 			return errors.Join(err, u.masters.Close())
 		}
 	}

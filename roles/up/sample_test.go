@@ -124,11 +124,11 @@ func TestSampleServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	address := hostIn(subnetOf(dir, 0), hostSample)
-	s, err := serveSample(dir, address)
+	s, err := serveSample(dir, address, true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := serveSample(dir, address); err == nil {
+	if _, err := serveSample(dir, address, true); err == nil {
 		t.Error("two servers at one address")
 	}
 	get := func(name, ranged string) string {

@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"goosefs/internal/owneronly"
+	"goosefs/wire"
 )
 
 // sampleServer is the web server of the quick start: the source of the dataset, within `up` itself. Its address is the
@@ -25,8 +28,12 @@ func sampleURL(address string) string {
 }
 
 // serveSample serves the folder until close.
-func serveSample(dir, address string) (*sampleServer, error) {
-	l, err := net.Listen("tcp", net.JoinHostPort(address, strconv.Itoa(portSample)))
+func serveSample(dir, address string, ownerOnly bool) (*sampleServer, error) {
+	var network wire.Network = wire.TCP{}
+	if ownerOnly {
+		network = owneronly.Network(network)
+	}
+	l, err := network.Listen(net.JoinHostPort(address, strconv.Itoa(portSample)))
 	if err != nil {
 		return nil, fmt.Errorf("web server of the sample: %w", err)
 	}

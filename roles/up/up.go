@@ -97,7 +97,7 @@ func run(ctx context.Context, o options) (err error) {
 func (u *session) publish() (stop func()) {
 	stop, err := discovery.Host.Publish(discovery.Record{
 		Role: "up", Masters: u.plan.Masters, Hosts: u.plan.Hosts, File: filepath.Join(u.layout.conf(), conf.SiteFile),
-		StateDir: discovery.RealPath(u.layout.Dir), WorkDir: discovery.RealPath("."),
+		StateDir: discovery.RealPath(u.layout.Dir), WorkDir: discovery.RealPath("."), OwnerOnly: u.plan.OwnerOnly,
 	})
 	if err != nil {
 		u.warn("commands need GOOSEFS_CONF_DIR=%s to find this cluster: %v", u.layout.conf(), err)

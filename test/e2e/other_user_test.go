@@ -56,7 +56,7 @@ func TestOtherUserGainsNothingThroughTheMount(t *testing.T) {
 			t.Fatalf("%v: %v\n%s", args, err, out)
 		}
 	}
-	program.Start(t, "local", command("local", "--dir", at("cluster"), at("data"))).Await(t, "goosefs serves")
+	program.Start(t, "local", command("local", "-Dgoosefs.security.owner.only=false", "--dir", at("cluster"), at("data"))).Await(t, "goosefs serves")
 	fs("mount", "/behind", at("closed/data"))
 	t.Cleanup(func() { unmount(at("mnt")) })
 	program.Start(t, "fuse", command("fuse", "-o", "rw", at("mnt")))

@@ -28,6 +28,11 @@ type socket struct {
 	inode uint64 // 0: it is closed, and uid means nothing
 }
 
+// SocketOwner is the user of this host that has the other end of a TCP connection. It fails if there is none.
+func SocketOwner(local, remote *net.TCPAddr) (uid uint32, err error) {
+	return socketOwner(bare(local), bare(remote))
+}
+
 // socketOwner is the user that has the other end of a TCP connection, if that is in this network namespace. It fails with
 // errElsewhere if not, or if this kernel does not tell. After any other error the caller must not be taken for a remote one.
 func socketOwner(local, remote netip.AddrPort) (uid uint32, err error) {

@@ -2,7 +2,7 @@
 //
 // A process serves its [Record] on an abstract Unix socket. Such a socket needs no writable folder, disappears with its process, and is
 // visible exactly in the network namespace in which the record's addresses are valid. The kernel tells a command which user listens, so
-// nothing is read from a user whom the command does not trust. Anyone on the host can read a record: it holds no secrets.
+// nothing is read from a user whom the command does not trust. A record holds no secrets.
 package discovery
 
 import (
@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"net"
 	"os"
 	"path"
 	"slices"
@@ -20,6 +19,7 @@ import (
 	"time"
 
 	"goosefs/internal/hidden"
+	"goosefs/internal/owneronly"
 )
 
 // A Record says how a process reaches its cluster.
@@ -32,6 +32,7 @@ type Record struct {
 	Folder     string            `json:"folder,omitempty"`     // a master's journal, or a worker's own folder
 	State      []hidden.Place    `json:"state,omitempty"`      // what a master or a worker keeps on this host
 	PID        int               `json:"-"`                    // as the kernel says; only in what [Registry.List] returns
+	OwnerOnly  bool              `json:"-"`                    // only root and the user of its process get it
 
 	// Only a record of [Mounts] has these.
 	Point string `json:"point,omitempty"`
@@ -65,7 +66,12 @@ func (reg Registry) Publish(r Record) (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	return serve(reg.socketName(r), func(*net.UnixConn) []byte { return data })
+	return serve(reg.socketName(r), func(uid int) []byte {
+		if r.OwnerOnly && !owneronly.Admits(uint32(uid)) {
+			return nil
+		}
+		return data
+	})
 }
 
 func (reg Registry) socketName(r Record) string {

@@ -15,16 +15,10 @@ import (
 // Serve sends each process that connects the answer for its user, until stop is called. It reads nothing from that process. The
 // socket's name is random, so nobody can take it first.
 func (reg Registry) Serve(answer func(uid int) []byte) (stop func(), err error) {
-	return serve(string(reg)+"/"+rand.Text(), func(conn *net.UnixConn) []byte {
-		peer, err := peerOf(conn)
-		if err != nil {
-			return nil
-		}
-		return answer(int(peer.Uid))
-	})
+	return serve(string(reg)+"/"+rand.Text(), answer)
 }
 
-func serve(name string, answer func(*net.UnixConn) []byte) (stop func(), err error) {
+func serve(name string, answer func(uid int) []byte) (stop func(), err error) {
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: name})
 	if err != nil {
 		return nil, err
@@ -40,9 +34,11 @@ func serve(name string, answer func(*net.UnixConn) []byte) (stop func(), err err
 				time.Sleep(100 * time.Millisecond)
 				continue
 			}
-			data := answer(conn)
-			conn.SetDeadline(time.Now().Add(timeout))
-			conn.Write(data)
+			if peer, err := peerOf(conn); err == nil {
+				data := answer(int(peer.Uid))
+				conn.SetDeadline(time.Now().Add(timeout))
+				conn.Write(data)
+			}
 			conn.Close()
 		}
 	})

@@ -155,10 +155,6 @@ func (c *Conf) checkTogether() error {
 	if c.Duration(heartbeat) >= c.Duration(election) {
 		errs = append(errs, c.badOrder(heartbeat, election))
 	}
-	const permissions, authentication = "goosefs.security.authorization.permission.enabled", "goosefs.security.authentication.type"
-	if c.Bool(permissions) && strings.EqualFold(c.String(authentication), "NOSASL") {
-		errs = append(errs, c.bad(authentication, "callers are not authenticated, so permissions cannot be enforced; write SIMPLE, or set "+permissions+"=false"))
-	}
 	if c.Set(tokenFileProperty) && strings.EqualFold(c.String(tlsModeProperty), "OFF") {
 		errs = append(errs, c.bad(tlsModeProperty, "a token means TLS; remove this setting, or leave out the token"))
 	}

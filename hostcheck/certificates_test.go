@@ -14,7 +14,7 @@ import (
 func TestCertificateFindings(t *testing.T) {
 	const day = 24 * time.Hour
 	a := pkitest.New(t)
-	aged := func(age time.Duration) string { return pkitest.Folder(t, a.Files(pki.Worker, "w", age)).Dir }
+	aged := func(age time.Duration) string { return pkitest.Folder(t, a.Files(pki.Worker, "w", age)).Dir() }
 	for _, c := range []struct {
 		mode, dir string
 		later     time.Duration

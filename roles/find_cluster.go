@@ -8,20 +8,18 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
-	"goosefs/accounts"
 	"goosefs/conf"
 	"goosefs/internal/owneronly"
+	"goosefs/roles/certs"
 	"goosefs/roles/internal/discovery"
 	"goosefs/roles/internal/ownstate"
 	"goosefs/wire"
 )
 
 const (
-	serviceUser       = "goosefs" // of the systemd units
 	tlsModeProperty   = "goosefs.security.tls.mode"
 	tlsFolderProperty = "goosefs.security.tls.folder"
 )
@@ -58,24 +56,15 @@ func recordOf(role conf.Role, c *conf.Conf) discovery.Record {
 			r.Properties[name] = c.String(name)
 		}
 	}
-	if !strings.EqualFold(c.String(tlsModeProperty), "OFF") {
+	if !strings.EqualFold(c.String(tlsModeProperty), "OFF") || certs.NeedsAuthority(c) {
 		r.Properties[tlsFolderProperty], _ = filepath.Abs(c.String(tlsFolderProperty))
 	}
 	return r
 }
 
-// trustedUser reports whether a command believes the records of a user: root, the service's user or the caller.
-func trustedUser(uid int) bool {
-	if uid == 0 || uid == os.Geteuid() {
-		return true
-	}
-	name, _ := accounts.UserName(strconv.Itoa(uid))
-	return name == serviceUser
-}
-
 // findCluster returns the properties of the cluster that runs on this host, for a command whose configuration c names none.
 func findCluster(c *conf.Conf) (conf.Detected, error) {
-	records, incomplete := discovery.Host.List(trustedUser)
+	records, incomplete := discovery.Host.List(discovery.Trusted)
 	cwd, _ := syscall.Getwd()
 	clusters := discovery.Clusters(records, cwd, lookupHost)
 	switch {

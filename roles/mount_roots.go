@@ -24,7 +24,7 @@ func publishMount(c *conf.Conf, point, root string) (stop func()) {
 
 // MountRoots returns, for each mount point of the configured cluster on this host, the directory of the namespace that it shows.
 func MountRoots(c *conf.Conf) map[string]string {
-	records, _ := discovery.Mounts.List(trustedUser)
+	records, _ := discovery.Mounts.List(discovery.Trusted)
 	roots := map[string]string{}
 	for _, r := range records {
 		ofCluster := slices.ContainsFunc(r.Masters, func(addr string) bool { return slices.Contains(c.MasterAddresses(), addr) })

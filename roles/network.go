@@ -7,6 +7,7 @@ import (
 	"goosefs/conf"
 	"goosefs/internal/pki"
 	"goosefs/roles/certs"
+	"goosefs/roles/internal/discovery"
 	"goosefs/wire"
 )
 
@@ -20,7 +21,7 @@ func network(c *conf.Conf, tcp wire.Network) wire.Network {
 	return admitting(c, tcp)
 }
 
-// serverNetwork is the network of a master or a worker, with TLS if that is configured. Its certificate is kept fresh until ctx ends.
+// serverNetwork is the network of a master or a worker. Its certificate is kept fresh until ctx ends.
 func serverNetwork(ctx context.Context, c *conf.Conf, tcp wire.Network, role pki.Role, log *slog.Logger) (wire.Network, error) {
 	if err := awaitCertificate(ctx, c, role, log); err != nil {
 		return nil, err
@@ -36,6 +37,6 @@ func serverNetwork(ctx context.Context, c *conf.Conf, tcp wire.Network, role pki
 // clientNetwork is that of a command or a mount.
 func clientNetwork(c *conf.Conf, log *slog.Logger) (wire.Network, error) {
 	n, err := certs.Secure(c, network(c, wire.TCP{Hosts: c.HostTable(), Domain: c.String("goosefs.network.domain")}), pki.Client, log)
-	certs.UseVouchers(n, trustedUser)
+	certs.UseVouchers(n, discovery.Trusted)
 	return n, err
 }

@@ -3,7 +3,6 @@ package roles
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"net"
 	"os"
@@ -19,11 +18,8 @@ const tokenFileProperty = "goosefs.security.token.file"
 
 // awaitCertificate returns when a process that was given a token has a certificate for its role.
 func awaitCertificate(ctx context.Context, c *conf.Conf, role pki.Role, log *slog.Logger) error {
-	switch {
-	case c.String(socketsProperty) != "":
+	if c.String(socketsProperty) != "" || c.String(tokenFileProperty) == "" {
 		return nil
-	case c.String(tokenFileProperty) == "":
-		return checkKeepsTLS(c, role)
 	}
 	host, _ := os.Hostname()
 	manager := newManager(log)
@@ -43,17 +39,4 @@ func awaitCertificate(ctx context.Context, c *conf.Conf, role pki.Role, log *slo
 		}
 	}
 	return explainStart(p.Run(ctx), conf.RoleMaster, c)
-}
-
-// checkKeepsTLS refuses to start a master that a token has secured without TLS, unless the user has asked for that.
-func checkKeepsTLS(c *conf.Conf, role pki.Role) error {
-	if role != pki.Master || c.Set(tlsModeProperty) {
-		return nil
-	}
-	folder := c.String(tlsFolderProperty)
-	if has, _ := enroll.Installed(folder); has == nil || !has.KnowsClusterToken() { // without TLS, a folder that cannot be read does not count
-		return nil
-	}
-	return fmt.Errorf("a token has secured this master (%s), and without --token-file it would let everybody in: give that flag again, "+
-		"even if the file is gone, or set %s", folder, tlsModeProperty)
 }

@@ -12,46 +12,50 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"goosefs/internal/pki"
 )
 
-// TLS is a network for gRPC whose connections have mutual TLS 1.3. Each handshake uses what is in the folder at that moment.
+// TLSMode says what a [TLS] network encrypts, and whether it dials servers without TLS.
+type TLSMode int
+
+const (
+	// Required encrypts every connection.
+	Required TLSMode = iota
+	// Optional dials a server that has no TLS in plain text.
+	Optional
+	// Automatic is the mode of a cluster without a token. A connection to a worker continues in the clear after its handshake, if the worker
+	// has this mode too. Until the folder has a [pki.MastersFile], all servers are dialed in plain text.
+	Automatic
+)
+
+// TLS is a network for gRPC whose connections are authenticated by mutual TLS 1.3. Each handshake uses what is in the folder at that moment.
 //
 // Its listeners take plain connections, too, and TLS without a client's certificate. What such a caller may do is up to the server:
 // see [pki.PeerOf].
 type TLS struct {
 	Network
-	Folder   *pki.Folder
-	Required bool // else it dials a server that knows no TLS in plain text
+	Folder *pki.Folder
+	Mode   TLSMode
 	// Voucher returns what is shown if the folder has no certificate: see [pki.Voucher]. It may be nil, or return nil.
 	Voucher func() *tls.Certificate
+	// CheckWorker verifies the other end of a connection to a worker that has no certificate, in the mode [Automatic]. nil refuses those.
+	CheckWorker func(context.Context, net.Conn) error
 
 	log     *slog.Logger
-	batches sync.Pool // of *[]byte
-	mu      struct {
-		sync.Mutex
-		open   map[*tlsConn]*x509.Certificate // of the other end
-		warned time.Time                      // of a refused client
-	}
+	batches sync.Pool    // of *[]byte
+	warned  atomic.Int64 // when a refused client was last logged, in units of warnEvery
+	open    revocable
 }
 
 // NewTLS puts TLS on a network. log may be nil.
-func NewTLS(below Network, folder *pki.Folder, required bool, log *slog.Logger) *TLS {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	n := &TLS{Network: below, Folder: folder, Required: required, log: log}
+func NewTLS(below Network, folder *pki.Folder, mode TLSMode, log *slog.Logger) *TLS {
+	n := &TLS{Network: below, Folder: folder, Mode: mode, log: cmp.Or(log, slog.New(slog.DiscardHandler))}
 	n.batches.New = func() any { return new([]byte) }
-	n.mu.open = make(map[*tlsConn]*x509.Certificate)
 	return n
-}
-
-// RequiresTLS says whether the processes on a network know each other by certificates alone.
-func RequiresTLS(network Network) bool {
-	n, ok := network.(*TLS)
-	return ok && n.Required
 }
 
 type mastersKey struct{}
@@ -81,8 +85,11 @@ func clientConfig(own *tls.Certificate, verify func([]*x509.Certificate) error) 
 	return config
 }
 
-// voucherProtocol is another name of h2. A client of release 0.7 shows its voucher only to a server that chooses it.
-const voucherProtocol = "goosefs-voucher"
+// Other names of h2.
+const (
+	voucherProtocol = "goosefs-voucher" // a client of release 0.7 shows its voucher only to a server that chooses it
+	clearProtocol   = "goosefs-clear"   // both ends leave TLS after the handshake: see [tlsConn.connect]
+)
 
 func verifyServer(c *pki.Credentials, chain []*x509.Certificate, want pki.Role) error {
 	name, err := c.Verify(chain, x509.ExtKeyUsageServerAuth, time.Now())
@@ -97,37 +104,81 @@ func verifyServer(c *pki.Credentials, chain []*x509.Certificate, want pki.Role) 
 
 // Dial implements [Network].
 func (n *TLS) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	raw, err := n.Network.Dial(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
 	want, c := pki.Worker, n.Folder.Load()
 	if ctx.Value(mastersKey{}) != nil {
 		want = pki.Master
+	}
+	if n.Mode == Automatic && len(c.Masters) == 0 {
+		return n.Network.Dial(ctx, addr)
+	}
+	conn, _, err := n.dial(ctx, addr, c, want, n.Mode == Automatic && want == pki.Worker)
+	switch {
+	case !errors.Is(err, errPlain):
+		return conn, err
+	case n.Mode == Optional:
+		return n.Network.Dial(ctx, addr)
+	case n.Mode == Required:
+		return nil, errors.New("the server has no TLS, and goosefs.security.tls.mode is REQUIRED here: use OPTIONAL until all hosts have certificates")
+	case want == pki.Master || n.CheckWorker == nil:
+		return nil, err
+	}
+	if conn, err = n.Network.Dial(ctx, addr); err != nil {
+		return nil, err
+	}
+	if err := n.CheckWorker(ctx, conn); err != nil {
+		conn.Close()
+		return nil, fmt.Errorf("%w, and is not known otherwise: %w", errPlain, err)
+	}
+	return conn, nil
+}
+
+var errPlain = errors.New("the server has no certificate of the cluster")
+
+// DialVerified connects with encryption, whatever the mode, and returns the name in the server's certificate.
+func (n *TLS) DialVerified(ctx context.Context, addr string) (net.Conn, pki.Name, error) {
+	return n.dial(ctx, addr, n.Folder.Load(), pki.Worker, false)
+}
+
+// dial makes a handshake. It offers to continue in the clear if inClear is set.
+func (n *TLS) dial(ctx context.Context, addr string, c *pki.Credentials, want pki.Role, inClear bool) (net.Conn, pki.Name, error) {
+	if len(c.Authorities) == 0 {
+		return nil, pki.Name{}, errors.New("this host has no certificate yet: its master waits for the other masters")
+	}
+	raw, err := n.Network.Dial(ctx, addr)
+	if err != nil {
+		return nil, pki.Name{}, err
 	}
 	var voucher *tls.Certificate
 	if c.Own == nil && n.Voucher != nil {
 		voucher = n.Voucher()
 	}
 	config := clientConfig(cmp.Or(c.Own, voucher), func(chain []*x509.Certificate) error { return verifyServer(c, chain, want) })
+	if _, socket := raw.(syscall.Conn); socket && inClear {
+		config.NextProtos = append(config.NextProtos, clearProtocol)
+	}
 	limitUnacknowledged(raw, clientPingTimeout)
-	conn := n.newConn(raw)
-	conn.Conn = tls.Client(conn.below, config)
-	if err = conn.connect(ctx); err == nil {
-		err = n.track(conn, conn.ConnectionState().PeerCertificates[0])
-	}
+	secured := n.newConn(raw)
+	secured.Conn = tls.Client(secured.below, config)
+	conn, err := secured.connect(ctx)
+	var server pki.Name
 	if err == nil {
-		return conn, nil
+		server, err = n.trackCertificate(conn, secured.ConnectionState().PeerCertificates[0])
 	}
-	conn.Close()
+	if err != nil {
+		secured.Close()
+		return nil, pki.Name{}, n.explain(err, c, voucher)
+	}
+	return conn, server, nil
+}
+
+// explain says why a client's handshake has failed.
+func (n *TLS) explain(err error, c *pki.Credentials, voucher *tls.Certificate) error {
 	var alert *net.OpError
-	switch plain := errors.As(err, new(tls.RecordHeaderError)); {
-	case plain && !n.Required:
-		return n.Network.Dial(ctx, addr)
-	case plain:
-		return nil, errors.New("the server has no TLS, and goosefs.security.tls.mode is REQUIRED here: use OPTIONAL until all hosts have certificates")
+	switch {
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return errPlain
 	case errors.As(err, &alert) && alert.Op == "remote error" && voucher != nil:
-		return nil, fmt.Errorf("%sthis host, which vouches for the user %s: it is revoked, or its clock is wrong; ask root to run goosefs tls status", certificateRefused, voucher.Leaf.Subject.CommonName)
+		return fmt.Errorf("%sthis host, which vouches for the user %s: it is revoked, or its clock is wrong; ask root to run goosefs tls status", certificateRefused, voucher.Leaf.Subject.CommonName)
 	case errors.As(err, &alert) && alert.Op == "remote error" && c.Own != nil:
 		why := "is revoked, or of an authority that the server does not trust"
 		switch leaf := c.Own.Leaf; {
@@ -136,9 +187,9 @@ func (n *TLS) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		case len(leaf.ExtKeyUsage) > 0 && !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth):
 			why = "lacks the extended key usage clientAuth"
 		}
-		return nil, fmt.Errorf("%s%s in %s, which %s: get a new one with goosefs tls issue or join", certificateRefused, c.Name, n.Folder.Dir, why)
+		return fmt.Errorf("%s%s in %s, which %s: get a new one with goosefs tls issue or join", certificateRefused, c.Name, n.Folder.Dir(), why)
 	}
-	return nil, err
+	return err
 }
 
 const certificateRefused = "the server refuses the certificate of "
@@ -182,16 +233,19 @@ const handshakeRecord = 22
 func (a accepted) handshake() (net.Conn, pki.Peer, error) {
 	n, peer := a.network, pki.Peer{Conn: a.Conn}
 	limitUnacknowledged(a.Conn, serverPingTimeout)
-	raw := &peekedConn{Conn: a.Conn}
-	first, err := raw.ahead.peek(a.Conn)
+	raw, first, err := Peek(a.Conn)
 	if err != nil || first != handshakeRecord {
 		return raw, peer, err
 	}
 	c, config := n.Folder.Load(), baseConfig()
-	if c.Own != nil {
-		config.Certificates = []tls.Certificate{*c.Own}
+	if c.Own == nil { // the client learns from gRPC's answer that there is no TLS
+		return raw, peer, nil
 	}
+	config.Certificates = []tls.Certificate{*c.Own}
 	config.ClientAuth, config.NextProtos = tls.RequestClientCert, append([]string{voucherProtocol}, config.NextProtos...)
+	if n.Mode == Automatic {
+		config.NextProtos = append([]string{clearProtocol}, config.NextProtos...)
+	}
 	config.VerifyConnection = func(s tls.ConnectionState) (err error) {
 		if pki.IsVoucher(s.PeerCertificates) {
 			peer.Voucher, err = c.VerifyVoucher(s.PeerCertificates, time.Now())
@@ -201,78 +255,25 @@ func (a accepted) handshake() (net.Conn, pki.Peer, error) {
 		}
 		return err
 	}
-	conn := n.newConn(raw)
-	conn.Conn = tls.Server(conn.below, config)
-	if err = conn.Handshake(); err == nil && peer.Revocable() != nil {
-		err = n.track(conn, peer.Revocable())
+	secured := n.newConn(raw)
+	secured.Conn = tls.Server(secured.below, config)
+	conn, err := secured.accept()
+	if err == nil && peer.Revocable() != nil {
+		_, err = n.trackCertificate(conn, peer.Revocable())
 	}
 	if err != nil {
-		n.warn(a.RemoteAddr(), err)
-		conn.Close()
+		if now := time.Now().Unix() / warnEvery; n.warned.Swap(now) != now {
+			n.log.Warn("a TLS handshake failed", "client", a.RemoteAddr(), "err", err)
+		}
+		secured.Close()
 		return nil, pki.Peer{}, err
 	}
-	peer.Encrypted = true
+	peer.Encrypted = conn == secured
 	return conn, peer, nil
 }
 
-// warnEvery keeps a refused client, which tries again and again, from filling the log.
-const warnEvery = 10 * time.Second
-
-func (n *TLS) warn(from net.Addr, err error) {
-	n.mu.Lock()
-	due := time.Since(n.mu.warned) >= warnEvery
-	if due {
-		n.mu.warned = time.Now()
-	}
-	n.mu.Unlock()
-	if due {
-		n.log.Warn("a TLS handshake failed", "client", from, "err", err)
-	}
-}
-
-// track has [TLS.Revoke] find a connection. It looks once more, for a revocation that came during the handshake.
-func (n *TLS) track(conn *tlsConn, other *x509.Certificate) error {
-	n.mu.Lock()
-	n.mu.open[conn] = other
-	n.mu.Unlock()
-	if n.Folder.Load().Revoked.Has(other) {
-		return fmt.Errorf("the certificate of %s is revoked", other.Subject.CommonName)
-	}
-	return nil
-}
-
-// RolesOf are the roles in the certificates with which a user is connected now.
-func (n *TLS) RolesOf(user string) (roles []string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, other := range n.mu.open {
-		if name, _ := pki.NameOf(other); name.User == user {
-			roles = append(roles, string(name.Role))
-		}
-	}
-	slices.Sort(roles)
-	return slices.Compact(roles)
-}
-
-// Revoke adds revocations to those of the folder, and closes the connections of all that are revoked.
-func (n *TLS) Revoke(more pki.Revoked) {
-	n.Folder.Revoke(more)
-	revoked := n.Folder.Load().Revoked
-	if len(revoked) == 0 {
-		return
-	}
-	var void []*tlsConn
-	n.mu.Lock()
-	for conn, other := range n.mu.open {
-		if revoked.Has(other) {
-			void = append(void, conn)
-		}
-	}
-	n.mu.Unlock()
-	for _, conn := range void {
-		conn.Close()
-	}
-}
+// warnEvery, in seconds, keeps a refused client from filling the log: it tries again and again.
+const warnEvery = 10
 
 // Pinned is a network for a host that has no certificate yet. It dials only masters of the authority with this [pki.Hash].
 func Pinned(below Network, authority string) Network { return pinned{below, authority} }
@@ -296,7 +297,7 @@ func (n pinned) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return errors.New("the server is not a master with the token's authority")
 	}))
 	if err = conn.HandshakeContext(ctx); errors.As(err, new(tls.RecordHeaderError)) {
-		err = errors.New("the master has no TLS: set goosefs.security.tls.mode there and restart it")
+		err = errPlain
 	}
 	if err != nil {
 		raw.Close()

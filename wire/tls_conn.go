@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -27,18 +28,37 @@ func (n *TLS) newConn(raw net.Conn) *tlsConn {
 	return &tlsConn{below: &batching{Conn: raw, reader: bufio.NewReaderSize(raw, tlsReadBuffer)}, network: n}
 }
 
-// connect does a client's handshake. In TLS 1.3 that ends before the server has looked at the client's certificate, so it also waits
-// for the server's first byte, which gRPC sends unasked.
-func (c *tlsConn) connect(ctx context.Context) error {
+// connect does a client's handshake, and returns the connection to use. In TLS 1.3 the handshake ends before the server has looked at the
+// client's certificate, so connect also waits for the server's first byte, which gRPC sends unasked.
+//
+// With [clearProtocol] that byte is the last one in TLS, and the client answers it with one in the clear. Each end is silent until it has the
+// other's byte, so neither has buffered what follows, and both go on with the bare socket.
+func (c *tlsConn) connect(ctx context.Context) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { c.below.Close() })
-	err := c.Handshake()
+	conn, err := net.Conn(c), c.Handshake()
 	if err == nil {
 		_, err = c.ahead.peek(c.Conn)
 	}
-	if !stop() {
-		return ctx.Err()
+	if err == nil && c.ConnectionState().NegotiatedProtocol == clearProtocol {
+		conn = c.below.Conn
+		_, err = conn.Write([]byte{0})
 	}
-	return err
+	if !stop() {
+		return nil, ctx.Err()
+	}
+	return conn, err
+}
+
+// accept is the server's side of [tlsConn.connect].
+func (c *tlsConn) accept() (net.Conn, error) {
+	if err := c.Handshake(); err != nil || c.ConnectionState().NegotiatedProtocol != clearProtocol {
+		return c, err
+	}
+	_, err := c.Write([]byte{0})
+	if err == nil {
+		_, err = io.ReadFull(c.below.Conn, make([]byte, 1))
+	}
+	return c.below.Conn, err
 }
 
 func (c *tlsConn) Read(p []byte) (int, error) { return c.ahead.read(c.Conn, p) }
@@ -58,9 +78,7 @@ func (c *tlsConn) Write(p []byte) (int, error) {
 
 // Close sends no alert, which could wait for a silent peer. HTTP/2 notices by itself if something is cut off.
 func (c *tlsConn) Close() error {
-	c.network.mu.Lock()
-	delete(c.network.mu.open, c)
-	c.network.mu.Unlock()
+	c.network.open.forget(c)
 	return c.below.Close()
 }
 
@@ -120,7 +138,27 @@ func (k *peeked) read(from io.Reader, p []byte) (int, error) {
 	return 1, nil
 }
 
-// peekedConn is a connection with such a byte.
+// Peek waits for the first byte of a connection, and returns a connection that still has it. A socket stays as it is, so gRPC holds no
+// buffer for it while it is idle, and files can be sent to it by the kernel.
+func Peek(conn net.Conn) (net.Conn, byte, error) {
+	socket, bare := conn.(syscall.Conn)
+	if !bare {
+		c := &peekedConn{Conn: conn}
+		first, err := c.ahead.peek(conn)
+		return c, first, err
+	}
+	var first [1]byte // stays 0 after an error of the socket, which the next reader meets again
+	raw, err := socket.SyscallConn()
+	if err == nil {
+		err = raw.Read(func(fd uintptr) bool {
+			_, _, err := syscall.Recvfrom(int(fd), first[:], syscall.MSG_PEEK)
+			return err != syscall.EAGAIN
+		})
+	}
+	return conn, first[0], err
+}
+
+// peekedConn is a connection with a peeked byte.
 type peekedConn struct {
 	net.Conn
 	ahead peeked

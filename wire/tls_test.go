@@ -70,7 +70,7 @@ func whoAmI(t *testing.T, conn *grpc.ClientConn) string {
 func TestTLSHandshakes(t *testing.T) {
 	ours, theirs := pkitest.New(t), pkitest.New(t)
 	on := func(files pki.Files, required bool) *wire.TLS {
-		return wire.NewTLS(wire.TCP{}, pkitest.Folder(t, files), required, nil)
+		return wire.NewTLS(wire.TCP{}, pkitest.Folder(t, files), map[bool]wire.TLSMode{true: wire.Required, false: wire.Optional}[required], nil)
 	}
 	master, worker, alice := ours.Files(pki.Master, "m", 0), ours.Files(pki.Worker, "w", 0), ours.Files(pki.Client, "alice", 0)
 	foreign := theirs.Files(pki.Client, "alice", 0)
@@ -116,7 +116,7 @@ func TestTLSHandshakes(t *testing.T) {
 
 func TestTLSIsVersion13(t *testing.T) {
 	a := pkitest.New(t)
-	addr := serveMirror(t, wire.NewTLS(wire.TCP{}, a.Folder(pki.Master, "m"), true, nil))
+	addr := serveMirror(t, wire.NewTLS(wire.TCP{}, a.Folder(pki.Master, "m"), wire.Required, nil))
 	for version, ok := range map[uint16]bool{tls.VersionTLS12: false, tls.VersionTLS13: true} {
 		conn, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true, MaxVersion: version})
 		if (err == nil) != ok {
@@ -130,10 +130,10 @@ func TestTLSIsVersion13(t *testing.T) {
 
 func TestRevocationClosesConnections(t *testing.T) {
 	a := pkitest.New(t)
-	server := wire.NewTLS(wire.TCP{}, a.Folder(pki.Master, "m"), true, nil)
+	server := wire.NewTLS(wire.TCP{}, a.Folder(pki.Master, "m"), wire.Required, nil)
 	addr := serveMirror(t, server)
 	as := func(user string) *grpc.ClientConn {
-		conn := connectTo(t, wire.NewTLS(wire.TCP{}, a.Folder(pki.Client, user), true, nil), addr)
+		conn := connectTo(t, wire.NewTLS(wire.TCP{}, a.Folder(pki.Client, user), wire.Required, nil), addr)
 		if got := whoAmI(t, conn); got != "is client/"+user {
 			t.Fatal(got)
 		}
@@ -151,7 +151,7 @@ func TestRevocationClosesConnections(t *testing.T) {
 // TestAuthorityIsReplaced goes through the three steps of a replacement, on a server and a client that both keep running.
 func TestAuthorityIsReplaced(t *testing.T) {
 	old, next := pkitest.New(t), pkitest.New(t)
-	server, client := wire.NewTLS(wire.TCP{}, old.Folder(pki.Worker, "w"), true, nil), wire.NewTLS(wire.TCP{}, old.Folder(pki.Client, "old"), true, nil)
+	server, client := wire.NewTLS(wire.TCP{}, old.Folder(pki.Worker, "w"), wire.Required, nil), wire.NewTLS(wire.TCP{}, old.Folder(pki.Client, "old"), wire.Required, nil)
 	addr := serveMirror(t, server)
 	first := connectTo(t, client, addr)
 	both := pki.EncodeCertificates(old.Authorities[0], next.Authorities[0])
@@ -167,14 +167,14 @@ func TestAuthorityIsReplaced(t *testing.T) {
 		{client, pki.CertificateFile, c[pki.CertificateFile], "old"}, {client, pki.KeyFile, c[pki.KeyFile], "new"},
 		{server, pki.AuthorityFile, w[pki.AuthorityFile], "new"}, {client, pki.AuthorityFile, c[pki.AuthorityFile], "new"},
 	} {
-		if err := (pki.Files{step.file: step.text}).Write(step.on.Folder.Dir); err != nil {
+		if err := (pki.Files{step.file: step.text}).Write(step.on.Folder.Dir()); err != nil {
 			t.Fatal(err)
 		}
 		if kept, fresh := whoAmI(t, first), whoAmI(t, connectTo(t, client, addr)); kept != "is client/old" || fresh != "is client/"+step.want {
 			t.Errorf("step %d: the first connection %s, a new one %s", i, kept, fresh)
 		}
 	}
-	stale := wire.NewTLS(wire.TCP{}, old.Folder(pki.Client, "old"), true, nil)
+	stale := wire.NewTLS(wire.TCP{}, old.Folder(pki.Client, "old"), wire.Required, nil)
 	if got := whoAmI(t, connectTo(t, stale, addr)); !strings.HasPrefix(got, "error") {
 		t.Errorf("the old authority still counts: %s", got)
 	}
@@ -216,14 +216,14 @@ func (c tapped) Write(p []byte) (int, error) {
 
 func TestTLSHidesDataAndBatchesRecords(t *testing.T) {
 	a := pkitest.New(t)
-	addr := serveMirror(t, wire.NewTLS(wire.TCP{}, a.Folder(pki.Worker, "w"), true, nil))
+	addr := serveMirror(t, wire.NewTLS(wire.TCP{}, a.Folder(pki.Worker, "w"), wire.Required, nil))
 	const marker = "a marker of 16 B"
 	data := bytes.Repeat([]byte(marker), 256<<10) // 256 records
 	for _, secure := range []bool{false, true} {
 		below := &tap{}
 		var network wire.Network = below
 		if secure {
-			network = wire.NewTLS(below, a.Folder(pki.Client, "alice"), true, nil)
+			network = wire.NewTLS(below, a.Folder(pki.Client, "alice"), wire.Required, nil)
 		}
 		reply, err := clusterpb.NewCertificatesClient(connectTo(t, network, addr)).Join(t.Context(), &clusterpb.JoinWithTokenRequest{PublicKey: data})
 		if err != nil || !bytes.Equal(reply.GetFiles()["data"], data) {
@@ -252,7 +252,7 @@ func TestTLSDialEndsWithItsContext(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	if _, err := wire.NewTLS(wire.TCP{}, pkitest.New(t).Folder(pki.Client, "a"), false, nil).Dial(ctx, l.Addr().String()); err != context.Canceled {
+	if _, err := wire.NewTLS(wire.TCP{}, pkitest.New(t).Folder(pki.Client, "a"), wire.Optional, nil).Dial(ctx, l.Addr().String()); err != context.Canceled {
 		t.Errorf("got %v", err)
 	}
 }

@@ -21,14 +21,14 @@ func vouched(t *testing.T, a pkitest.Authority) *wire.TLS {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := wire.NewTLS(wire.TCP{}, pkitest.Folder(t, pki.Files{pki.AuthorityFile: pki.EncodeCertificates(a.Authorities...)}), true, nil)
+	n := wire.NewTLS(wire.TCP{}, pkitest.Folder(t, pki.Files{pki.AuthorityFile: pki.EncodeCertificates(a.Authorities...)}), wire.Required, nil)
 	n.Voucher = func() *tls.Certificate { return voucher }
 	return n
 }
 
 func TestRevocationOfAHostEndsTheConnectionsOfItsUsers(t *testing.T) {
 	a := pkitest.New(t)
-	server := wire.NewTLS(wire.TCP{}, a.Folder(pki.Master, "m"), true, nil)
+	server := wire.NewTLS(wire.TCP{}, a.Folder(pki.Master, "m"), wire.Required, nil)
 	conn := connectTo(t, vouched(t, a), serveMirror(t, server))
 	if got := whoAmI(t, conn); got != "is alice of worker/w" {
 		t.Fatal(got)
@@ -41,7 +41,7 @@ func TestRevocationOfAHostEndsTheConnectionsOfItsUsers(t *testing.T) {
 
 // A client of release 0.7 shows its voucher only if the server chooses this protocol.
 func TestServerChoosesTheProtocolOfVouchers(t *testing.T) {
-	server := wire.NewTLS(wire.TCP{}, pkitest.New(t).Folder(pki.Master, "m"), true, nil)
+	server := wire.NewTLS(wire.TCP{}, pkitest.New(t).Folder(pki.Master, "m"), wire.Required, nil)
 	conn, err := tls.Dial("tcp", serveMirror(t, server), &tls.Config{NextProtos: []string{"goosefs-voucher", "h2"}, InsecureSkipVerify: true})
 	if err != nil {
 		t.Fatal(err)

@@ -5,6 +5,8 @@ import (
 	"net"
 	"syscall"
 
+	"goosefs/wire"
+
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 )
@@ -23,11 +25,10 @@ func (d dispatching) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthIn
 		return conn, info, err
 	}
 	c := &undecided{Conn: conn, server: d.server, peer: &peer.Peer{Addr: conn.RemoteAddr(), LocalAddr: conn.LocalAddr(), AuthInfo: info}}
-	socket, bare := conn.(syscall.Conn)
-	switch {
-	case !bare: // with TLS the server has to speak first
+	if _, bare := conn.(syscall.Conn); !bare { // with TLS the server has to speak first
 		return c, info, nil
-	case peek(socket) != preface[0]: // gRPC holds no buffer for an idle socket that it gets as it is
+	}
+	if _, first, _ := wire.Peek(conn); first != preface[0] { // gRPC meets an error again
 		return conn, info, nil
 	}
 	_, _ = c.Read(make([]byte, len(preface)))
@@ -36,18 +37,6 @@ func (d dispatching) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthIn
 
 // Clone implements [credentials.TransportCredentials].
 func (d dispatching) Clone() credentials.TransportCredentials { return d }
-
-// peek waits for the first byte of a socket, and leaves it there. It is 0 after an error, which the next reader meets again.
-func peek(socket syscall.Conn) byte {
-	var first [1]byte
-	if raw, err := socket.SyscallConn(); err == nil {
-		_ = raw.Read(func(fd uintptr) bool {
-			_, _, err := syscall.Recvfrom(int(fd), first[:], syscall.MSG_PEEK)
-			return err != syscall.EAGAIN
-		})
-	}
-	return first[0]
-}
 
 // undecided is a connection whose first read is that of the preface. If that is a lane's, the read serves the lane and then reports the
 // end of the stream.

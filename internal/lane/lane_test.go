@@ -177,7 +177,7 @@ func eachNetwork(t *testing.T, withLanes bool, test func(*testing.T, *rig)) {
 	t.Run("tls", func(t *testing.T) {
 		a := pkitest.New(t)
 		as := func(role pki.Role, user string) wire.Network {
-			return wire.NewTLS(wire.TCP{}, a.Folder(role, user), true, nil)
+			return wire.NewTLS(wire.TCP{}, a.Folder(role, user), wire.Required, nil)
 		}
 		test(t, start(t, as(pki.Worker, "w"), as(pki.Client, "ann"), "127.0.0.1:0", withLanes))
 	})

@@ -48,15 +48,25 @@ func ReadToken(file []byte) (Token, error) {
 // IsCluster reports whether t is a cluster token.
 func (t Token) IsCluster() bool { return t.Authority == "" }
 
-// Found creates the authority of a cluster that admits the cluster token t. It returns the files of its first master.
+// Found creates the authority of a cluster that admits the cluster token t, or none if t is zero. It returns the files of its first master.
 func (t Token) Found(host string, now time.Time) (Files, error) {
 	a, err := NewAuthority(now)
 	if err != nil {
 		return nil, err
 	}
 	c := a.Credentials()
-	c.tokenKey = []byte(t.secret)
+	if t.secret != "" {
+		c.tokenKey = []byte(t.secret)
+	}
 	return c.NewFiles(Name{Master, host}, now, Life)
+}
+
+// Adopt returns the files with which a master admits the cluster token t from now on. There are none if the cluster has had such a token.
+func (c *Credentials) Adopt(t Token) Files {
+	if _, revoked := c.Revoked[ClusterTokenName()]; !t.IsCluster() || c.Authority == nil || c.tokenKey != nil || revoked {
+		return nil
+	}
+	return Files{TokenKeyFile: []byte(t.secret)}
 }
 
 // Contradicts reports whether the credentials are known to be of another cluster than a token.

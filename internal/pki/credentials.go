@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -17,14 +18,18 @@ type Credentials struct {
 	Name        Name                // in Own
 	Authority   *Authority          // nil unless its key is here
 	Revoked     Revoked
+	Masters     []string // see [MastersFile]
 
 	tokenKey, secretsKey []byte // what masters share besides the authority; may be nil
 }
 
 // Parse reads the files of a folder.
 func (f Files) Parse() (*Credentials, error) {
-	c := &Credentials{tokenKey: f[TokenKeyFile], secretsKey: f[SecretsKeyFile]}
+	c := &Credentials{tokenKey: f[TokenKeyFile], secretsKey: f[SecretsKeyFile], Masters: strings.Fields(string(f[MastersFile]))}
 	var err error
+	if f[AuthorityFile] == nil && len(c.Masters) > 0 { // the masters have yet to meet
+		return c, nil
+	}
 	if f[AuthorityFile] == nil {
 		return nil, fmt.Errorf("there is no %s: run goosefs tls join, or goosefs tls init on the first master of a cluster", AuthorityFile)
 	}

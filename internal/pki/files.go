@@ -19,8 +19,9 @@ const (
 	AuthorityKeyFile = "ca.key" // only where certificates are issued
 	RevokedFile      = "revoked"
 	TokenKeyFile     = "token.key"      // on masters: the secret of the cluster token
-	SecretsKeyFile   = "secrets.key"    // on masters of a cluster that began with a token: a key for the credentials of sources
+	SecretsKeyFile   = "secrets.key"    // on masters that have made their authority themselves: a key for the credentials of sources
 	StatementFile    = "revoked.signed" // see [Statement]
+	MastersFile      = "masters"        // on a master's host in a closed cluster without a token: the masters' addresses, one in a line
 )
 
 // Files are the contents of a folder, by name.
@@ -28,7 +29,7 @@ type Files map[string][]byte
 
 // fileNames are in the order of writing: a certificate comes when all that it needs is there.
 func fileNames() []string {
-	return []string{SecretsKeyFile, TokenKeyFile, AuthorityKeyFile, AuthorityFile, RevokedFile, StatementFile, KeyFile, CertificateFile}
+	return []string{MastersFile, SecretsKeyFile, TokenKeyFile, AuthorityKeyFile, AuthorityFile, RevokedFile, StatementFile, KeyFile, CertificateFile}
 }
 
 // Mode is the mode of a file: keys are their owner's alone.

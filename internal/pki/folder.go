@@ -2,6 +2,7 @@ package pki
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,11 +12,12 @@ import (
 
 // Folder is where a process finds its credentials. Others may replace the files while it runs.
 type Folder struct {
-	Dir string // empty: the credentials are fixed
-	log *slog.Logger
+	log  *slog.Logger
+	find func() string // may be nil
 
 	mu struct {
 		sync.Mutex
+		dir   string       // empty: the credentials are fixed
 		files Files        // as last read, good or not
 		good  *Credentials // the last that made sense, with all revocations that this process has heard of
 	}
@@ -23,10 +25,8 @@ type Folder struct {
 
 // Open reads a folder. log may be nil.
 func Open(dir string, log *slog.Logger) (*Folder, error) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	f := &Folder{Dir: dir, log: log}
+	f := Empty(log)
+	f.mu.dir = dir
 	var err error
 	if f.mu.files, err = Read(dir); err == nil {
 		f.mu.good, err = f.mu.files.Parse()
@@ -37,9 +37,44 @@ func Open(dir string, log *slog.Logger) (*Folder, error) {
 	return f, nil
 }
 
+// Empty is a folder without credentials, until [Folder.Follow] says where they are. log may be nil.
+func Empty(log *slog.Logger) *Folder {
+	f := &Folder{log: cmp.Or(log, slog.New(slog.DiscardHandler))}
+	f.mu.good = &Credentials{}
+	return f
+}
+
+// Follow takes the credentials from dir from now on. It need not exist yet.
+func (f *Folder) Follow(dir string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.dir = dir
+}
+
+// Search has the folder follow the first directory that find returns. find is called now, and then by [Folder.Found].
+func (f *Folder) Search(find func() string) {
+	f.find = find
+	f.Found()
+}
+
+// Found reports whether the search of [Folder.Search] has ended, if there is one.
+func (f *Folder) Found() bool {
+	if f.find != nil && f.Dir() == "" {
+		f.Follow(f.find())
+	}
+	return f.find == nil || f.Dir() != ""
+}
+
+// Dir is where the credentials come from; empty if they are fixed.
+func (f *Folder) Dir() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.mu.dir
+}
+
 // Fixed is a folder in memory, whose files never change.
 func Fixed(files Files) (f *Folder, err error) {
-	f = &Folder{log: slog.New(slog.DiscardHandler)}
+	f = Empty(nil)
 	f.mu.good, err = files.Parse()
 	return f, err
 }
@@ -49,10 +84,10 @@ func Fixed(files Files) (f *Folder, err error) {
 func (f *Folder) Load() *Credentials {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.Dir == "" {
+	if f.mu.dir == "" {
 		return f.mu.good
 	}
-	files, err := Read(f.Dir)
+	files, err := Read(f.mu.dir)
 	if maps.EqualFunc(files, f.mu.files, bytes.Equal) {
 		return f.mu.good
 	}
@@ -65,7 +100,7 @@ func (f *Folder) Load() *Credentials {
 		err = errors.New(KeyFile + " is gone")
 	}
 	if err != nil {
-		f.log.Warn("cannot reload the certificates: the process goes on with those it has", "folder", f.Dir, "err", err)
+		f.log.Warn("cannot reload the certificates: the process goes on with those it has", "folder", f.mu.dir, "err", err)
 		return f.mu.good
 	}
 	if c.Own != nil && (f.mu.good.Own == nil || !c.Own.Leaf.Equal(f.mu.good.Own.Leaf)) {
@@ -86,7 +121,7 @@ func (f *Folder) Revoke(more Revoked) {
 	c.Revoked = c.Revoked.With(more)
 	if text := c.Revoked.Encode(); !bytes.Equal(text, f.mu.good.Revoked.Encode()) {
 		f.mu.good = &c
-		if err := (Files{RevokedFile: text}).Write(f.Dir); err != nil {
+		if err := (Files{RevokedFile: text}).Write(f.mu.dir); err != nil {
 			f.log.Debug("revocations are kept in memory only", "err", err)
 		}
 	}

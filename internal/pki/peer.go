@@ -14,7 +14,7 @@ type Peer struct {
 	Name        Name              // in its verified certificate; zero if it showed none
 	Certificate *x509.Certificate // that one
 	Voucher     Voucher           // that it showed in place of a certificate; zero if none
-	Encrypted   bool              // by TLS
+	Encrypted   bool              // by TLS, for as long as it lasts
 	Conn        net.Conn          // as the network accepted it, below TLS: to ask the kernel about, never to read or write
 }
 

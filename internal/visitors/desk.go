@@ -82,7 +82,7 @@ type Rules struct {
 
 // NewDesk makes the desk of a master with these options of its gate.
 func NewDesk(gate auth.Options, rules Rules, network wire.Network) *Desk {
-	d := &Desk{gate: gate, permissions: rules.Permissions, closed: rules.Login || gate.Secured}
+	d := &Desk{gate: gate, permissions: rules.Permissions, closed: rules.Login || gate.Remote != nil}
 	d.tls, _ = network.(*wire.TLS)
 	d.mu.grants = make(map[[sha256.Size]byte]grant)
 	return d
@@ -113,7 +113,7 @@ func (r refusal) Unwrap() error { return r.errno }
 
 // Link gives a caller a link. The ticket is its fragment, which browsers send to no server or proxy by themselves.
 func (d *Desk) Link(id auth.Identity, certificate *x509.Certificate) (string, error) {
-	if d.gate.Secured && !id.Verified() { // the link would work outside the networks of unverified callers
+	if id.Limited && !id.Verified() { // the link would work outside the networks of unverified callers
 		return "", refusal{"Permission denied: a login to the console needs a certificate of the cluster, or a user of the master's host", syscall.EPERM}
 	}
 	d.mu.Lock()
@@ -199,9 +199,7 @@ func (d *Desk) Admit(session string, conn Conn) (Visitor, error) {
 }
 
 func (d *Desk) anonymous(conn Conn) (auth.Identity, place, error) {
-	gate := d.gate
-	gate.Secured = false // the gate only says who is there
-	id, err := gate.Anonymous(conn.Local, conn.Remote)
+	id, err := d.gate.Anonymous(conn.Local, conn.Remote)
 	return id, place{conn.Remote.AddrPort().Addr().Unmap(), id.Peer}, err
 }
 

@@ -96,7 +96,7 @@ func TestWhoGetsIn(t *testing.T) {
 		{secured: true, login: &auth.Identity{User: "admin", Proof: auth.ByCertificate}, want: "all"},
 		{secured: true, login: &auth.Identity{User: "bob", Limited: true}, want: "no link"},
 	} {
-		d, session, got := open(auth.Options{NoKernel: true, Secured: c.secured}, c.permissions, nil), "", "some"
+		d, session, got := open(auth.Options{NoKernel: true}, c.permissions, nil), "", "some"
 		var link string
 		var refused error
 		if c.login != nil {
@@ -120,8 +120,8 @@ func TestWhoGetsIn(t *testing.T) {
 
 func TestRevocationEndsALogin(t *testing.T) {
 	authority := pkitest.New(t)
-	network := wire.NewTLS(wire.NewMemory().Host("m1"), authority.Folder(pki.Master, "m1"), true, nil)
-	d, here := open(auth.Options{NoKernel: true, Secured: true}, false, network), from("10.0.0.2")
+	network := wire.NewTLS(wire.NewMemory().Host("m1"), authority.Folder(pki.Master, "m1"), wire.Required, nil)
+	d, here := open(auth.Options{NoKernel: true}, false, network), from("10.0.0.2")
 	link, err := d.Link(auth.Identity{User: "bob", Proof: auth.ByCertificate}, authority.Folder(pki.Client, "bob").Load().Own.Leaf)
 	session, _ := d.Login(ticketOf(t, link, err), here)
 	if _, err := d.Admit(session, here); err != nil {

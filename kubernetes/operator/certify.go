@@ -180,7 +180,10 @@ func networkWith(namespace string, kept pki.Files) (wire.Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.NewTLS(plain, folder, string(kept[modeKey]) == plan.TLSRequired, nil), nil
+	if string(kept[modeKey]) != plan.TLSRequired {
+		return wire.NewTLS(plain, folder, wire.Optional, nil), nil
+	}
+	return wire.NewTLS(plain, folder, wire.Required, nil), nil
 }
 
 // networkOf reaches the masters of a runtime, with the credentials that hold when it dials.

@@ -71,7 +71,7 @@ func (b *bench) wantTLS(mode string) (authority []byte) {
 // reaches has an operator that was just started connect to a server with the masters' Secret.
 func (b *bench) reaches(masters pki.Files) {
 	b.t.Helper()
-	l, err := wire.NewTLS(wire.TCP{}, pkitest.Folder(b.t, masters), true, nil).Listen("127.0.0.1:0")
+	l, err := wire.NewTLS(wire.TCP{}, pkitest.Folder(b.t, masters), wire.Required, nil).Listen("127.0.0.1:0")
 	b.must(err)
 	server := wire.NewServer(slog.New(slog.DiscardHandler))
 	go server.Serve(l)

@@ -328,7 +328,9 @@ func TestJournalPortIsForMasters(t *testing.T) {
 	s := newSite(t, 1)
 	a := pkitest.New(t)
 	s.check(a.Files(pki.Master, "m0", 0).Write(s.folder("m0")))
-	as := func(files pki.Files) wire.Network { return wire.NewTLS(s.net, pkitest.Folder(t, files), true, nil) }
+	as := func(files pki.Files) wire.Network {
+		return wire.NewTLS(s.net, pkitest.Folder(t, files), wire.Required, nil)
+	}
 	for _, mode := range []string{"OPTIONAL", "REQUIRED"} {
 		s.start("m0", mode)
 		for who, network := range map[string]wire.Network{

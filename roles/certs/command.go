@@ -307,7 +307,7 @@ func runStatus(c *cli.Context, cfg setup) error {
 		fmt.Fprintf(w, "Revoked:     %s\n", line)
 	}
 	if has.Own == nil {
-		return noKey(folder.Dir)
+		return noKey(folder.Dir())
 	}
 	fmt.Fprintf(w, "Certificate: %s, until %s\n", has.Name, has.Own.Leaf.NotAfter.Format(time.DateOnly))
 	return has.Check(time.Now())

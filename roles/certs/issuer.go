@@ -15,14 +15,14 @@ import (
 func authority(cfg setup) (*pki.Folder, error) {
 	folder, err := pki.Open(cfg.String(folderProperty), nil)
 	if err == nil && folder.Load().Authority == nil {
-		err = fmt.Errorf("%s: %w: run this as root on a master", folder.Dir, pki.ErrNoAuthority)
+		err = fmt.Errorf("%s: %w: run this as root on a master", folder.Dir(), pki.ErrNoAuthority)
 	}
 	return folder, err
 }
 
 // mastersOf are the masters as a command with the certificate of a folder reaches them.
 func mastersOf(cfg setup, folder *pki.Folder) masters {
-	return masters{wire.NewTLS(cfg.network, folder, true, nil), cfg.MasterAddresses()}
+	return masters{wire.NewTLS(cfg.network, folder, wire.Required, nil), cfg.MasterAddresses()}
 }
 
 // errNotCurrent says that a host may not know all that its cluster has revoked.

@@ -24,14 +24,14 @@ const (
 // Keep renews the certificate of a process and follows what is revoked, until ctx ends. Without TLS it returns at once.
 func Keep(ctx context.Context, network wire.Network, addresses []string, log *slog.Logger) {
 	n, ok := network.(*wire.TLS)
-	if !ok {
+	if !ok || !awaitFolder(ctx, n) {
 		return
 	}
 	var warned time.Time
 	witness := newWitness(n, addresses, log)
 	for {
 		if err := Renew(ctx, n, addresses); err != nil && ctx.Err() == nil && time.Since(warned) > warnEvery {
-			log.Warn("cannot renew the certificate; the process tries again", "folder", n.Folder.Dir, "err", err)
+			log.Warn("cannot renew the certificate; the process tries again", "folder", n.Folder.Dir(), "err", err)
 			warned = time.Now()
 		}
 		wait := clientsEvery
@@ -49,7 +49,7 @@ func Keep(ctx context.Context, network wire.Network, addresses []string, log *sl
 }
 
 // strict is n without plain text: what is stored for good must come from a master.
-func strict(n *wire.TLS) *wire.TLS { return wire.NewTLS(n.Network, n.Folder, true, nil) }
+func strict(n *wire.TLS) *wire.TLS { return wire.NewTLS(n.Network, n.Folder, wire.Required, nil) }
 
 // Renew renews the certificate of a network if that is due. A folder that cannot be written is left to who fills it, such as cert-manager.
 func Renew(ctx context.Context, network wire.Network, addresses []string) (err error) {
@@ -58,7 +58,7 @@ func Renew(ctx context.Context, network wire.Network, addresses []string) (err e
 		return nil
 	}
 	has := n.Folder.Load()
-	if has.Own == nil || !pki.Due(has.Own.Leaf, time.Now()) || unix.Access(n.Folder.Dir, unix.W_OK) != nil {
+	if has.Own == nil || !pki.Due(has.Own.Leaf, time.Now()) || unix.Access(n.Folder.Dir(), unix.W_OK) != nil {
 		return nil
 	}
 	var renewed *x509.Certificate
@@ -70,7 +70,7 @@ func Renew(ctx context.Context, network wire.Network, addresses []string) (err e
 	if err != nil {
 		return err
 	}
-	files, err := pki.Read(n.Folder.Dir)
+	files, err := pki.Read(n.Folder.Dir())
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func Renew(ctx context.Context, network wire.Network, addresses []string) (err e
 	if err != nil {
 		return fmt.Errorf("the new certificate does not fit the folder: %w", err)
 	}
-	return pki.Files{pki.CertificateFile: text}.Write(n.Folder.Dir)
+	return pki.Files{pki.CertificateFile: text}.Write(n.Folder.Dir())
 }
 
 func askRenewal(ctx context.Context, m masters) (renewed *x509.Certificate, err error) {

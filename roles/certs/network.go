@@ -20,12 +20,15 @@ const (
 	folderProperty = "goosefs.security.tls.folder"
 )
 
-// Secure puts TLS on a network, if that is configured. A master or a worker needs a certificate for its role. A client needs only
-// the authority's: without one of its own it is an unverified caller.
+// Secure puts TLS on a network. A master or a worker needs a certificate for its role. A client needs only the authority's. Without a token
+// or a mode, a process gets its certificate later: see [automatic].
 func Secure(c *conf.Conf, network wire.Network, role pki.Role, log *slog.Logger) (wire.Network, error) {
 	mode := strings.ToUpper(c.String(modeProperty))
-	if _, private := network.(wire.Unix); private || mode == "OFF" {
+	if _, private := network.(wire.Unix); private {
 		return network, nil
+	}
+	if mode == "OFF" {
+		return automatic(c, network, role, log), nil
 	}
 	if c.String("goosefs.security.token.file") != "" {
 		defer enroll.Lock(c.String(folderProperty))()
@@ -36,11 +39,14 @@ func Secure(c *conf.Conf, network wire.Network, role pki.Role, log *slog.Logger)
 	}
 	if has := folder.Load(); role != pki.Client && !has.Name.Role.Includes(role) {
 		if has.Own == nil {
-			return nil, fmt.Errorf("a %s needs a %[1]s's certificate: %w", role, noKey(folder.Dir))
+			return nil, fmt.Errorf("a %s needs a %[1]s's certificate: %w", role, noKey(folder.Dir()))
 		}
-		return nil, fmt.Errorf("a %s needs a %[1]s's certificate, and %s has that of %s: run goosefs tls join with a token of goosefs tls token %[1]s", role, folder.Dir, has.Name)
+		return nil, fmt.Errorf("a %s needs a %[1]s's certificate, and %s has that of %s: run goosefs tls join with a token of goosefs tls token %[1]s", role, folder.Dir(), has.Name)
 	}
-	return wire.NewTLS(network, folder, mode == "REQUIRED", log), nil
+	if mode == "OPTIONAL" {
+		return wire.NewTLS(network, folder, wire.Optional, log), nil
+	}
+	return wire.NewTLS(network, folder, wire.Required, log), nil
 }
 
 // noKey says why a folder gives this process no certificate.

@@ -226,7 +226,7 @@ func TestFalseMaster(t *testing.T) {
 
 	folder := pkitest.New(t).Folder(pki.Master, "m0")
 	fake := &falseMaster{own: folder.Load(), real: clusterpb.NewCertificatesClient(conn)}
-	l, err := wire.NewTLS(s.net, folder, true, nil).Listen("false:9200")
+	l, err := wire.NewTLS(s.net, folder, wire.Required, nil).Listen("false:9200")
 	s.check(err)
 	server := wire.NewServer(slog.New(slog.DiscardHandler))
 	clusterpb.RegisterCertificatesServer(server, fake)
@@ -313,8 +313,8 @@ func TestStrangersGetNothing(t *testing.T) {
 		}
 	}
 	for name, network := range map[string]wire.Network{
-		"plain": s.net, "anonymous": wire.NewTLS(s.net, pkitest.Folder(t, pki.Files{pki.AuthorityFile: foreign[pki.AuthorityFile]}), true, nil),
-		"foreign": wire.NewTLS(s.net, pkitest.Folder(t, foreign), true, nil),
+		"plain": s.net, "anonymous": wire.NewTLS(s.net, pkitest.Folder(t, pki.Files{pki.AuthorityFile: foreign[pki.AuthorityFile]}), wire.Required, nil),
+		"foreign": wire.NewTLS(s.net, pkitest.Folder(t, foreign), wire.Required, nil),
 	} {
 		for _, addr := range []string{"m0:9200", "m0:9202", "w0:9203"} {
 			conn, err := wire.Dial(network, addr)

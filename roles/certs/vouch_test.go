@@ -25,7 +25,7 @@ func everybody(int) bool { return true }
 
 // keyless is the network of a user who can read only the authority's certificate.
 func keyless(t *testing.T, below wire.Network, authority *pki.Credentials) *wire.TLS {
-	return wire.NewTLS(below, pkitest.Folder(t, pki.Files{pki.AuthorityFile: pki.EncodeCertificates(authority.Authorities...)}), true, nil)
+	return wire.NewTLS(below, pkitest.Folder(t, pki.Files{pki.AuthorityFile: pki.EncodeCertificates(authority.Authorities...)}), wire.Required, nil)
 }
 
 // userOf is the network of a user for whom a host has vouched.
@@ -124,7 +124,7 @@ func TestWhoseVoucherIsTaken(t *testing.T) {
 		"for nobody":           {pki.Worker, "", true, true, false},
 	} {
 		authority := pkitest.New(t)
-		host := wire.NewTLS(wire.TCP{}, authority.Folder(c.role, "h"), true, nil)
+		host := wire.NewTLS(wire.TCP{}, authority.Folder(c.role, "h"), wire.Required, nil)
 		Vouch(t.Context(), host, func(uid int) string {
 			if uid != os.Geteuid() { // another user's tests run here, too
 				return ""

@@ -23,8 +23,8 @@ type witness struct {
 
 func newWitness(n *wire.TLS, addresses []string, log *slog.Logger) *witness {
 	w := &witness{network: n, addresses: addresses, log: log}
-	if n.Folder.Dir != "" {
-		files, _ := pki.Read(n.Folder.Dir) // the folder logs why it cannot be read
+	if n.Folder.Dir() != "" {
+		files, _ := pki.Read(n.Folder.Dir()) // the folder logs why it cannot be read
 		w.kept = files[pki.StatementFile]
 	}
 	return w
@@ -77,7 +77,7 @@ func (w *witness) compare(ctx context.Context, c clusterpb.CertificatesClient, s
 
 func (w *witness) keep(signed []byte) {
 	w.kept = signed
-	dir := w.network.Folder.Dir
+	dir := w.network.Folder.Dir()
 	if dir == "" {
 		return
 	}

@@ -30,6 +30,9 @@ func (s *adminService) ChangeQuorum(ctx context.Context, req *clusterpb.QuorumCh
 	var err error
 	switch req.GetAction() {
 	case clusterpb.QuorumChange_ADD:
+		if meeting := s.admission.meeting; meeting != nil {
+			meeting.Invite(ctx, addr)
+		}
 		err = s.core.Quorum.Add(ctx, addr)
 	case clusterpb.QuorumChange_REMOVE:
 		var member raftlog.MemberStatus

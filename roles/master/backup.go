@@ -86,10 +86,10 @@ func (m *Master) writeBackup(ctx context.Context, w io.Writer) (entries int64, e
 // sealAuthority returns what a restored cluster needs so that the hosts of this one accept it.
 func sealAuthority(o Options, store *metastore.Store) (a backup.Authority) {
 	network, secured := o.Network.(*wire.TLS)
-	if !secured || network.Folder.Dir == "" || network.Folder.Load().Authority == nil {
+	if !secured || network.Folder.Dir() == "" || network.Folder.Load().Authority == nil {
 		return ""
 	}
-	files, err := pki.Read(network.Folder.Dir)
+	files, err := pki.Read(network.Folder.Dir())
 	keys, bad := secrets.ReadKeys(o.KeyFile)
 	if o.KeyFile == "" {
 		bad = errors.New(sealing.Property + " is not set")
@@ -100,7 +100,7 @@ func sealAuthority(o Options, store *metastore.Store) (a backup.Authority) {
 		a, err = backup.Seal(files, keys)
 	}
 	if err != nil {
-		o.Log.Warn("this backup lacks the certificate authority: keep a copy of its folder", "folder", network.Folder.Dir, "err", err)
+		o.Log.Warn("this backup lacks the certificate authority: keep a copy of its folder", "folder", network.Folder.Dir(), "err", err)
 	}
 	return a
 }

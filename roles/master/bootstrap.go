@@ -43,8 +43,10 @@ func (m *Master) describe(p *clusterpb.Peer, open bool) {
 	p.Format = metastore.Format
 	m.tellKeys(p)
 	m.tellAudit(p)
+	m.admission.describe(p)
 	p.Problems = append(p.Problems, m.releases.problems()...)
 	if !open {
+		p.HoldsUpgrade = true // it does not know yet
 		if backupToRestore(m.options) != "" {
 			p.Refused = m.self.Journal + " has a backup to restore"
 		}
@@ -121,7 +123,11 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 		return adviseOnDamage(o, err)
 	}
 	m.core.Quorum.Join(m.core.Raft)
-	m.followPermissions()
+	if mode == membership.Resume && m.admission.begin() {
+		m.wg.Go(func() { m.admission.awaitUpgrade(m.ctx) })
+	} else if err := m.admission.close(); err != nil {
+		return err
+	}
 	if err := dropStaged(o.JournalDir); err != nil {
 		return err
 	}

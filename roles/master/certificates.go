@@ -20,7 +20,6 @@ import (
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire"
-	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 )
 
@@ -86,7 +85,7 @@ func (s *certificatesService) follow(known []byte) []byte {
 // credentials are this master's, with all revocations that it has applied. They are only for calls with TLS.
 func (s *certificatesService) credentials(ctx context.Context) (*pki.Credentials, error) {
 	if s.network == nil {
-		return nil, status.Error(codes.FailedPrecondition, "this master has no TLS: see goosefs.security.tls.mode")
+		return nil, status.Error(codes.FailedPrecondition, "this master has no certificate: it serves only its own host")
 	}
 	if !pki.PeerOf(ctx).Encrypted {
 		return nil, status.Error(codes.PermissionDenied, "this call needs TLS: see goosefs.security.tls.mode")
@@ -242,32 +241,9 @@ func (s *certificatesService) ListRevoked(ctx context.Context, req *clusterpb.Li
 	return &clusterpb.RevokedCertificates{List: c.Revoked.Encode(), Statement: signed}, err
 }
 
-// onlyMasters guards the journal's port. Plain text passes until TLS is required, from masters that have none yet, but not from
-// other users of this host. Join checks its caller itself.
-func onlyMasters(o auth.Options) []grpc.ServerOption {
-	required := o.Secured
-	o.Scheme, o.Secured = auth.NOSASL, false // the gate only says who calls
-	check := func(ctx context.Context) error {
-		if id, _ := auth.Of(ctx); id.Neighbor() {
-			return status.Errorf(codes.PermissionDenied, "Permission denied: user=%s is not a superuser: run all masters of a host as %s", id.User, o.Superuser)
-		}
-		if p := pki.PeerOf(ctx); p.Name.Role == pki.Master || !p.Encrypted && !required {
-			return nil
-		}
-		return status.Error(codes.PermissionDenied, "the journal's port needs TLS with a master's certificate: see goosefs.security.tls.mode")
-	}
-	return append(auth.NewGate(o).ServerOptions(),
-		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-			if err := check(ctx); err != nil && info.FullMethod != clusterpb.Certificates_Join_FullMethodName {
-				return nil, err
-			}
-			return handler(ctx, req)
-		}),
-		grpc.ChainStreamInterceptor(func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-			if err := check(stream.Context()); err != nil {
-				return err
-			}
-			return handler(srv, stream)
-		}),
-	)
+func (m *Master) setRootXattr(ctx context.Context, name string, value []byte) error {
+	_, err := m.core.Propose(ctx, metastore.SetAttribute{
+		Header: m.core.Header(), Path: "/", FromSource: m.core.Store.MountAt("/").ReadOnly, SetXattr: map[string][]byte{name: value},
+	}, "/")
+	return err
 }

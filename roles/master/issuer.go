@@ -65,12 +65,12 @@ func (i *issuing) awaitQuorum(ctx context.Context) {
 	}
 }
 
-// establish notes that the master is no founder any more. A quorum proves that only where TLS is required.
+// establish notes that the master is no founder any more. A quorum proves that only if its masters have needed their certificates.
 func (i *issuing) establish() {
-	if !wire.RequiresTLS(i.options.Network) {
+	dir, has := i.options.JournalDir, i.network.Folder.Load()
+	if i.network.Mode != wire.Required && len(has.Masters) == 0 {
 		return
 	}
-	dir, has := i.options.JournalDir, i.network.Folder.Load()
 	mark := enroll.EstablishedMark(has)
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -47,14 +47,12 @@ func (m *Master) runLeader(t *core.Term) {
 	if m.options.BackUpDaily {
 		m.wg.Go(func() { m.backUpDaily(t) })
 	}
-	if !m.waitForVoters(t.Ctx) || !convertJournal(m.core, t, &m.releases, m.options.Release) || !prepareSecrets(t.Ctx, m.core) {
+	upgrade := upgrader{m.core, &m.releases, m.options.Release, m.admission.holdsUpgrade}
+	if !m.waitForVoters(t.Ctx) || !upgrade.convertJournal(t) || !prepareSecrets(t.Ctx, m.core) {
 		return
 	}
 	for {
-		err := m.recordPermissions(t.Ctx)
-		if err == nil {
-			err = m.prepareRoot(t.Ctx)
-		}
+		err := m.prepareRoot(t.Ctx)
 		if err == nil {
 			break
 		}
@@ -65,9 +63,8 @@ func (m *Master) runLeader(t *core.Term) {
 			return
 		}
 	}
-	m.updatePermissions()
 	m.core.MarkReady(t)
-	m.wg.Go(func() { finishUpgrade(t.Ctx, m.core, m.options.Release) })
+	m.wg.Go(func() { upgrade.finish(t.Ctx) })
 	m.wg.Go(func() { repeatOrders(t.Ctx, m.core, &m.orphans) })
 	m.wg.Go(func() { forgetNames(m.core, t) })
 	m.wg.Go(func() { copyKeeper{m.core, m.jobs}.keepCopies(t) })

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -46,7 +47,6 @@ type Master struct {
 
 	core           *core.Core
 	createdCluster bool // by this process
-	hasToken       bool // see [Options.hasToken]
 
 	introduced chan struct{} // closed when the other masters had their chance to fence this one
 	fenced     atomic.Bool   // see fence.go
@@ -62,6 +62,7 @@ type Master struct {
 	limiter       *limits.Limiter
 	clientMetrics *clientMetrics
 	visitors      *visitors.Desk
+	admission     *admission
 	issuing       *issuing
 	health        *health.Service
 	readThrough   *readthrough.Service
@@ -90,7 +91,7 @@ func Start(o Options) (*Master, error) {
 	}
 	m := &Master{
 		options: o, self: self, log: o.Log, failed: make(chan struct{}), introduced: make(chan struct{}),
-		clientMetrics: newClientMetrics(), hasToken: o.hasToken(),
+		clientMetrics: newClientMetrics(),
 	}
 	m.audit = openAudit(o)
 	m.conf.Store(o.Conf)
@@ -98,8 +99,8 @@ func Start(o Options) (*Master, error) {
 	m.limiter = limits.New(o.Limits, o.Log)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.core = core.New(m.ctx, o.coreOptions(self), m.wg.Go)
-	m.core.Permissions.Update(permissionFacts{configured: o.configuredPermissions(), tls: o.hasTLS(), fresh: true}.enforced)
-	m.visitors = visitors.NewDesk(m.gateOptions(), visitors.Rules{Permissions: m.core.Permissions.On, Login: o.ConsoleLogin}, o.Network)
+	m.admission = newAdmission(m.core, o, self)
+	m.visitors = visitors.NewDesk(m.admission.gateOptions(), visitors.Rules{Permissions: m.core.Permissions.Load, Login: o.ConsoleLogin}, o.Network)
 	m.health, m.readThrough = m.newHealth(), m.newReadThrough()
 	m.releases.network, m.releases.log = m.options.Network, m.log
 	m.core.Quorum, m.issuing = m.newQuorum(), newIssuing(m)
@@ -114,15 +115,27 @@ func Start(o Options) (*Master, error) {
 func (m *Master) start() error {
 	ctx, cancel := context.WithCancel(m.ctx)
 	m.cancelBootstrap = cancel
+	if err := os.MkdirAll(filepath.Dir(m.options.JournalDir), 0o755); err != nil { // other users read the authority's certificate there
+		return err
+	}
 	if err := os.MkdirAll(m.options.JournalDir, 0o700); err != nil {
 		return err
 	}
 	born, err := m.loadIdentity()
+	if err == nil {
+		err = m.serveJournal()
+	}
+	if err == nil && (!born || m.fenced.Load()) {
+		err = m.admission.close()
+	}
 	if err != nil {
 		return err
 	}
-	if err := m.serveJournal(); err != nil {
-		return err
+	if meeting := m.admission.meeting; meeting != nil {
+		if len(m.options.Masters) == 1 {
+			meeting.Step(ctx) // so that its first caller finds the certificate
+		}
+		m.wg.Go(func() { meeting.Run(m.ctx) })
 	}
 	switch {
 	case m.fenced.Load():
@@ -151,16 +164,19 @@ func (m *Master) start() error {
 
 // serveJournal listens on the address for other masters.
 func (m *Master) serveJournal() error {
-	server := wire.NewServer(m.log, slices.Concat(m.calls.ServerOptions(), onlyMasters(m.gateOptions()))...)
+	server := wire.NewServer(m.log, slices.Concat(m.calls.ServerOptions(), m.admission.journalOptions())...)
 	m.core.Quorum.Register(server)
 	m.serveJournalCertificates(server)
+	if meeting := m.admission.meeting; meeting != nil {
+		clusterpb.RegisterMeetingServer(server, meeting)
+	}
 	clusterpb.RegisterStandbyServer(server, &standbyService{leads: m.core.Leads, isFresh: m.core.IsFresh})
 	return m.serve(server, m.self.Journal, cmp.Or(m.options.JournalBind, m.options.Bind), "goosefs.master.embedded.journal.port")
 }
 
 // serveClients listens on the address for clients and workers.
 func (m *Master) serveClients() error {
-	gate := auth.NewGate(m.gateOptions())
+	gate := auth.NewGate(m.admission.gateOptions())
 	guard := history.Guard{Own: func() history.Name { return m.core.History }, Defer: func() error {
 		_, err := m.core.Leads()
 		return err
@@ -181,7 +197,7 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterAccessServer(services, &accessService{core: m.core})
 	clusterpb.RegisterAdminServer(services, &adminService{Master: m})
 	clusterpb.RegisterPathsServer(services, &pathsService{core: m.core})
-	inspect.Register(server, m.confInForce, hostOf(m.self.Address), m.log, nil, portcheck.Prober{
+	inspect.Register(server, m.conf.Load, hostOf(m.self.Address), m.log, nil, portcheck.Prober{
 		Role: conf.RoleMaster, Network: m.options.Network, Known: func(context.Context) []string { return knownAddresses(m.core) },
 	})
 	clusterpb.RegisterJobsServer(services, m.jobs)
@@ -201,6 +217,7 @@ func (m *Master) serveClients() error {
 	pb.RegisterBlockWorkerServer(services, m.readThrough)
 	clusterpb.RegisterLocksServer(services, &locksService{core: m.core})
 	clusterpb.RegisterConsoleServer(services, m.newConsoleService())
+	clusterpb.RegisterHostsServer(server, m.admission.hosts)
 	certificates := m.serveCertificates(server)
 	clusterpb.RegisterAccessKeysServer(services, &accessKeysService{core: m.core, revoked: certificates.noteRevokedKey})
 	return m.serve(server, m.self.Address, m.options.Bind, "goosefs.master.rpc.port")

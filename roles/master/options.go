@@ -120,7 +120,7 @@ type Options struct {
 	FreeSpace func() int64
 
 	Auth        auth.Options // how callers say who they are; nobody is asked by default
-	Permissions bool         // whether owner, group and mode are obeyed, and only superusers administrate; if false and not set in Conf, the cluster decides
+	Permissions bool         // whether owner, group and mode are obeyed, and only superusers administrate
 
 	ConsoleLogin bool   // whether the console needs a login even if no access is checked
 	Supergroup   string // who is in it is a superuser
@@ -370,9 +370,10 @@ func trimmed(c *conf.Conf, prefix string) map[string]string {
 	return out
 }
 
+// hasTLS reports whether the operator has asked for TLS.
 func (o Options) hasTLS() bool {
-	_, has := o.Network.(*wire.TLS)
-	return has
+	n, has := o.Network.(*wire.TLS)
+	return has && n.Mode != wire.Automatic
 }
 
 // OpenUFS opens the under file system at uri and names its kind. What it returns may be an io.Closer.

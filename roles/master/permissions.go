@@ -4,19 +4,8 @@ import (
 	"context"
 
 	"goosefs/roles/master/internal/core"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 )
-
-// gateOptions say how this master finds out who calls.
-func (m *Master) gateOptions() auth.Options {
-	o := m.options.Auth
-	o.Superuser, o.Supergroup = m.options.User, m.options.Supergroup
-	o.Public = []string{clusterpb.Certificates_Join_FullMethodName}
-	o.Secured = o.Secured || wire.RequiresTLS(m.options.Network)
-	return o
-}
 
 // accessService answers workers that ask about their callers.
 type accessService struct {

@@ -17,18 +17,26 @@ import (
 const Format = metastore.Format
 
 // A cluster is upgraded host by host from the previous release only. So every leader can raise the journal to the format of that release
-// before it serves. It raises the journal to [Format] once all members report that in [clusterpb.Peer], and from then on no master can go
+// before it serves. It raises the journal to [Format] once all members report that in [clusterpb.Peer] and none holds it back, and from then on no master can go
 // back. A command or field of that format may be proposed only when [metastore.Store.Format] has reached it.
 const (
 	previousRelease = "0.7"
 	previousFormat  = 16
 )
 
+// upgrader raises the journal's format on a leader.
+type upgrader struct {
+	core     *core.Core
+	releases *releaseGate
+	program  string
+	held     func() bool // by this master: see [admission]
+}
+
 // convertJournal brings a new journal, or one that an earlier release has stored, to the form that the rest of the master knows: at least the
 // format of the previous release, with the write-back log open. It returns false if the leadership ended first.
-func convertJournal(co *core.Core, t *core.Term, releases *releaseGate, program string) bool {
+func (u upgrader) convertJournal(t *core.Term) bool {
 	for logged := ""; ; {
-		err := raiseFormat(t.Ctx, co, releases, program)
+		err := u.raiseFormat(t.Ctx)
 		if err == nil {
 			err = t.Writeback.Convert(t.Ctx)
 		}
@@ -37,7 +45,7 @@ func convertJournal(co *core.Core, t *core.Term, releases *releaseGate, program 
 		}
 		if t.Ctx.Err() == nil && err.Error() != logged {
 			logged = err.Error()
-			co.Log.Warn("cannot convert the journal; will retry", "err", err)
+			u.core.Log.Warn("cannot convert the journal; will retry", "err", err)
 		}
 		if !sleep.For(t.Ctx, time.Second) {
 			return false
@@ -47,27 +55,29 @@ func convertJournal(co *core.Core, t *core.Term, releases *releaseGate, program 
 
 // raiseFormat leaves the journal unchanged while a member runs that could not read it afterwards. That member gets the lead, so the
 // cluster goes on serving, and this master can be downgraded again.
-func raiseFormat(ctx context.Context, co *core.Core, releases *releaseGate, program string) error {
+func (u upgrader) raiseFormat(ctx context.Context) error {
+	co := u.core
 	if co.Store.Format() >= previousFormat && len(co.Raft.Members()) > 1 {
-		return nil // a silent member must not delay the new leader: finishUpgrade does the rest
+		return nil // a silent member must not delay the new leader: finish does the rest
 	}
 	met := co.Quorum.MeetMembers(ctx)
 	for _, p := range met {
-		if refusal := releases.checkMaster(p); refusal != nil {
+		if refusal := u.releases.checkMaster(p); refusal != nil {
 			_ = co.Raft.TransferLeadership(ctx, p.GetMemberId()) // the next attempt repeats it
 			return refusal
 		}
 	}
-	if err := raiseToCommonFormat(ctx, co, met, program); co.Store.Format() < previousFormat {
+	if err := u.raiseToCommonFormat(ctx, met); co.Store.Format() < previousFormat {
 		return err
 	}
 	return nil // a master with a full disk still serves reads
 }
 
-// finishUpgrade raises the journal to [Format] as soon as all members read it.
-func finishUpgrade(ctx context.Context, co *core.Core, program string) {
+// finish raises the journal to [Format] as soon as all members read it.
+func (u upgrader) finish(ctx context.Context) {
+	co := u.core
 	for co.Store.Format() < Format {
-		_ = raiseToCommonFormat(ctx, co, co.Quorum.MeetMembers(ctx), program) // the next round repeats it
+		_ = u.raiseToCommonFormat(ctx, co.Quorum.MeetMembers(ctx)) // the next round repeats it
 		if co.Store.Format() < Format && !sleep.For(ctx, time.Second) {
 			return
 		}
@@ -77,7 +87,9 @@ func finishUpgrade(ctx context.Context, co *core.Core, program string) {
 // commonFormat is the newest format that all members read. met are those that have just answered. A silent one may run the previous release.
 func commonFormat(self uint64, members []raftlog.Member, met []*clusterpb.Peer) int {
 	for _, m := range members {
-		reads := func(p *clusterpb.Peer) bool { return p.GetMemberId() == m.ID && p.GetFormat() >= Format }
+		reads := func(p *clusterpb.Peer) bool {
+			return p.GetMemberId() == m.ID && p.GetFormat() >= Format && !p.GetHoldsUpgrade()
+		}
 		if m.ID != self && !slices.ContainsFunc(met, reads) {
 			return previousFormat
 		}
@@ -85,12 +97,15 @@ func commonFormat(self uint64, members []raftlog.Member, met []*clusterpb.Peer) 
 	return Format
 }
 
-func raiseToCommonFormat(ctx context.Context, co *core.Core, met []*clusterpb.Peer, program string) error {
-	format := commonFormat(co.Identity.ID, co.Raft.Members(), met)
+func (u upgrader) raiseToCommonFormat(ctx context.Context, met []*clusterpb.Peer) error {
+	co, format := u.core, previousFormat
+	if !u.held() {
+		format = commonFormat(co.Identity.ID, co.Raft.Members(), met)
+	}
 	if co.Store.Format() >= format {
 		return nil
 	}
-	raise := metastore.RaiseFormat{Header: co.Header(), Format: format, Program: program}
+	raise := metastore.RaiseFormat{Header: co.Header(), Format: format, Program: u.program}
 	answer, err := co.Raft.ProposeBarrier(ctx, raise.Encode())
 	if refused, is := answer.(error); is {
 		return refused

@@ -34,14 +34,9 @@ type workersService struct {
 func (s *workersService) Report(stream grpc.BidiStreamingServer[clusterpb.WorkerReport, clusterpb.WorkerOrders]) error {
 	session := workers.NewSession()
 	defer s.core.Workers.CloseSession(session)
-	enforced, changed := s.core.Permissions.Watch()
 	// The worker may have missed that mounts were closed.
-	if err := stream.Send(&clusterpb.WorkerOrders{ForgetMounts: closedMounts(s.core), Keys: s.core.Rights.Keys(), Permissions: enforced}); err != nil {
+	if err := stream.Send(&clusterpb.WorkerOrders{ForgetMounts: closedMounts(s.core), Keys: s.core.Rights.Keys(), Permissions: s.core.Permissions.Load()}); err != nil {
 		return err
-	}
-	tellKeys := func() error {
-		enforced, changed = s.core.Permissions.Watch()
-		return stream.Send(&clusterpb.WorkerOrders{Keys: s.core.Rights.Keys(), Permissions: enforced})
 	}
 	keysDue := time.NewTicker(access.TellKeysEvery)
 	defer keysDue.Stop()
@@ -58,11 +53,7 @@ func (s *workersService) Report(stream grpc.BidiStreamingServer[clusterpb.Worker
 				return err
 			}
 		case <-keysDue.C:
-			if err := tellKeys(); err != nil {
-				return err
-			}
-		case <-changed:
-			if err := tellKeys(); err != nil {
+			if err := stream.Send(&clusterpb.WorkerOrders{Keys: s.core.Rights.Keys(), Permissions: s.core.Permissions.Load()}); err != nil {
 				return err
 			}
 		case err := <-received:

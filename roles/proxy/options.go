@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -34,6 +33,7 @@ func FromConf(c *conf.Conf, own client.Config) (Options, error) {
 	o.Client, o.Domains = own, strings.Fields(strings.ReplaceAll(c.String(domainsProperty), ",", " "))
 	o.names = []string{c.String("goosefs.proxy.web.bind.host"), c.String("goosefs.worker.hostname"), c.String("goosefs.master.hostname")}
 	cluster, secured := own.Network.(*wire.TLS)
+	secured = secured && cluster.Mode != wire.Automatic
 	gate, err := auth.OptionsOf(c)
 	switch dir := c.String(certificateProperty); {
 	case err != nil:
@@ -42,10 +42,8 @@ func FromConf(c *conf.Conf, own client.Config) (Options, error) {
 	case secured:
 		o.Certificate = func() *tls.Certificate { return cluster.Folder.Load().Own }
 	}
-	if o.Certificate != nil && (!secured || cluster.Required) {
-		o.Plain = func(from netip.Addr) bool {
-			return from.IsLoopback() || slices.ContainsFunc(gate.Networks, func(n netip.Prefix) bool { return n.Contains(from) })
-		}
+	if o.Certificate != nil && (!secured || cluster.Mode == wire.Required) {
+		o.Plain = func(from netip.Addr) bool { return from.IsLoopback() || gate.Admits(from) }
 	}
 	return o, err
 }

@@ -125,8 +125,8 @@ func TestTLS(t *testing.T) {
 	s := start(t, rolestest.Options{})
 	s.must(authority.Files(pki.Worker, "own", 0).Write(dir))
 	off, _ := optionsOf(wire.TCP{})
-	optional, _ := optionsOf(wire.NewTLS(wire.TCP{}, folder, false, nil))
-	required, _ := optionsOf(wire.NewTLS(wire.TCP{}, folder, true, nil))
+	optional, _ := optionsOf(wire.NewTLS(wire.TCP{}, folder, wire.Optional, nil))
+	required, _ := optionsOf(wire.NewTLS(wire.TCP{}, folder, wire.Required, nil))
 	own, err := optionsOf(wire.TCP{}, certificateProperty+"="+dir)
 	s.must(err)
 	if off.Certificate != nil || off.Plain != nil || optional.Certificate == nil || optional.Plain != nil {

@@ -174,7 +174,7 @@ type secured struct {
 }
 
 func (s *secured) with(host string, folder *pki.Folder) wire.Network {
-	return wire.NewTLS(s.memory.Host(host), folder, true, nil)
+	return wire.NewTLS(s.memory.Host(host), folder, wire.Required, nil)
 }
 
 func (s *secured) as(role pki.Role, user string) wire.Network {

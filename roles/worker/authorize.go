@@ -27,7 +27,7 @@ func needOf(method string) need {
 	switch method {
 	case pb.SaslAuthenticationService_Authenticate_FullMethodName, pb.BlockWorker_CheckBlocks_FullMethodName, clusterpb.Prefetch_PrefetchFiles_FullMethodName,
 		clusterpb.Prefetch_NoteUses_FullMethodName, clusterpb.Process_Describe_FullMethodName, clusterpb.Process_HotFiles_FullMethodName, clusterpb.Probe_Ping_FullMethodName,
-		clusterpb.Failovers_NoteFailover_FullMethodName, clusterpb.Process_CheckPorts_FullMethodName,
+		clusterpb.Failovers_NoteFailover_FullMethodName, clusterpb.Process_CheckPorts_FullMethodName, clusterpb.Hosts_Owner_FullMethodName,
 		pb.BlockWorker_CreateLocalBlock_FullMethodName, pb.BlockWorker_AvoidBlockDeadLock_FullMethodName: // official clients must hear that these two are not built
 		return needNothing
 	case pb.BlockWorker_ReadBlock_FullMethodName, pb.BlockWorker_WriteBlock_FullMethodName, pb.BlockWorker_OpenLocalBlock_FullMethodName,
@@ -42,7 +42,7 @@ func needOf(method string) need {
 
 // guard checks the calls of a worker. Descriptors do not pass it: see [shortCircuit.accepts].
 type guard struct {
-	permissions func() bool
+	permissions bool
 	supers      auth.Superusers
 	grants      *grants
 	destination func(ctx context.Context, mount int64, place string) (*clusterpb.FileSource, error)
@@ -51,7 +51,7 @@ type guard struct {
 func (w *Worker) newGuard() *guard {
 	o := w.options
 	return &guard{
-		permissions: w.permissions.on.Load, supers: auth.Superusers{User: o.Login.User, Group: o.Supergroup, Groups: o.Auth.Groups},
+		permissions: o.Permissions, supers: auth.Superusers{User: o.Login.User, Group: o.Supergroup, Groups: o.Auth.Groups},
 		grants: w.grants, destination: w.masters.Destination,
 	}
 }
@@ -90,12 +90,12 @@ func (g *guard) checkCaller(ctx context.Context, method string) (more bool, err 
 		if method == pb.BlockWorker_WriteBlock_FullMethodName && id.By == "" {
 			return false, nil // its session is lost, and the gate takes such writes
 		}
-		return id.Neighbor() || g.permissions() && !g.supers.Include(id), nil
+		return id.Neighbor() || g.permissions && !g.supers.Include(id), nil
 	case needWorker:
 		role = auth.Worker
 		ok = id.ActsAs(role)
 	case needSuperuser:
-		ok = id.MayAdminister() && (!g.permissions() || g.supers.Include(id))
+		ok = id.MayAdminister() && (!g.permissions || g.supers.Include(id))
 	}
 	if !ok {
 		return false, status.Error(codes.PermissionDenied, g.supers.Explain(id, method, role))

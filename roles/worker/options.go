@@ -63,7 +63,6 @@ func (o Options) WithDefaults() Options {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	o.Auth.Log, o.Auth.Superuser, o.Auth.Supergroup = o.Log, o.Login.User, o.Supergroup
-	o.Auth.Secured = o.Auth.Secured || wire.RequiresTLS(o.Network)
 	o.Cache.Pack = true
 	if o.Memory <= 0 {
 		o.Memory = int64(memory.Default())
@@ -97,7 +96,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		UFSWait:         c.Duration("goosefs.worker.ufs.timeout"),
 		FillConcurrency: c.Int("goosefs.worker.fill.concurrency"),
 		Socket:          c.String("goosefs.worker.data.server.domain.socket.address"),
-		Permissions:     c.Bool(permissionsProperty),
+		Permissions:     c.Bool("goosefs.security.authorization.permission.enabled"),
 		Supergroup:      c.String("goosefs.security.authorization.permission.supergroup"),
 		WithoutLeader:   c.Duration("goosefs.leaderless.reads.duration"),
 		Network:         wire.TCP{Hosts: c.HostTable(), Log: log},

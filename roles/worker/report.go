@@ -281,7 +281,6 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 
 // runCommands receives the master's commands and runs them until the stream ends.
 func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
-	defer r.worker.permissions.forget(m.master)
 	for {
 		orders, err := stream.Recv()
 		if err != nil {
@@ -291,9 +290,6 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 			continue // the next report fences this master
 		}
 		r.worker.grants.learn(orders.GetKeys(), stream.ids)
-		if len(orders.GetKeys()) > 0 {
-			r.worker.permissions.learn(m.master, orders.GetPermissions())
-		}
 		if orders.GetSendAll() {
 			select {
 			case stream.all <- struct{}{}:

@@ -24,6 +24,7 @@ import (
 	"goosefs/internal/pagecache"
 	"goosefs/internal/portcheck"
 	"goosefs/roles/inspect"
+	"goosefs/roles/internal/ident"
 	"goosefs/roles/metrics"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -50,7 +51,6 @@ type Worker struct {
 	calls         metrics.Calls
 	limiter       *limits.Limiter
 	grants        *grants
-	permissions   *enforcement
 	uploads       uploadOrders
 	openWrites    *openWrites
 	writtenBlocks *writtenBlocks
@@ -93,7 +93,6 @@ func Start(o Options) (*Worker, error) {
 	budget := o.budget()
 	w.frames, w.buffers.Bytes, w.uploads.memory = blockcodec.NewBuffers(budget.Frames), budget.Direct, memory.NewPool(budget.Uploads)
 	w.conf.Store(o.Conf)
-	w.permissions = newEnforcement(o)
 	w.limiter = limits.New(o.Limits, o.Log)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	if err := w.start(); err != nil {
@@ -132,6 +131,10 @@ func (w *Worker) start() (err error) {
 	if err != nil {
 		return err
 	}
+	o.Auth.Open = []string{clusterpb.Hosts_Owner_FullMethodName}
+	if n, ok := o.Network.(*wire.TLS); ok {
+		o.Auth.Remote = ident.Asker{Network: n, Masters: w.masters.Masters}.Remote
+	}
 	gate := auth.NewGate(o.Auth)
 	pins := history.Guard{Own: w.membership.served}
 	w.lanes = lane.NewServer(wire.StreamStatus(w.log))
@@ -140,6 +143,7 @@ func (w *Worker) start() (err error) {
 		grpc.InitialWindowSize(int32(o.budget().Window)),
 	})...)
 	gate.Register(w.server)
+	clusterpb.RegisterHostsServer(w.server, ident.Host{Gate: o.Auth})
 	services := w.limiter.Registrar(w.server, gate)
 	pb.RegisterBlockWorkerServer(services, &blockService{Worker: w})
 	clusterpb.RegisterPeersServer(services, &peerService{peers: newPeers(w.ID()), worker: w})
@@ -147,7 +151,7 @@ func (w *Worker) start() (err error) {
 	clusterpb.RegisterHintsServer(services, hintService{worker: w})
 	clusterpb.RegisterProbeServer(services, probeService{})
 	clusterpb.RegisterFailoversServer(services, failoverService{worker: w})
-	inspect.Register(w.server, w.confInForce, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) },
+	inspect.Register(w.server, w.conf.Load, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) },
 		portcheck.Prober{Role: conf.RoleWorker, Network: o.Network, Known: w.knownAddresses})
 	w.wg.Go(func() {
 		if err := w.server.Serve(listener); err != nil && w.ctx.Err() == nil {

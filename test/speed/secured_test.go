@@ -57,7 +57,7 @@ func TestSecured(t *testing.T) {
 	alice, err := pki.Open(filepath.Join(keys, "alice"), nil)
 	must(t, err)
 	names := smallFiles(t, filepath.Join(source, "bench"), 100)
-	a, b := secured.client(t, wire.NewTLS(wire.TCP{}, alice, true, nil)), open.client(t, wire.TCP{})
+	a, b := secured.client(t, wire.NewTLS(wire.TCP{}, alice, wire.Required, nil)), open.client(t, wire.TCP{})
 	for _, callers := range []int{1, 8} {
 		var with, without, ratios []float64
 		for i := range 5 * runs {

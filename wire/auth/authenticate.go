@@ -26,7 +26,7 @@ func (g *Gate) Authenticate(stream saslStream) error {
 	if err != nil {
 		return err
 	}
-	from, err := g.originOf(stream.Context())
+	from, err := g.originOf(stream.Context(), true)
 	if err != nil {
 		return err
 	}

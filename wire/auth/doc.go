@@ -12,7 +12,7 @@
 // # Verified callers
 //
 // A session is only a claim. The proof comes with the connection: a certificate, a host's voucher for its user, or the owner of the other
-// socket if that is on this host (origin.go).
+// socket, as the kernel of this host or of another host of the cluster names it (origin.go).
 // identify.go decides from both who makes a call, and whether the caller is limited.
 //
 // # Calls for a user
@@ -27,7 +27,7 @@
 //
 // # Decisions
 //
-//   - How is a caller identified? By the kernel on the same host, by a certificate, or else by the name that it gives (identify.go).
+//   - How is a caller identified? By a certificate or by the kernel of its host. Only in a named network does the name that it gives count (identify.go).
 //   - What does a visitor of the console see? The master makes each call with the visitor's rights. The console then removes the names that
 //     some calls tell every user (act_for.go, roles/internal/console/names.go).
 package auth

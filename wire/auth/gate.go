@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"goosefs/internal/pki"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -25,7 +27,7 @@ const channelKey = "channel-id"
 // warnEvery is in seconds.
 const warnEvery = 10
 
-// Options of a [Gate]. The zero value asks nobody who he is.
+// Options of a [Gate]. The zero value admits the users of this host, and needs no sessions.
 type Options struct {
 	Scheme        Scheme
 	Impersonation Impersonation
@@ -34,9 +36,10 @@ type Options struct {
 	// Superuser and the members of Supergroup are never limited if they are verified.
 	Superuser, Supergroup string
 
-	NoKernel bool           // the kernel is not asked who calls from this host
-	Secured  bool           // unverified callers are limited
-	Networks []netip.Prefix // from which a secured server takes them
+	NoKernel bool           // no kernel is asked who calls
+	Networks []netip.Prefix // from which unverified callers are admitted
+	// Remote says who has the other end of a connection from another host. It may be nil.
+	Remote func(context.Context, net.Conn) (Owner, error)
 
 	Public []string // full names of methods that check a proof of their own, and so are for callers from any network
 	Open   []string // full names of methods that need no session
@@ -60,11 +63,11 @@ func (o Options) withDefaults() Options {
 // too it answers clients that authenticate, and knows their calls.
 type Gate struct {
 	pb.UnimplementedSaslAuthenticationServiceServer
-	options    Options
-	open, lost map[string]bool
-	warned     atomic.Int64 // when a refusal was last logged, in units of warnEvery
-	origins    sync.Map     // of connections, see [remembered]
-	accounts   *Groups      // the numbers of users that calls are made for
+	options     Options
+	open, lost  map[string]bool
+	warned      atomic.Int64 // when a refusal was last logged, in units of warnEvery
+	connections sync.Map     // see [connectionOf]
+	accounts    *Groups      // the numbers of users that calls are made for
 
 	mu struct {
 		sync.RWMutex
@@ -104,9 +107,37 @@ func (g *Gate) ServerOptions() []grpc.ServerOption {
 			if err != nil {
 				return err
 			}
+			defer g.watch(stream.Context())()
 			return handler(srv, admitted{stream, ctx})
 		}),
 	}
+}
+
+// watch ends the connection of a stranger's stream when a cluster of release 0.7 closes. stop is for the end of the stream.
+func (g *Gate) watch(ctx context.Context) (stop func()) {
+	if g.options.Remote == nil {
+		return func() {}
+	}
+	if from, _ := g.originOf(ctx, true); !from.believed {
+		return func() {}
+	}
+	ctx, stop = context.WithCancel(ctx)
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(askAgainAfter):
+			}
+			if from, _ := g.originOf(ctx, true); !from.believed {
+				if from.proof == Unverified {
+					pki.PeerOf(ctx).Conn.Close()
+				}
+				return
+			}
+		}
+	}()
+	return stop
 }
 
 // admitted is a stream whose context says who opened it.
@@ -119,7 +150,8 @@ func (a admitted) Context() context.Context { return a.ctx }
 
 // admit finds out who makes a call, and refuses those of nobody that need somebody.
 func (g *Gate) admit(ctx context.Context, method string) (context.Context, error) {
-	from, err := g.originOf(ctx)
+	public := slices.Contains(g.options.Public, method)
+	from, err := g.originOf(ctx, !public)
 	if err != nil {
 		return ctx, err
 	}
@@ -135,7 +167,7 @@ func (g *Gate) admit(ctx context.Context, method string) (context.Context, error
 		id, err = g.actor(ctx, id)
 	}
 	switch {
-	case err != nil && slices.Contains(g.options.Public, method):
+	case err != nil && public:
 		return With(ctx, Identity{User: Nobody, Limited: true}), nil
 	case err != nil:
 		if now := time.Now().Unix() / warnEvery; g.warned.Swap(now) != now { // official clients try again without a word

@@ -7,6 +7,9 @@ import (
 	"slices"
 
 	"goosefs/internal/pki"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // claim is what a caller says in its session; zero without one.
@@ -18,15 +21,15 @@ type claim struct {
 // identify decides who makes a call, or why the caller is refused.
 //
 // Those who run the cluster, and hosts that mount, may call themselves what they like. Any other verified caller is the user that the proof names.
-// An unverified caller is believed, and in a secured cluster it is limited.
+// An unverified caller is admitted only from a named network, and is limited.
 func (o Options) identify(from origin, said claim) (Identity, error) {
 	id := Identity{Proof: from.proof, Role: from.role, Host: from.host, Admin: from.admin, Peer: from.user, UID: from.uid, Voucher: from.voucher, By: cmp.Or(said.user, from.user)}
 	supers := Superusers{User: o.Superuser, Group: o.Supergroup, Groups: o.Groups}
 	switch {
-	case from.proof == Unverified && !o.Secured:
+	case from.believed:
 	case from.proof == Unverified:
-		if !slices.ContainsFunc(o.Networks, func(n netip.Prefix) bool { return n.Contains(from.from) }) {
-			return Identity{}, noCertificate(from)
+		if !from.named && !o.Admits(from.from) {
+			return Identity{}, refuseStranger(from)
 		}
 		id.Limited = true
 	case id.Voucher != pki.Name{} && from.user == root, id.confined() && from.user == o.Superuser:
@@ -36,6 +39,9 @@ func (o Options) identify(from origin, said claim) (Identity, error) {
 	case !from.own && !from.host && from.role == Client && from.user != root && !supers.Has(from.user):
 		id.Limited, id.By = true, from.user
 	}
+	if said.user == "" && (from.role != Client || from.host) { // the name of a host is no user's
+		id.By = cmp.Or(o.Superuser, id.By)
+	}
 	id.User = cmp.Or(said.as, id.By)
 	if err := o.Impersonation.refusal(id.By, id.User, o.Groups.Of); err != nil {
 		return Identity{}, refuse("%v", err)
@@ -43,21 +49,31 @@ func (o Options) identify(from origin, said claim) (Identity, error) {
 	return supers.Settle(id), nil
 }
 
-// noCertificate is the refusal of an unverified caller.
-func noCertificate(from origin) error {
-	if from.encrypted {
-		return refuse("this server requires a certificate, and this user has none: use sudo. A host vouches for its users only while it runs a master, worker or mount with a token")
-	}
-	return refuse("this server requires a certificate: set goosefs.security.tls.mode=REQUIRED, and see goosefs tls status. Clients that have no TLS need their network in goosefs.security.unverified.networks on masters and workers")
+// Admits reports whether an address is in a named network.
+func (o Options) Admits(addr netip.Addr) bool {
+	return slices.ContainsFunc(o.Networks, func(n netip.Prefix) bool { return n.Contains(addr) })
 }
 
-// Anonymous is who would make a call over this TCP connection without a session or a certificate.
-func (o Options) Anonymous(local, remote *net.TCPAddr) (Identity, error) {
-	from, err := origin{from: bare(remote).Addr()}, error(nil)
-	if !o.NoKernel {
-		if from, err = tcpOrigin(bare(local), bare(remote)); err != nil {
-			return Identity{}, err
-		}
+// refuseStranger is the refusal of an unverified caller. One that may be on a host of the cluster is to try again.
+func refuseStranger(from origin) error {
+	network := "NETWORK"
+	if from.from.IsValid() {
+		network = from.from.String()
 	}
+	remedy := "To admit its host, run goosefs token --valid 1h > token as root on a master, and give that file to goosefs worker, fuse or join there as --token-file. " +
+		"To admit only its clients, without verifying their users, start the masters with --unverified-networks " + network
+	if from.doubt != nil {
+		return status.Errorf(codes.Unavailable, "cannot verify the caller: no master or worker of its host answers for it (%s). %s", status.Convert(from.doubt).Message(), remedy)
+	}
+	return refuse("this cluster admits only its own hosts, and the caller shows no certificate. %s", remedy)
+}
+
+// Anonymous is who has the other end of a TCP connection, by the kernel of this host. It is unverified if that end is elsewhere.
+func (o Options) Anonymous(local, remote *net.TCPAddr) (Identity, error) {
+	from, err := o.tcpOrigin(bare(local), bare(remote))
+	if err != nil {
+		return Identity{}, err
+	}
+	from.named = true
 	return o.identify(from, claim{})
 }

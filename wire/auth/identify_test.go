@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"io"
 	"net/netip"
 	"strings"
 	"testing"
@@ -12,12 +13,12 @@ import (
 )
 
 func TestWhoCalls(t *testing.T) {
-	open := Options{
+	closed := Options{
 		Superuser: "goosefs", Supergroup: "wheel", Impersonation: Impersonation{"hive": {Users: []string{"*"}}},
 		Groups: NewGroups(func(user string) ([]string, error) { return map[string][]string{"admin": {"wheel"}}[user], nil }, time.Minute),
 	}
-	secured, closed := open, open
-	secured.Secured, secured.Networks, closed.Secured = true, []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, true
+	named := closed
+	named.Networks = []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}
 	inside, outside := origin{from: netip.MustParseAddr("10.1.2.3")}, origin{from: netip.MustParseAddr("10.2.0.1")}
 	kernel := func(user string) origin { return origin{proof: ByKernel, user: user, own: user == "owner"} }
 	certified := func(r Role, user string) origin { return origin{proof: ByCertificate, role: r, user: user} }
@@ -27,31 +28,34 @@ func TestWhoCalls(t *testing.T) {
 		said claim
 		want string // the user, and the highest role or "limited"; or a part of the refusal
 	}{
-		{open, outside, claim{}, " master"},
-		{open, outside, claim{user: "goosefs"}, "goosefs master"},
-		{open, kernel("owner"), claim{user: "alice"}, "alice master"},
-		{open, kernel("owner"), claim{}, "owner master"},
-		{open, kernel("admin"), claim{user: "alice"}, "alice master"},
-		{open, kernel("bob"), claim{}, "bob limited"},
-		{open, kernel("bob"), claim{user: "goosefs"}, "bob limited"},
-		{open, kernel("bob"), claim{"hive", "alice"}, `refused: user "bob" may not act for user "alice"`},
-		{open, kernel("hive"), claim{"hive", "alice"}, "alice limited"},
+		{closed, origin{believed: true}, claim{}, " master"},
+		{closed, origin{believed: true}, claim{user: "goosefs"}, "goosefs master"},
+		{closed, outside, claim{}, "refused: goosefs token --valid 1h"},
+		{closed, origin{doubt: io.EOF}, claim{user: "root"}, "refused: no master or worker of its host answers for it (EOF)"},
+		{closed, origin{named: true}, claim{user: "root"}, "nobody limited"},
+		{closed, kernel("owner"), claim{user: "alice"}, "alice master"},
+		{closed, kernel("owner"), claim{}, "owner master"},
+		{closed, kernel("admin"), claim{user: "alice"}, "alice master"},
+		{closed, kernel("bob"), claim{}, "bob limited"},
+		{closed, kernel("bob"), claim{user: "goosefs"}, "bob limited"},
+		{closed, kernel("bob"), claim{"hive", "alice"}, `refused: user "bob" may not act for user "alice"`},
+		{closed, kernel("hive"), claim{"hive", "alice"}, "alice limited"},
 		{closed, kernel("owner"), claim{user: "goosefs"}, "goosefs master"},
-		{closed, inside, claim{user: "alice"}, "refused: requires a certificate"},
-		{secured, outside, claim{user: "alice"}, "refused: goosefs.security.unverified.networks"},
-		{secured, origin{}, claim{}, "refused: requires a certificate"},
-		{secured, inside, claim{user: "alice"}, "alice limited"},
-		{secured, inside, claim{}, "nobody limited"},
-		{secured, inside, claim{user: "root"}, "nobody limited"},
-		{secured, inside, claim{user: "goosefs"}, "nobody limited"},
-		{secured, inside, claim{user: "admin"}, "nobody limited"},
-		{secured, inside, claim{"hive", "goosefs"}, "nobody limited"},
-		{secured, certified(Client, "bob"), claim{user: "goosefs"}, "bob limited"},
-		{secured, certified(Client, "hive"), claim{"hive", "goosefs"}, "goosefs client"},
-		{secured, certified(Client, "goosefs"), claim{}, "goosefs client"},
-		{secured, certified(Client, "root"), claim{user: "goosefs"}, "goosefs client"},
-		{secured, certified(Worker, "w1"), claim{user: "goosefs"}, "goosefs worker"},
-		{secured, certified(Master, "m1"), claim{}, "m1 master"},
+		{closed, inside, claim{user: "alice"}, "refused: admits only its own hosts"},
+		{named, outside, claim{user: "alice"}, "refused: --unverified-networks 10.2.0.1"},
+		{named, origin{}, claim{}, "refused: admits only its own hosts"},
+		{named, inside, claim{user: "alice"}, "alice limited"},
+		{named, inside, claim{}, "nobody limited"},
+		{named, inside, claim{user: "root"}, "nobody limited"},
+		{named, inside, claim{user: "goosefs"}, "nobody limited"},
+		{named, inside, claim{user: "admin"}, "nobody limited"},
+		{named, inside, claim{"hive", "goosefs"}, "nobody limited"},
+		{named, certified(Client, "bob"), claim{user: "goosefs"}, "bob limited"},
+		{named, certified(Client, "hive"), claim{"hive", "goosefs"}, "goosefs client"},
+		{named, certified(Client, "goosefs"), claim{}, "goosefs client"},
+		{named, certified(Client, "root"), claim{user: "goosefs"}, "goosefs client"},
+		{named, certified(Worker, "w1"), claim{user: "goosefs"}, "goosefs worker"},
+		{named, certified(Master, "m1"), claim{}, "goosefs master"},
 	} {
 		id, err := c.o.identify(c.from, c.said)
 		if part, refused := strings.CutPrefix(c.want, "refused: "); refused || err != nil {

@@ -76,10 +76,8 @@ func (id Identity) confined() bool { return id.Voucher != pki.Name{} && id.Vouch
 // Neighbor says whether the caller is another user of the server's host, or of a host that vouches. It must gain no file of the server's host.
 func (id Identity) Neighbor() bool { return id.Limited && id.Proof == ByKernel }
 
-// CertifiedRoot says whether the caller has root's certificate and names no other user, as mounts do. It could name any.
-func (id Identity) CertifiedRoot() bool {
-	return id.Proof == ByCertificate && id.Peer == root && id.User == root
-}
+// isRoot says whether the caller is proved to be root and names no other user, as mounts do. It could name any.
+func (id Identity) isRoot() bool { return id.Verified() && id.Peer == root && id.User == root }
 
 // Verified says whether the server has more than the caller's word.
 func (id Identity) Verified() bool { return id.Proof != Unverified }

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"strconv"
 	"sync"
+	"time"
 	"weak"
 
 	"goosefs/accounts"
@@ -28,15 +29,29 @@ type origin struct {
 	admin bool
 	user  string
 	uid   uint32
-	own   bool       // the kernel names root or the user of this process, who can read all that the process has
-	from  netip.Addr // of an unverified caller; invalid if the network has no such addresses
+	own   bool // a kernel names root or the servers' user, who can read all that the server has
 
-	voucher   pki.Name // as in [Identity]
-	encrypted bool     // by TLS
+	voucher pki.Name // as in [Identity]
+
+	// Of an unverified caller:
+	from     netip.Addr // invalid if the network has no such addresses
+	named    bool       // a master admits its network
+	believed bool       // it is in this process, or the cluster is one of release 0.7 that has not closed yet
+	doubt    error      // why its host could not be asked
 }
 
-// originOf finds out where a call comes from. A certificate or a voucher comes before the kernel of this host.
-func (g *Gate) originOf(ctx context.Context) (origin, error) {
+// Owner is who has the other end of a connection, by the word of the caller's host. The zero value is a stranger.
+type Owner struct {
+	User string
+	Own  bool     // the user can read the host's key
+	Host pki.Name // that has answered
+
+	Named bool // a master admits the caller's network
+	Open  bool // the cluster is one of release 0.7 that has not closed yet
+}
+
+// originOf finds out where a call comes from: by a certificate, a voucher, the kernel of this host, or, if ask is set, the caller's host.
+func (g *Gate) originOf(ctx context.Context, ask bool) (origin, error) {
 	if name, ok := pki.Caller(ctx); ok {
 		o := origin{proof: ByCertificate, user: name.User}
 		switch name.Role {
@@ -51,53 +66,95 @@ func (g *Gate) originOf(ctx context.Context) (origin, error) {
 	}
 	conn := pki.PeerOf(ctx)
 	if v := conn.Voucher; v.User != "" {
-		if err := checkName(v.User); err != nil {
-			return origin{}, refuse("the user that %s vouches for: %v", v.Host, err)
-		}
-		return origin{proof: ByKernel, user: v.User, uid: g.uidOf(v.User), voucher: v.Host}, nil
+		return g.vouchedOrigin(v.Host, v.User)
 	}
-	o, err := g.socketOrigin(ctx)
-	o.encrypted = conn.Encrypted
-	return o, err
-}
-
-// socketOrigin is the origin of a call whose connection proves nothing by itself.
-func (g *Gate) socketOrigin(ctx context.Context) (origin, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok || p.Addr == nil {
 		return origin{}, nil
 	}
+	if socket, is := conn.Conn.(*net.UnixConn); is {
+		return connectionOf(&g.connections, socket).local(func() (origin, error) { return kernelOrigin(wire.Peer(socket)) })
+	}
 	remote, isTCP := p.Addr.(*net.TCPAddr)
+	if !isTCP { // a host of [wire.Memory] is this process, unless it has an address or the cluster has certificates
+		from, _ := netip.ParseAddr(p.Addr.String())
+		return origin{from: from, believed: !from.IsValid() && g.options.Remote == nil}, nil
+	}
+	c := connectionOf(&g.connections, remote)
 	local, _ := p.LocalAddr.(*net.TCPAddr)
-	conn, isUnix := pki.PeerOf(ctx).Conn.(*net.UnixConn)
-	switch {
-	case g.options.NoKernel:
-	case isTCP:
-		return remembered(&g.origins, remote, func() (origin, error) { return tcpOrigin(bare(local), bare(remote)) })
-	case isUnix:
-		return remembered(&g.origins, conn, func() (origin, error) { return kernelOrigin(wire.Peer(conn)) })
-	}
-	if isTCP {
-		return origin{from: bare(remote).Addr()}, nil
-	}
-	from, _ := netip.ParseAddr(p.Addr.String()) // a host of [wire.Memory]
-	return origin{from: from}, nil
-}
-
-// remembered calls find once for a connection. key is an object that only this connection has, and the answer goes with it.
-func remembered[T any](origins *sync.Map, key *T, find func() (origin, error)) (origin, error) {
-	k := weak.Make(key)
-	if o, ok := origins.Load(k); ok {
-		return o.(origin), nil
-	}
-	o, err := find()
-	if err != nil {
+	o, err := c.local(func() (origin, error) { return g.options.tcpOrigin(bare(local), bare(remote)) })
+	if err != nil || o.proof != Unverified || !ask || g.options.Remote == nil {
 		return o, err
 	}
-	if _, raced := origins.LoadOrStore(k, o); !raced {
-		runtime.AddCleanup(key, func(k weak.Pointer[T]) { origins.Delete(k) }, k)
+	owner, doubt := c.remote(func() (Owner, error) { return g.options.Remote(context.WithoutCancel(ctx), conn.Conn) })
+	switch {
+	case owner.User == "" || g.options.NoKernel:
+		return origin{from: o.from, named: owner.Named, believed: owner.Open, doubt: doubt}, nil
+	case !owner.Own:
+		return g.vouchedOrigin(owner.Host, owner.User)
+	case owner.Host.Role == pki.Master:
+		return origin{proof: ByKernel, user: owner.User, own: true}, nil
 	}
-	return o, nil
+	return origin{proof: ByCertificate, user: owner.Host.User, host: true}, nil
+}
+
+func (g *Gate) vouchedOrigin(host pki.Name, user string) (origin, error) {
+	if err := checkName(user); err != nil {
+		return origin{}, refuse("the user that %s vouches for: %v", host, err)
+	}
+	return origin{proof: ByKernel, user: user, uid: g.uidOf(user), voucher: host}, nil
+}
+
+// askAgainAfter is how long an answer that may change is used for a connection.
+const askAgainAfter = time.Second
+
+// connection is what has been found out about one connection. The lock is held meanwhile, so its calls ask once.
+type connection struct {
+	mu     sync.Mutex
+	origin *origin // by this host's kernel; nil: not asked yet
+
+	owner Owner
+	doubt error
+	asked time.Time
+}
+
+// connectionOf is the record for a connection. key is an object that only this connection has, and the record goes with it.
+func connectionOf[T any](all *sync.Map, key *T) *connection {
+	k := weak.Make(key)
+	c, known := all.Load(k)
+	if !known {
+		if c, known = all.LoadOrStore(k, &connection{}); !known {
+			runtime.AddCleanup(key, func(k weak.Pointer[T]) { all.Delete(k) }, k)
+		}
+	}
+	return c.(*connection)
+}
+
+func (c *connection) local(find func() (origin, error)) (origin, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.origin == nil {
+		o, err := find()
+		if err != nil {
+			return o, err
+		}
+		c.origin = &o
+	}
+	return *c.origin, nil
+}
+
+// remote asks until it has a final answer. While asking fails, the last answer stays.
+func (c *connection) remote(ask func() (Owner, error)) (Owner, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if final := c.doubt == nil && !c.owner.Open; c.asked.IsZero() || !final && time.Since(c.asked) >= askAgainAfter {
+		var owner Owner
+		if owner, c.doubt = ask(); c.doubt == nil {
+			c.owner = owner
+		}
+		c.asked = time.Now()
+	}
+	return c.owner, c.doubt
 }
 
 func bare(a *net.TCPAddr) netip.AddrPort {
@@ -105,7 +162,23 @@ func bare(a *net.TCPAddr) netip.AddrPort {
 	return netip.AddrPortFrom(both.Addr().Unmap().WithZone(""), both.Port())
 }
 
-func tcpOrigin(local, remote netip.AddrPort) (origin, error) {
+// Ends returns the two addresses of a TCP connection, in the form that [Options.LocalOwner] takes.
+func Ends(conn net.Conn) (local, remote netip.AddrPort) {
+	here, _ := conn.LocalAddr().(*net.TCPAddr)
+	there, _ := conn.RemoteAddr().(*net.TCPAddr)
+	return bare(here), bare(there)
+}
+
+// LocalOwner says which user of this host has the remote end of a connection. It is zero if that end is elsewhere.
+func (o Options) LocalOwner(local, remote netip.AddrPort) (Owner, error) {
+	from, err := o.tcpOrigin(local, remote)
+	return Owner{User: from.user, Own: from.own}, err
+}
+
+func (o Options) tcpOrigin(local, remote netip.AddrPort) (origin, error) {
+	if o.NoKernel {
+		return origin{from: remote.Addr()}, nil
+	}
 	uid, err := socketOwner(local, remote)
 	if err == errElsewhere {
 		return origin{from: remote.Addr()}, nil

@@ -79,7 +79,7 @@ func TestClosedSocketHasNoOwner(t *testing.T) {
 	for _, prepare := range []func(int) error{nil, reset} {
 		client, local, remote := connected(t, unix.AF_INET, prepare)
 		client.Close()
-		if o, err := tcpOrigin(local, remote); err == nil {
+		if o, err := (Options{}).tcpOrigin(local, remote); err == nil {
 			t.Errorf("taken for %+v", o)
 		}
 	}

@@ -22,7 +22,7 @@ func (s Superusers) Has(user string) bool {
 
 // Include says whether no permission of a file stops the caller. None stops a master, a worker or a host that mounts.
 func (s Superusers) Include(id Identity) bool {
-	return !id.Limited && (id.Role != Client || id.Host || id.CertifiedRoot() || s.Has(id.User))
+	return !id.Limited && (id.Role != Client || id.Host || id.isRoot() || s.Has(id.User))
 }
 
 const (

@@ -9,7 +9,7 @@ import (
 
 func TestWhoAVouchedUserIs(t *testing.T) {
 	groups := NewGroups(func(user string) ([]string, error) { return map[string][]string{"boss": {"wheel"}}[user], nil }, time.Minute)
-	o := Options{Secured: true, Superuser: "goosefs", Supergroup: "wheel", Groups: groups, Impersonation: Impersonation{"hive": {Users: []string{everybody}}}}
+	o := Options{Superuser: "goosefs", Supergroup: "wheel", Groups: groups, Impersonation: Impersonation{"hive": {Users: []string{everybody}}}}
 	supers := Superusers{User: o.Superuser, Group: o.Supergroup, Groups: groups}
 	for _, c := range []struct {
 		host    pki.Role

@@ -373,6 +373,7 @@ type Peer struct {
 	Problems       []string               `protobuf:"bytes,20,rep,name=problems,proto3" json:"problems,omitempty"`                                  // that only it can see, in words for goosefs fsadmin doctor
 	Listed         []string               `protobuf:"bytes,30,rep,name=listed,proto3" json:"listed,omitempty"`                                      // the journal addresses in its configuration; empty: its program does not tell
 	Standing       Peer_Standing          `protobuf:"varint,31,opt,name=standing,proto3,enum=goosefs.cluster.v1.Peer_Standing" json:"standing,omitempty"`
+	HoldsUpgrade   bool                   `protobuf:"varint,32,opt,name=holds_upgrade,json=holdsUpgrade,proto3" json:"holds_upgrade,omitempty"` // the journal is not to be raised yet, which would close the cluster
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -552,6 +553,13 @@ func (x *Peer) GetStanding() Peer_Standing {
 		return x.Standing
 	}
 	return Peer_SETTLED
+}
+
+func (x *Peer) GetHoldsUpgrade() bool {
+	if x != nil {
+		return x.HoldsUpgrade
+	}
+	return false
 }
 
 // Recovery is a new start of a cluster from one surviving master. It fences all members of earlier epochs.
@@ -2155,7 +2163,7 @@ type WorkerOrders struct {
 	Retain        []*RetainOrder         `protobuf:"bytes,31,rep,name=retain,proto3" json:"retain,omitempty"`
 	SpareRetained bool                   `protobuf:"varint,32,opt,name=spare_retained,json=spareRetained,proto3" json:"spare_retained,omitempty"`   // free_files is a user's wish, and leaves alone what is retained
 	Keys          []*CapabilityKey       `protobuf:"bytes,33,rep,name=keys,proto3" json:"keys,omitempty"`                                           // with which this master signs capabilities, now and next
-	Permissions   bool                   `protobuf:"varint,34,opt,name=permissions,proto3" json:"permissions,omitempty"`                            // this master enforces permissions; only with keys
+	Permissions   bool                   `protobuf:"varint,34,opt,name=permissions,proto3" json:"permissions,omitempty"`                            // this master enforces permissions; only with keys, for workers of release 0.7
 	Shares        *CacheShares           `protobuf:"bytes,80,opt,name=shares,proto3" json:"shares,omitempty"`                                       // replace those that the worker knows; not set: they stay
 	EvictBlocks   []int64                `protobuf:"varint,101,rep,packed,name=evict_blocks,json=evictBlocks,proto3" json:"evict_blocks,omitempty"` // drop the fetched bytes of these blocks, unless they are pinned or in use
 	Probe         *ProbeOrder            `protobuf:"bytes,102,opt,name=probe,proto3" json:"probe,omitempty"`
@@ -7081,7 +7089,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\x06R\x04from\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\x06R\x02to\x12\x18\n" +
 	"\aaddress\x18\x04 \x01(\tR\aaddress\x12\x12\n" +
-	"\x04life\x18\x05 \x01(\x06R\x04life\"\xff\x05\n" +
+	"\x04life\x18\x05 \x01(\x06R\x04life\"\xa4\x06\n" +
 	"\x04Peer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x06R\tclusterId\x12\x1b\n" +
@@ -7106,7 +7114,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"keyProblem\x12\x1a\n" +
 	"\bproblems\x18\x14 \x03(\tR\bproblems\x12\x16\n" +
 	"\x06listed\x18\x1e \x03(\tR\x06listed\x12=\n" +
-	"\bstanding\x18\x1f \x01(\x0e2!.goosefs.cluster.v1.Peer.StandingR\bstanding\"2\n" +
+	"\bstanding\x18\x1f \x01(\x0e2!.goosefs.cluster.v1.Peer.StandingR\bstanding\x12#\n" +
+	"\rholds_upgrade\x18  \x01(\bR\fholdsUpgrade\"2\n" +
 	"\bStanding\x12\v\n" +
 	"\aSETTLED\x10\x00\x12\f\n" +
 	"\bSTARTING\x10\x01\x12\v\n" +

@@ -34,6 +34,11 @@ func (r Record) rank() string {
 	return r.Role
 }
 
+// SameCluster reports whether two records have a master in common. lookup is called only if names do not show that.
+func SameCluster(a, b Record, lookup func(host string) []string) bool {
+	return len(distinct([]Record{a, b}, func(string) []string { return nil })) == 1 || len(distinct([]Record{a, b}, lookup)) == 1
+}
+
 // distinct drops each record that has a master in common with an earlier one.
 func distinct(records []Record, lookup func(string) []string) (kept []Record) {
 	seen := map[string]bool{}

@@ -14,10 +14,12 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"goosefs/accounts"
 	"goosefs/internal/hidden"
 	"goosefs/internal/owneronly"
 )
@@ -76,6 +78,18 @@ func (reg Registry) Publish(r Record) (stop func(), err error) {
 
 func (reg Registry) socketName(r Record) string {
 	return fmt.Sprintf("%s/%08x/%s", reg, crc32.ChecksumIEEE(fmt.Append(nil, r.Masters, r.Hosts)), rand.Text())
+}
+
+// serviceUser runs the systemd units.
+const serviceUser = "goosefs"
+
+// Trusted reports whether a process believes the records of a user: root, the services' user or its own.
+func Trusted(uid int) bool {
+	if uid == 0 || uid == os.Geteuid() {
+		return true
+	}
+	name, _ := accounts.UserName(strconv.Itoa(uid))
+	return name == serviceUser
 }
 
 // List returns the records of the trusted users' processes. It also returns an error if one of those hangs, and no other has the same

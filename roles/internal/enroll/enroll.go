@@ -57,6 +57,8 @@ func (p Process) Run(ctx context.Context) error {
 		return err
 	case has != nil && has.Contradicts(token):
 		return OtherCluster(p.Folder)
+	case Suffices(has, p.Role) && has.Adopt(token) != nil:
+		return has.Adopt(token).Write(p.Folder)
 	case Suffices(has, p.Role):
 		return nil
 	}

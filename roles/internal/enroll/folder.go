@@ -103,12 +103,17 @@ func Install(dir string, files pki.Files, keep func(*pki.Credentials) bool) erro
 	case keep(has):
 		return nil
 	}
-	if old, _ := os.ReadFile(filepath.Join(dir, pki.SecretsKeyFile)); files[pki.SecretsKeyFile] != nil { // backups may need its keys
+	keepSecretsKeys(dir, files)
+	return files.Write(dir)
+}
+
+// keepSecretsKeys adds the keys that a folder has to those that are to replace them: backups may need them.
+func keepSecretsKeys(dir string, files pki.Files) {
+	if old, _ := os.ReadFile(filepath.Join(dir, pki.SecretsKeyFile)); files[pki.SecretsKeyFile] != nil {
 		for line := range bytes.Lines(old) {
 			if !bytes.Contains(files[pki.SecretsKeyFile], bytes.TrimSpace(line)) {
 				files[pki.SecretsKeyFile] = fmt.Appendf(nil, "%s\n%s", bytes.TrimSpace(files[pki.SecretsKeyFile]), line)
 			}
 		}
 	}
-	return files.Write(dir)
 }

@@ -44,7 +44,7 @@ func (f *founder) listen(h Host, addr string, log *slog.Logger) (stop func(), er
 		return nil, err
 	}
 	f.temporary = folder.Load()
-	l, err := wire.NewTLS(h.Network, folder, true, nil).Listen(addr)
+	l, err := wire.NewTLS(h.Network, folder, wire.Required, nil).Listen(addr)
 	if err != nil {
 		return nil, err
 	}

@@ -173,7 +173,7 @@ func (h *host) look(ctx context.Context, s *setup, addresses []string) []sightin
 			if folder == nil || a.Authority != "" && !trustsAny(folder.Load(), answers[i:i+1]) {
 				continue
 			}
-			network = wire.NewTLS(plain, folder, true, nil)
+			network = wire.NewTLS(plain, folder, wire.Required, nil)
 		}
 		asking.Go(func() {
 			f, err := h.Open(c, network) // a client keeps to the first cluster that it meets

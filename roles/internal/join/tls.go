@@ -201,7 +201,7 @@ func (h *host) askCluster(ctx context.Context, s *setup, sec *security, files pk
 		return false
 	}
 	network := wire.TCP{Hosts: c.HostTable()}
-	f, err := h.Open(c, wire.NewTLS(network, folder, true, nil))
+	f, err := h.Open(c, wire.NewTLS(network, folder, wire.Required, nil))
 	if err != nil {
 		return false
 	}

@@ -192,7 +192,7 @@ func (c *cluster) network(host string, role pki.Role) wire.Network {
 	c.must(errors.Join(err, files.Write(dir)))
 	folder, err := pki.Open(dir, c.logger(host))
 	c.must(err)
-	return wire.NewTLS(below, folder, true, c.logger(host))
+	return wire.NewTLS(below, folder, wire.Required, c.logger(host))
 }
 
 // tapped is a network that records both directions of the connections that it dials.

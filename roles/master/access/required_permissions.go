@@ -172,7 +172,8 @@ func rightsOf(b pb.Bits) right { return right(b-1) & (read | write | search) }
 func WithoutSession() []string {
 	return []string{pb.ServiceVersionClientService_GetServiceVersion_FullMethodName, pb.WorkerManagerMasterClientService_GetWorkerInfoList_FullMethodName,
 		clusterpb.Certificates_Join_FullMethodName, clusterpb.Certificates_Renew_FullMethodName,
-		clusterpb.Certificates_Revoke_FullMethodName, clusterpb.Certificates_ListRevoked_FullMethodName}
+		clusterpb.Certificates_Revoke_FullMethodName, clusterpb.Certificates_ListRevoked_FullMethodName,
+		clusterpb.Hosts_Owner_FullMethodName, clusterpb.Hosts_Identify_FullMethodName}
 }
 
 // open says whether everybody may call a method, with any argument. A method that is neither open nor names a path is for
@@ -217,6 +218,8 @@ func open(method string) bool {
 		clusterpb.Certificates_Renew_FullMethodName,
 		clusterpb.Certificates_Revoke_FullMethodName,
 		clusterpb.Certificates_ListRevoked_FullMethodName,
+		clusterpb.Hosts_Owner_FullMethodName,
+		clusterpb.Hosts_Identify_FullMethodName,
 		clusterpb.Locks_KeepLocks_FullMethodName,
 		clusterpb.Files_Session_FullMethodName,
 		clusterpb.Files_Find_FullMethodName, // these find the paths first, and then check them

@@ -87,7 +87,7 @@ type Core struct {
 	Workers  *workers.Registry
 	Settings *Settings
 
-	Permissions Enforcement
+	Permissions atomic.Bool // whether owners and modes count now
 
 	// The master sets these while it joins its cluster.
 	Quorum   *membership.Quorum

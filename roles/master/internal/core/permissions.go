@@ -17,11 +17,14 @@ import (
 	"goosefs/wire/auth"
 )
 
+// PermissionsXattr is the extended attribute of / in which release 0.7 has recorded whether a cluster enforces permissions: true or false.
+const PermissionsXattr = "goosefs.permissions"
+
 // newChecker decides who may call what.
 func (co *Core) newChecker() *access.Checker {
 	return &access.Checker{
 		Disabled:   true,
-		Enforced:   co.Permissions.On,
+		Enforced:   co.Permissions.Load,
 		Superusers: auth.Superusers{User: co.Options.User, Group: co.Options.Supergroup, Groups: co.Options.Auth.Groups},
 		HostGroups: auth.NewGroups(auth.HostGroupIDs, time.Minute),
 		Namespace:  co.Store,

@@ -144,6 +144,9 @@ func (q *Quorum) Join(log *raftlog.Log) {
 	})
 }
 
+// HasFolder reports whether this master was started with a journal.
+func (q *Quorum) HasFolder() bool { return q.folder.Load() != nil }
+
 // Joined reports whether [Quorum.Join] was called.
 func (q *Quorum) Joined() bool { return q.open.Load() }
 

@@ -1,0 +1,213 @@
+package master
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"goosefs/internal/pki"
+	"goosefs/roles/internal/enroll"
+	"goosefs/roles/internal/ident"
+	"goosefs/roles/master/internal/aside"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/sleep"
+	"goosefs/wire"
+	"goosefs/wire/auth"
+	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+const permissionsProperty = "goosefs.security.authorization.permission.enabled"
+
+// closeWithin is how often a master of an upgrading cluster looks at the journal's format.
+const closeWithin = 100 * time.Millisecond
+
+// admission decides who gets into a master. A cluster is closed: it admits verified callers, and unverified ones from named networks.
+//
+// A cluster of release 0.7 stays as it was while it is upgraded, since the processes of that release verify nobody on other hosts. It closes
+// when the journal is raised to [Format], which each master holds back until it has a certificate. In a cluster without a token, a closed master
+// writes [pki.MastersFile]. From then on, all processes of its host use the certificate.
+type admission struct {
+	core    *core.Core
+	options Options
+	network *wire.TLS       // nil: all masters are on this host, or in this process
+	meeting *enroll.Meeting // nil unless the masters get their certificates by themselves
+	hosts   *ident.Master
+
+	upgrading atomic.Bool
+}
+
+func newAdmission(co *core.Core, o Options, self Member) *admission {
+	a := &admission{core: co, options: o}
+	a.network, _ = o.Network.(*wire.TLS)
+	a.hosts = ident.NewMaster(o.Auth, o.Network, a.servers, a.open)
+	if a.network != nil && a.network.Mode == wire.Automatic {
+		tcp, _ := a.network.Network.(wire.TCP)
+		a.meeting = &enroll.Meeting{Network: tcp, Folder: a.network.Folder, Own: self.Journal, Privileged: os.Geteuid() == 0, Standing: a.standing, Log: o.Log}
+	}
+	co.Permissions.Store(o.Permissions)
+	return a
+}
+
+// gateOptions say how this master finds out who calls.
+func (a *admission) gateOptions() auth.Options {
+	o := a.options.Auth
+	o.Superuser, o.Supergroup = a.options.User, a.options.Supergroup
+	o.Public = []string{clusterpb.Certificates_Join_FullMethodName, clusterpb.Meeting_Ask_FullMethodName, clusterpb.Meeting_Confirm_FullMethodName}
+	if a.network != nil {
+		o.Remote = a.hosts.Remote
+	}
+	return o
+}
+
+// journalOptions guard the journal's port. Without a certificate it admits only those who could read a master's key, and only where plain text is allowed.
+func (a *admission) journalOptions() []grpc.ServerOption {
+	o := a.gateOptions()
+	o.Scheme = auth.NOSASL // the gate only says who calls
+	check := func(ctx context.Context, method string) error {
+		id, _ := auth.Of(ctx)
+		switch p := pki.PeerOf(ctx); {
+		case p.Name.Role == pki.Master, slices.Contains(o.Public, method), !p.Encrypted && !a.requiresTLS() && id.ActsAs(auth.Master):
+			return nil
+		case id.Neighbor():
+			return status.Errorf(codes.PermissionDenied, "Permission denied: user=%s is not a superuser: run all masters of a host as %s", id.User, o.Superuser)
+		}
+		return status.Error(codes.PermissionDenied, "the journal's port needs TLS with a master's certificate: see goosefs tls status")
+	}
+	return append(auth.NewGate(o).ServerOptions(),
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+			if err := check(ctx, info.FullMethod); err != nil {
+				return nil, err
+			}
+			return handler(ctx, req)
+		}),
+		grpc.ChainStreamInterceptor(func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+			if err := check(stream.Context(), info.FullMethod); err != nil {
+				return err
+			}
+			return handler(srv, stream)
+		}),
+	)
+}
+
+func (a *admission) requiresTLS() bool { return a.network != nil && a.network.Mode == wire.Required }
+
+// open reports whether unverified callers are believed.
+func (a *admission) open() bool { return a.upgrading.Load() && !a.requiresTLS() }
+
+// holdsUpgrade reports whether the cluster must not close yet. TLS that is optional says that hosts are still getting their certificates.
+func (a *admission) holdsUpgrade() bool {
+	return a.upgrading.Load() && a.network != nil && (a.network.Mode == wire.Optional || a.network.Folder.Load().Own == nil)
+}
+
+// begin is called when the store is open, and the master has a journal from before. It returns whether the cluster is being upgraded.
+func (a *admission) begin() (upgrading bool) {
+	if a.core.Store.Format() >= Format || a.meeting != nil && len(a.network.Folder.Load().Masters) > 0 {
+		return false
+	}
+	if c := a.options.Conf; c != nil && !c.Set(permissionsProperty) {
+		a.core.Permissions.Store(rootXattr(a.core.Store, core.PermissionsXattr) == "true")
+	}
+	a.upgrading.Store(true)
+	return true
+}
+
+// awaitUpgrade closes this master when the journal is raised.
+func (a *admission) awaitUpgrade(ctx context.Context) {
+	for a.core.Store.Format() < Format {
+		if !sleep.For(ctx, closeWithin) {
+			return
+		}
+	}
+	if err := a.close(); err != nil {
+		a.options.Log.Error("the processes of this host go on without its certificate", "err", err)
+	}
+	a.options.Log.Info("the upgrade is complete: the cluster admits only its own hosts and named networks", "permissions", a.options.Permissions)
+}
+
+// close ends an upgrade, or begins a master that needs none.
+func (a *admission) close() error {
+	a.core.Permissions.Store(a.options.Permissions)
+	a.upgrading.Store(false)
+	if a.meeting == nil {
+		return nil
+	}
+	known := a.network.Folder.Load().Masters // other masters of this host may share the folder
+	all := slices.Clone(known)
+	for _, m := range a.options.Masters {
+		if !slices.Contains(all, m.Address) {
+			all = append(all, m.Address)
+		}
+	}
+	if len(all) == len(known) {
+		return nil
+	}
+	if err := (pki.Files{pki.MastersFile: []byte(strings.Join(all, "\n") + "\n")}).Write(a.network.Folder.Dir()); err != nil {
+		return fmt.Errorf("this master cannot keep its certificate: %w; give it another folder with --dir, or set goosefs.security.tls.folder", err)
+	}
+	return nil
+}
+
+// servers are the addresses at which the cluster's hosts answer for their users.
+func (a *admission) servers() (addrs []string) {
+	for _, m := range a.options.Masters {
+		addrs = append(addrs, m.Address)
+	}
+	if !a.core.Quorum.Joined() {
+		return addrs
+	}
+	for _, member := range a.core.Raft.Members() {
+		addrs = append(addrs, a.core.Quorum.ClientAddress(member))
+	}
+	for _, w := range a.core.Workers.Status(a.core.Now()) {
+		if w.GetLive() {
+			addrs = append(addrs, wire.HostPort(w.GetHost(), int(w.GetRpcPort())))
+		}
+	}
+	return addrs
+}
+
+func (a *admission) standing() (s enroll.Standing) {
+	for _, m := range a.options.Masters {
+		s.Listed = append(s.Listed, m.Journal)
+	}
+	if s.Members = slices.Clone(s.Listed); !a.core.Quorum.Joined() {
+		s.Unused = !a.core.Quorum.HasFolder()
+		return s
+	}
+	members := a.core.Raft.Members()
+	if len(members) > 0 {
+		s.Members = nil
+	}
+	for _, member := range members {
+		if member.ID == a.core.Identity.ID {
+			member.Address = a.meeting.Own // it may have moved
+		}
+		if s.Members = append(s.Members, member.Address); !slices.Contains(s.Listed, member.Address) {
+			s.Listed = append(s.Listed, member.Address)
+		}
+	}
+	if a.upgrading.Load() {
+		return s
+	}
+	for _, member := range a.core.Raft.EverMembers() {
+		s.Joined = append(s.Joined, member.Address)
+	}
+	s.Unused = len(members) == 1 && len(s.Listed) > 1 && aside.Unused(a.core.Store, a.options.User, a.options.RootUFS)
+	return s
+}
+
+// describe adds to what other masters are told.
+func (a *admission) describe(p *clusterpb.Peer) {
+	p.HoldsUpgrade = a.holdsUpgrade()
+	if a.meeting != nil && a.meeting.Problem() != "" {
+		p.Problems = append(p.Problems, a.meeting.Problem())
+	}
+}

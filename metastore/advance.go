@@ -224,6 +224,7 @@ func (t *tree) notePersisted(r *Record, s Step) {
 	}
 	n := *old
 	n.Version, n.Weak, n.Outdated, n.Patched, n.Withheld = s.Version, s.Weak, "", false, false
+	n.Edit = NoEdit
 	if n.Symlink == "" || s.Described != 0 {
 		n.Persistence, n.SyncTime = Persisted, t.header.Time
 		t.persistUp(n.ParentID)

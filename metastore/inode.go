@@ -66,6 +66,7 @@ type Inode struct {
 	// earlier version of the file. The file replaces it when it is persisted. "" if there is none, or if a record of the
 	// write-back log says it.
 	Outdated string
+	Edit     Edit // of Outdated
 
 	// MountID is the mount whose root this directory is, or 0.
 	MountID int64
@@ -124,7 +125,7 @@ func (n *Inode) unpersisted() bool {
 
 // rare: the inode has what few have, which is encoded and decoded by package proto.
 func (n *Inode) rare() bool {
-	return len(n.Xattr)+len(n.ACL)+len(n.DefaultACL) > 0 || n.Symlink != "" || n.Outdated != "" || n.FollowedLink != ""
+	return len(n.Xattr)+len(n.ACL)+len(n.DefaultACL) > 0 || n.Symlink != "" || n.Outdated != "" || n.Edit != NoEdit || n.FollowedLink != ""
 }
 
 const (

@@ -72,7 +72,7 @@ func (c Link) apply(t *tree) (*Result, error) {
 func (c Link) copyOf(t *tree, n Inode, v vacancy) *Inode {
 	n.ID, n.ParentID, n.Name = c.ID, v.dir.ID, strings.Clone(v.name())
 	n.Version, n.Outdated, n.Weak, n.SyncTime, n.CopyOf, n.Patched, n.FollowedLink = "", "", false, 0, 0, false, ""
-	n.BlockSize, n.Persistence = cmp.Or(c.BlockSize, t.s.options.BlockSize), NotPersisted
+	n.BlockSize, n.Persistence, n.Edit = cmp.Or(c.BlockSize, t.s.options.BlockSize), NotPersisted, NoEdit
 	if c.Persist && n.Symlink == "" {
 		n.Persistence = ToBePersisted
 	}

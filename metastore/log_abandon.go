@@ -25,7 +25,7 @@ func (t *tree) supersededBy(p *Record) *Record {
 	}
 	r, needless := m.records[next], false
 	switch {
-	case !r.mergeable() || r.Park != NotParked:
+	case !r.mergeable() || r.Park != NotParked, p.mustEdit() && r.Edit == NoEdit:
 	case r.Kind == Put: // a patch may need the bytes of the first
 		needless = r.Name == p.Name && r.From == "" && r.Patched == 0 && r.rank().written() && !t.overtakes(r, p) && !t.awaitsClose(r) &&
 			(p.Client == r.Client || !t.reliedOn(p))

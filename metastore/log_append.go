@@ -33,6 +33,9 @@ func (t *tree) putRecord(p string, n *Inode, over Stored) *Record {
 	r := t.recordAt(Put, p)
 	r.File, r.Over, r.Length, r.BlockSize, r.Link = n.ID, over, n.Length, n.BlockSize, n.Symlink
 	r.Mode, r.HasMode, r.ModTime = n.UFSMode(), true, n.ufsModTime()
+	if over.Exists() {
+		r.Edit = n.Edit
+	}
 	if n.Patched {
 		r.Patched = n.Number
 	}

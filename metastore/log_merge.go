@@ -17,6 +17,8 @@ import (
 //	move, move or remove   one move, or the removal of the old name
 //	move, move back        the removal of what was copied already, if anything
 //
+// An [Edit] merges only with later edits and attributes, unless it is parked.
+//
 // A merge keeps the order of the log. The put takes the earlier place, unless it would overtake what it has to wait for. Then it takes the
 // later place, unless something between waits for it. If neither will do, both records stay.
 
@@ -123,7 +125,7 @@ func (t *tree) mayMoveBack(p, put *Record) bool {
 }
 
 func (t *tree) putNewer(p, r *Record) {
-	if r.From != "" {
+	if r.From != "" || p.mustEdit() && r.Edit == NoEdit {
 		return
 	}
 	if t.overtakes(r, p) {
@@ -132,6 +134,7 @@ func (t *tree) putNewer(p, r *Record) {
 	}
 	one := *r
 	one.Seq, one.Time, one.Over, one.From, one.Source, one.Placed = p.Seq, p.Time, p.Over, p.From, p.Source, p.Placed
+	one.Edit = p.Edit.then(r.Edit)
 	if p.Kind == Put && p.Park != BytesLost {
 		one.Park, one.Reason, one.Restored = p.Park, p.Reason, p.Restored
 	}
@@ -167,7 +170,7 @@ func (t *tree) skipOlder(p, r *Record) {
 		return
 	}
 	one := *r
-	one.Time, one.Over = p.Time, p.Over
+	one.Time, one.Over, one.Edit = p.Time, p.Over, p.Edit.then(r.Edit)
 	t.setMerged(&one, p, r)
 }
 
@@ -175,7 +178,7 @@ func (t *tree) putAttributes(p, r *Record) {
 	one := *p
 	one.ModTime = cmp.Or(r.ModTime, p.ModTime)
 	if r.HasMode {
-		one.Mode, one.HasMode = r.Mode, true
+		one.Mode, one.HasMode, one.Edit = r.Mode, true, p.Edit.then(EditMode)
 	}
 	t.setRecord(&one)
 	t.endRecord(r)
@@ -184,7 +187,10 @@ func (t *tree) putAttributes(p, r *Record) {
 func (t *tree) putElsewhere(p, r *Record) {
 	one := *p
 	one.Seq, one.Client, one.Name, one.Over, one.Placed, one.Renamed = r.Seq, r.Client, r.Name, r.Over, "", true
+	one.Edit = NoEdit
 	switch {
+	case p.Edit != NoEdit && p.Park != Conflict:
+		return // a put at the new name would make another file
 	case p.File != r.File, p.From != "" && p.Over.Exists():
 		return // a record removes one old name
 	case t.keepsName(p):
@@ -212,7 +218,7 @@ func (t *tree) putElsewhere(p, r *Record) {
 }
 
 func (t *tree) cancelPut(p, r *Record) {
-	if p.From == "" && !t.reliedOn(p) {
+	if p.From == "" && !p.mustEdit() && !t.reliedOn(p) {
 		t.removeInstead(p, r)
 	}
 }
@@ -362,7 +368,7 @@ func (t *tree) cancelBelow(r *Record) (gone bool) {
 		case p.Kind == Mkdir:
 			t.endRecord(p)
 			gone = p.File == r.File
-		case p.Kind == Put && p.From == "" && !t.reliedOn(p) && !t.log().changing(p.Over.File):
+		case p.Kind == Put && p.From == "" && !p.mustEdit() && !t.reliedOn(p) && !t.log().changing(p.Over.File):
 			t.leaveUnsent(p, *n)
 		}
 	}

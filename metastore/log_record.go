@@ -66,6 +66,7 @@ type Record struct {
 	Length, BlockSize int64
 	Mode              uint32
 	HasMode           bool
+	Edit              Edit   // of Over, by a put
 	ModTime           int64  // 0: none
 	Link              string // the target, if File is a symbolic link
 	Patched           int64  // the number of the file, if this version is a list of extents
@@ -167,7 +168,7 @@ func encodeRecord(r *Record) []byte {
 		Older: r.Older, Newest: r.Newest, Placed: r.Placed, Token: r.Token, Tried: r.Tried, Upload: r.Upload, Receipt: r.Receipt,
 		Held: []byte(r.Held), Park: uint32(r.Park), Reason: r.Reason, Restored: r.Restored, Renamed: r.Renamed, Doubted: r.Doubted,
 		Patched: r.Patched, Multipart: r.Multipart, Early: r.Early, KeepsName: r.KeepsName, Binding: uint32(r.Binding),
-		First: r.First, Conditional: r.Conditional, HeldSum: r.HeldSum,
+		First: r.First, Conditional: r.Conditional, HeldSum: r.HeldSum, Edit: uint32(r.Edit),
 	}
 	if r.OpID != (OpID{}) {
 		m.OpId = r.OpID[:]
@@ -186,7 +187,7 @@ func decodeRecord(seq uint64, raw []byte) *Record {
 		Older: m.Older, Newest: m.Newest, Placed: m.Placed, Token: m.Token, Tried: m.Tried, Upload: m.Upload, Receipt: m.Receipt,
 		Held: string(m.Held), Park: Park(m.Park), Reason: m.Reason, Restored: m.Restored, Renamed: m.Renamed, Doubted: m.Doubted,
 		Patched: m.Patched, Multipart: m.Multipart, Early: m.Early, KeepsName: m.KeepsName, Binding: Binding(m.Binding),
-		First: m.First, Conditional: m.Conditional, HeldSum: m.HeldSum,
+		First: m.First, Conditional: m.Conditional, HeldSum: m.HeldSum, Edit: Edit(m.Edit),
 	}
 	copy(r.OpID[:], m.OpId)
 	return r

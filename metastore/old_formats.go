@@ -38,5 +38,6 @@ const (
 	timesFormat        = 17 // see change_time.go
 	lockLeasesFormat   = 17 // see [SetLockLeases]
 	contentSumFormat   = 17 // see content.go
+	editFormat         = 17 // see [Edit]
 	pointerFormat      = 17 // every small file waits for large ones, see old_order.go
 )

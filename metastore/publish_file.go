@@ -112,7 +112,7 @@ func (t *tree) replaceVersion(old *Inode, id int64, w Withholding, set func(*Ino
 	if t.numbering() {
 		n.Number = old.FileNumber()
 	}
-	n.ID, n.Outdated = id, t.outdated(over)
+	n.ID, n.Outdated, n.Edit = id, t.outdated(over), t.editOf(old)
 	n.Version, n.Weak, n.SyncTime, n.CopyOf, n.Patched = "", false, 0, 0, false
 	n.Withheld, n.FollowedLink = w != NotWithheld, ""
 	if t.logging() {

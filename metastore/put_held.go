@@ -17,7 +17,7 @@ func (c PutObject) plan(t *tree) (*Record, error) {
 	}
 	n, over := Inode{ID: c.ID, Length: c.Length, Mode: modeOr(c.Mode, defaultFileMode), BlockSize: c.BlockSize, ModTime: t.header.Time}, Stored{}
 	if old := f.inode; old != nil {
-		n.Mode, n.ACL, over = old.Mode, old.ACL, t.stored(old)
+		n.Mode, n.ACL, n.Edit, over = old.Mode, old.ACL, t.editOf(old), t.stored(old)
 	} else {
 		n.inherit(f.deepest)
 	}
@@ -92,6 +92,7 @@ func (c putStored) apply(t *tree) (*Result, error) {
 		t.reaped = slices.DeleteFunc(t.reaped, func(id int64) bool { return id == n.ID }) // the end of the record would free its blocks
 	}
 	n.Persistence, n.Version, n.Weak, n.Outdated, n.SyncTime = Persisted, c.version, c.weak, "", t.header.Time
+	n.Edit = NoEdit
 	n.describe(c.Description)
 	t.insert(n)
 	t.touchDir(n.ParentID, 1)

@@ -178,7 +178,7 @@ func (c PutObject) takeName(t *tree, f found) (*Inode, Stored) {
 	}
 	n, over := t.newInodeOf(0, old.ParentID, path.Base(f.path)), t.stored(old)
 	n.Mode, n.Owner, n.Group, n.ACL = old.Mode&0o777, old.Owner, old.Group, old.ACL
-	n.Xattr, n.Outdated = maps.Clone(old.Xattr), t.outdated(over)
+	n.Xattr, n.Outdated, n.Edit = maps.Clone(old.Xattr), t.outdated(over), t.editOf(old)
 	delete(n.Xattr, ArchivedXattr)
 	t.unlink(f, c.Retention)
 	t.touchDir(old.ParentID, -1)

@@ -39,7 +39,7 @@ func inodeRecord(n *Inode) *metapb.InodeRecord {
 		Acl: aclRecords(n.ACL), DefaultAcl: aclRecords(n.DefaultACL), CopyOf: n.CopyOf, Outdated: n.Outdated,
 		Number: containerOf(n.Number), Revision: n.Revision, Edited: n.Edited, Emptied: n.Emptied, Rewritten: n.Rewritten,
 		Patched: n.Patched, Linked: n.Linked, ModNanos: n.ModNanos, AccessNanos: n.AccessNanos, Described: n.Described, Origin: uint32(n.Origin),
-		Content: containerOf(n.Content), Withheld: n.Withheld, FollowedLink: n.FollowedLink,
+		Content: containerOf(n.Content), Withheld: n.Withheld, FollowedLink: n.FollowedLink, Edit: uint32(n.Edit),
 	}
 }
 
@@ -55,7 +55,7 @@ func inodeOf(parent int64, name string, r *metapb.InodeRecord) *Inode {
 		Symlink: r.Symlink, ACL: aclOf(r.Acl), DefaultACL: aclOf(r.DefaultAcl), CopyOf: r.CopyOf, Outdated: r.Outdated,
 		Number: numberOf(r.Number), History: History{r.Revision, r.Edited, r.Emptied, r.Rewritten},
 		Patched: r.Patched, Linked: r.Linked, ModNanos: r.ModNanos, AccessNanos: r.AccessNanos, Described: r.Described, Origin: Origin(r.Origin),
-		Content: numberOf(r.Content), Withheld: r.Withheld, FollowedLink: r.FollowedLink,
+		Content: numberOf(r.Content), Withheld: r.Withheld, FollowedLink: r.FollowedLink, Edit: Edit(r.Edit),
 	}
 	if len(r.Xattr) > 0 {
 		n.Xattr = make(map[string][]byte, len(r.Xattr))

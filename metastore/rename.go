@@ -154,7 +154,7 @@ func (c Rename) moved(t *tree, n, replaced *Inode, r *Record) *Inode {
 	case r != nil && !t.isStored(n):
 		moving.Outdated = awaiting(n.ID) // an earlier version goes along
 	case r == nil && n.unpersisted() && replaced != nil:
-		moving.Outdated = t.outdated(t.stored(replaced))
+		moving.Outdated, moving.Edit = t.outdated(t.stored(replaced)), NoEdit
 	}
 	return &moving
 }

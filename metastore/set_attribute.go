@@ -228,6 +228,9 @@ func (c SetAttribute) changed(old *Inode) *Inode {
 	if c.Mode != nil {
 		n.Mode = *c.Mode & modeBits
 	}
+	if n.Mode != old.Mode && !c.FromSource {
+		n.Edit = n.Edit.then(EditMode)
+	}
 	setIf(&n.Owner, c.Owner)
 	setIf(&n.Group, c.Group)
 	setIf(&n.ModTime, c.ModTime)
@@ -241,7 +244,7 @@ func (c SetAttribute) changed(old *Inode) *Inode {
 	setIf(&n.Persistence, c.Persistence)
 	setIf(&n.Version, c.Version)
 	if n.Persistence == Persisted {
-		n.Outdated = ""
+		n.Outdated, n.Edit = "", NoEdit
 	}
 	if len(c.SetXattr) > 0 || len(c.RemoveXattr) > 0 {
 		n.Xattr = make(map[string][]byte, len(old.Xattr)+len(c.SetXattr))

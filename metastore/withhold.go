@@ -109,7 +109,7 @@ func (t *tree) withdrawPut(old *Inode) *Inode {
 	}
 	t.endRecord(r)
 	n := *old
-	n.Outdated = t.outdated(r.Over)
+	n.Outdated, n.Edit = t.outdated(r.Over), r.Edit
 	t.update(&n)
 	return &n
 }

@@ -28,11 +28,25 @@ type Draft struct {
 	Mode    fs.FileMode // permission bits
 	ModTime time.Time   // zero: now
 
+	// Edit says that the file is a later version of Over, not another file under its name. A kind whose files have owners then keeps the
+	// owner, group, mode, access control list, extended attributes and other names, or refuses. Chmod says that Mode is to be set, too.
+	Edit, Chmod bool
+	// Noter keeps a receipt for later tries of an edit in place, which can find their own work only by the last one. nil: nobody does.
+	Noter interface{ Note(receipt string) error }
+
 	Attributes *Attributes // for an [AttributeKeeper]; nil: none
 	Headers    *Headers    // for a [HeaderKeeper]: they replace those of the version before. nil: those stay
 
 	// Before is the version before, if that has another name: the file was changed, and then renamed. A bucket takes the headers from it.
 	Before Object
+}
+
+// Note gives a receipt to the draft's Noter.
+func (d Draft) Note(receipt string) error {
+	if d.Noter == nil {
+		return nil
+	}
+	return d.Noter.Note(receipt)
 }
 
 // NeedsTarget reports whether the write must fail if its name is free.
@@ -47,7 +61,8 @@ func (d Draft) NeedsTarget() bool { return d.Strict && d.Over != "" }
 //     SetAttributes has returned counts). The store checks that in the same step where it can. Otherwise the kind compares first.
 //  2. EEXIST says that something else has the target's name, ESTALE that something else has the source's name. Nothing has changed
 //     then. A target that is gone is no conflict, unless the call is strict.
-//  3. A replacement is one step. Writing needs no right to delete.
+//  3. A replacement is one step, unless only an edit in place keeps what [Draft.Edit] asks for. A later PutFile, Complete or Landed finishes
+//     such an edit, and until then Cancel fails with EBUSY. Writing needs no right to delete.
 //  4. Every call can be repeated after a lost answer, also by another process. It then finds its own work, and succeeds.
 //  5. Directories above a target are made if they are missing. A directory stays when its last entry goes.
 //  6. No request begins after the context has ended, which [Proceed] tells. A hidden file gets its name only after it has asked again.
@@ -157,6 +172,21 @@ type Attributer interface {
 	// SetAttributes changes a file of that version, or a directory if the version is empty, and says what it is then. A nil mode and a
 	// zero time stay as they are. ESTALE says that something else has the name.
 	SetAttributes(ctx context.Context, o Object, mode *fs.FileMode, modified time.Time) (Info, error)
+}
+
+// EditChecker is an ability of a [Changer] that refuses some edits.
+type EditChecker interface {
+	// RefusesEdits reports whether CheckEdit is worth asking.
+	RefusesEdits() bool
+
+	// CheckEdit returns the refusal that a [Draft.Edit] of a file would get, as far as that can be told without a change.
+	CheckEdit(ctx context.Context, name string) error
+}
+
+// HardLinker is an ability of a [Changer] in which a file can have several names.
+type HardLinker interface {
+	// FileOf returns what the versions of a file have in common, under all its names.
+	FileOf(Version) string
 }
 
 // Linker is an ability of a [Changer] that has symbolic links.

@@ -60,6 +60,7 @@ type Info struct {
 	Owner, Group string      // "": unknown
 	Version      Version
 	Weak         bool // the source offers no good validator: a change that keeps the length may go unseen
+	Aliased      bool // an edit in place has made this version, and other names lead to the file; see [HardLinker]
 	Archived     bool // the source may refuse to read or copy the object until it is restored
 
 	// FollowedLink is the target of a symbolic link that a [LinkFollower] describes as what it leads to. It is relative to the link's

@@ -3133,6 +3133,7 @@ type LogRecord struct {
 	First         uint64                 `protobuf:"varint,80,opt,name=first" json:"first,omitempty"`
 	Conditional   bool                   `protobuf:"varint,81,opt,name=conditional" json:"conditional,omitempty"`
 	HeldSum       uint32                 `protobuf:"fixed32,82,opt,name=held_sum,json=heldSum" json:"held_sum,omitempty"`
+	Edit          uint32                 `protobuf:"varint,90,opt,name=edit" json:"edit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3464,6 +3465,13 @@ func (x *LogRecord) GetConditional() bool {
 func (x *LogRecord) GetHeldSum() uint32 {
 	if x != nil {
 		return x.HeldSum
+	}
+	return 0
+}
+
+func (x *LogRecord) GetEdit() uint32 {
+	if x != nil {
+		return x.Edit
 	}
 	return 0
 }
@@ -6497,6 +6505,7 @@ type InodeRecord struct {
 	Withheld       bool                   `protobuf:"varint,38,opt,name=withheld" json:"withheld,omitempty"`
 	FollowedLink   string                 `protobuf:"bytes,39,opt,name=followed_link,json=followedLink" json:"followed_link,omitempty"`
 	StatusTime     int64                  `protobuf:"varint,40,opt,name=status_time,json=statusTime" json:"status_time,omitempty"`
+	Edit           uint32                 `protobuf:"varint,45,opt,name=edit" json:"edit,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -6807,6 +6816,13 @@ func (x *InodeRecord) GetFollowedLink() string {
 func (x *InodeRecord) GetStatusTime() int64 {
 	if x != nil {
 		return x.StatusTime
+	}
+	return 0
+}
+
+func (x *InodeRecord) GetEdit() uint32 {
+	if x != nil {
+		return x.Edit
 	}
 	return 0
 }
@@ -8316,7 +8332,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04mode\x18\b \x01(\rR\x04mode\x12\x18\n" +
 	"\afollows\x18\t \x01(\bR\afollows\x12\x14\n" +
 	"\x05mount\x18\n" +
-	" \x01(\x03R\x05mount\"\xbd\b\n" +
+	" \x01(\x03R\x05mount\"\xd1\b\n" +
 	"\tLogRecord\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
@@ -8364,7 +8380,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\abinding\x18H \x01(\rR\abinding\x12\x14\n" +
 	"\x05first\x18P \x01(\x04R\x05first\x12 \n" +
 	"\vconditional\x18Q \x01(\bR\vconditional\x12\x19\n" +
-	"\bheld_sum\x18R \x01(\aR\aheldSum\"\f\n" +
+	"\bheld_sum\x18R \x01(\aR\aheldSum\x12\x12\n" +
+	"\x04edit\x18Z \x01(\rR\x04edit\"\f\n" +
 	"\n" +
 	"ReserveIDs\"\xc7\x02\n" +
 	"\vPublishFile\x12\x12\n" +
@@ -8636,7 +8653,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\adefault\x18\x04 \x01(\bR\adefault\"0\n" +
 	"\x04Pair\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xdd\t\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xf1\t\n" +
 	"\vInodeRecord\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\x03R\tcontainer\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
@@ -8684,7 +8701,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\bwithheld\x18& \x01(\bR\bwithheld\x12#\n" +
 	"\rfollowed_link\x18' \x01(\tR\ffollowedLink\x12\x1f\n" +
 	"\vstatus_time\x18( \x01(\x03R\n" +
-	"statusTime\"8\n" +
+	"statusTime\x12\x12\n" +
+	"\x04edit\x18- \x01(\rR\x04edit\"8\n" +
 	"\x0eReservedRecord\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\fR\x04used\"\x8e\x04\n" +

@@ -15,9 +15,11 @@ import (
 )
 
 var (
-	_ ufs.Changer    = (*UFS)(nil)
-	_ ufs.Attributer = (*UFS)(nil)
-	_ ufs.Linker     = (*UFS)(nil)
+	_ ufs.Changer     = (*UFS)(nil)
+	_ ufs.Attributer  = (*UFS)(nil)
+	_ ufs.HardLinker  = (*UFS)(nil)
+	_ ufs.Linker      = (*UFS)(nil)
+	_ ufs.EditChecker = (*UFS)(nil)
 )
 
 // change runs f on a name that is to be changed. f gets it with the links above it resolved, and never one in its last element.
@@ -85,9 +87,11 @@ func (u *UFS) follow(root *tree, name string, found fs.FileInfo) (string, fs.Fil
 
 // is says whether what was found under a name has a version. A link has its own, and that of the file which it leads to.
 func (u *UFS) is(root *tree, name string, found fs.FileInfo, v ufs.Version) bool {
-	if !found.IsDir() && u.equal(versionOf(found), v) {
-		return true
-	}
+	return !found.IsDir() && u.equal(versionOf(found), v) || u.isFile(root, name, found, v)
+}
+
+// isFile reports whether what was found is, or leads to, a regular file of a version.
+func (u *UFS) isFile(root *tree, name string, found fs.FileInfo, v ufs.Version) bool {
 	_, found = u.follow(root, name, found)
 	return found.Mode().IsRegular() && u.equal(versionOf(found), v)
 }

@@ -47,6 +47,7 @@ type UFS struct {
 	owners owners
 
 	inventsInodes bool     // their numbers are no identity
+	overwriting   sync.Map // the inodes that are being edited in place: uint64 → struct{}
 	warned        sync.Map // kinds of trouble already logged at warning level: string → struct{}
 
 	mu struct {
@@ -303,7 +304,7 @@ func (u *UFS) Sweep(ctx context.Context, age time.Duration) (swept int, err erro
 				return nil // what cannot be read has nothing to sweep
 			}
 			info, err := root.Lstat(path)
-			if err == nil && time.Since(info.ModTime()) >= age && root.Remove(path) == nil {
+			if err == nil && time.Since(info.ModTime()) >= age && !overwrites(root, path) && root.Remove(path) == nil {
 				swept++
 			}
 			return nil

@@ -14,28 +14,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+var errDisplaced = &ufs.Reason{Errno: syscall.EAGAIN, Text: "another try of this write took its place", Temporary: true}
+
 // PutFile implements [ufs.Changer].
 func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
 	same := func(root *tree, name string, found fs.FileInfo) bool { return holds(root, name, found, content) }
-	return u.put(ctx, d, same, func(root *tree, hidden string) error {
+	return u.put(ctx, d, same, func(root *tree, hidden string) (fs.FileInfo, error) {
 		f, err := root.OpenFile(hidden, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		defer f.Close()
 		if _, err := f.Write(content); err != nil {
-			return err
+			return nil, err
 		}
 		if err := dress(root, hidden, d); err != nil {
-			return err
+			return nil, err
 		}
 		if err := f.Sync(); err != nil {
-			return err
+			return nil, err
 		}
-		if !hasName(f) {
-			return &ufs.Reason{Errno: syscall.EAGAIN, Text: "another try of this write took its place", Temporary: true}
+		written, err := f.Stat()
+		if err != nil || names(written) == 0 {
+			return nil, errDisplaced
 		}
-		return f.Close()
+		return written, f.Close()
 	})
 }
 
@@ -46,17 +49,17 @@ func (u *UFS) PutLink(ctx context.Context, d ufs.Draft, target string) (ufs.Vers
 		now, err := root.Readlink(name)
 		return err == nil && now == target
 	}
-	info, err := u.put(ctx, d, same, func(root *tree, hidden string) error {
+	info, err := u.put(ctx, d, same, func(root *tree, hidden string) (fs.FileInfo, error) {
 		if err := root.Symlink(target, hidden); err != nil {
-			return err
+			return nil, err
 		}
-		return touch(root, hidden, d.ModTime)
+		return nil, touch(root, hidden, d.ModTime)
 	})
 	return info.Version, err
 }
 
-// put has write make a hidden file, and gives that the draft's name. same tells the result of an earlier try.
-func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*tree, string, fs.FileInfo) bool, write func(*tree, string) error) (info ufs.Info, err error) {
+// put has write make a hidden file, which it describes unless it is a link, and gives that the draft's name. same tells the result of an earlier try.
+func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*tree, string, fs.FileInfo) bool, write func(*tree, string) (fs.FileInfo, error)) (info ufs.Info, err error) {
 	err = u.change(ctx, "put", d.Name, func(root *tree, name string) (err error) {
 		d.Name = name
 		hidden, err := ufs.StagedFor(d)
@@ -67,7 +70,7 @@ func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*tree, string, fs.
 		switch {
 		case err != nil:
 			return err
-		case found == nil || u.is(root, name, found, d.Over):
+		case found == nil || u.is(root, name, found, d.Over) || u.interrupted(root, found, d):
 		case !d.Strict && same(root, name, found):
 			info = u.describeEntry(name, found)
 			_ = root.Remove(hidden) // what an earlier try has replaced, if it died then
@@ -78,10 +81,11 @@ func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*tree, string, fs.
 		if err = makeRoom(root, hidden); err != nil {
 			return err
 		}
-		if err = write(root, hidden); err == nil {
-			info, err = u.place(ctx, root, hidden, d)
+		written, err := write(root, hidden)
+		if err == nil {
+			info, err = u.place(ctx, root, hidden, written, d)
 		}
-		if err != nil && ufs.Errno(err) != syscall.EAGAIN { // EAGAIN: the name is another try's
+		if err != nil && ufs.Errno(err) != syscall.EAGAIN && !overwrites(root, hidden) { // EAGAIN: the name is another try's
 			_ = discard(root, hidden) // or Cancel does
 		}
 		return err
@@ -122,33 +126,48 @@ func discard(root *tree, hidden string) error {
 	return syncParent(root, hidden)
 }
 
-// dress gives a file the permissions and the time of a draft.
+// dress gives a file the permissions and the time of a draft. That of an edit stays private.
 func dress(root *tree, name string, d ufs.Draft) error {
-	if err := root.Chmod(name, d.Mode.Perm()); err != nil {
-		return err
+	if !d.Edit {
+		if err := root.Chmod(name, d.Mode.Perm()); err != nil {
+			return err
+		}
 	}
 	return touch(root, name, d.ModTime)
 }
 
-// hasName says whether an open file still has a name.
-func hasName(f *os.File) bool {
-	info, err := f.Stat()
-	return err == nil && info.Sys().(*syscall.Stat_t).Nlink > 0
+// proceed is [ufs.Proceed] right before a change of a name.
+func (u *UFS) proceed(ctx context.Context, name string) error {
+	if ufs.Proceed(ctx) != nil {
+		return &fs.PathError{Op: "rename", Path: u.path(name), Err: &ufs.Reason{Errno: syscall.ECANCELED, Cause: ctx.Err()}}
+	}
+	return nil
 }
 
-// place gives a hidden file the name of a draft, in one step.
-func (u *UFS) place(ctx context.Context, root *tree, hidden string, d ufs.Draft) (ufs.Info, error) {
+// place gives a hidden file the name of a draft. written describes the file that the caller means, unless that is a link.
+func (u *UFS) place(ctx context.Context, root *tree, hidden string, written fs.FileInfo, d ufs.Draft) (ufs.Info, error) {
 	before, err := root.Lstat(hidden)
 	if err != nil {
 		return ufs.Info{}, err
 	}
+	if written != nil && !u.sameFile(before, written) {
+		return ufs.Info{}, errDisplaced
+	}
 	found, err := look(root, d.Name)
+	if err == nil {
+		err = u.proceed(ctx, d.Name) // then the next try, which begins by removing the hidden file, has not begun
+	}
 	switch {
 	case err != nil:
-	case ufs.Proceed(ctx) != nil: // else the next try, which begins by removing the hidden file, has not begun
-		err = &fs.PathError{Op: "rename", Path: u.path(d.Name), Err: &ufs.Reason{Errno: syscall.ECANCELED, Cause: ctx.Err()}}
 	case found == nil && d.NeedsTarget():
 		err = syscall.ESTALE
+	case d.Edit && found != nil && (u.isFile(root, d.Name, found, d.Over) || u.interrupted(root, found, d)):
+		return u.edit(ctx, root, hidden, before, found, d)
+	case d.Edit && (found == nil || u.is(root, d.Name, found, d.Over)): // there is no file to keep anything of
+		d.Edit = false
+		if err = dress(root, hidden, d); err == nil {
+			return u.place(ctx, root, hidden, written, d)
+		}
 	case found == nil:
 		err = renameIn(root, hidden, d.Name, unix.RENAME_NOREPLACE)
 	case u.is(root, d.Name, found, d.Over):

@@ -274,6 +274,13 @@ func (t *tree) Touch(name string, modified unix.Timespec) error {
 	})
 }
 
+// Access is faccessat with this process's rights.
+func (t *tree) Access(name string, rights uint32) error {
+	return t.at(name, true, func(s spot) error {
+		return s.withFolder(func(dir int) error { return unix.Faccessat(dir, s.name, rights, 0) })
+	})
+}
+
 // Chmod changes the file that it has opened and checked. That also works under a filter that answers fchmodat2 with EPERM.
 func (t *tree) Chmod(name string, mode fs.FileMode) error {
 	return t.at(name, true, func(s spot) error {

@@ -161,7 +161,7 @@ func (f *filler) Finish(ctx context.Context) (string, error) {
 		return "", f.explain(op, err)
 	}
 	info, err := f.file.Stat()
-	if err == nil && !hasName(f.file) {
+	if err == nil && names(info) == 0 {
 		err = syscall.ENOENT
 	}
 	if err != nil {
@@ -184,6 +184,11 @@ func (f *filler) explain(op string, err error) error {
 func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string) (info ufs.Info, err error) {
 	err = u.change(ctx, "complete", d.Name, func(root *tree, name string) error {
 		d.Name = name
+		if hidden, err := ufs.StagedFor(d); err == nil && d.Edit && overwrites(root, hidden) {
+			if info, err = u.landed(ctx, root, d, receipt); ufs.Errno(err) != syscall.ENOENT {
+				return err
+			}
+		}
 		up, err := parseUpload(handle)
 		if err != nil {
 			return err
@@ -197,7 +202,7 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string)
 		}
 		if err != nil || !u.retimed(versionOf(found), ufs.Version(receipt), d.ModTime) {
 			u.removeReplaced(root, path.Join(ufs.Parent(name), ufs.Base(up.hidden)), d.Over)
-			info, err = u.landed(root, d, receipt)
+			info, err = u.landed(ctx, root, d, receipt)
 			return err
 		}
 		if err := makeDirs(root, ufs.Parent(name), 0o755); err != nil {
@@ -209,7 +214,7 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string)
 		if err := dress(root, hidden, d); err != nil {
 			return err
 		}
-		info, err = u.place(ctx, root, hidden, d)
+		info, err = u.place(ctx, root, hidden, found, d)
 		return err
 	})
 	return info, err
@@ -238,25 +243,28 @@ func (u *UFS) removeReplaced(root *tree, hidden string, over ufs.Version) {
 func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (info ufs.Info, err error) {
 	err = u.change(ctx, "stat", d.Name, func(root *tree, name string) (err error) {
 		d.Name = name
-		info, err = u.landed(root, d, receipt)
+		info, err = u.landed(ctx, root, d, receipt)
 		return err
 	})
 	return info, err
 }
 
 // landed also does what the process that placed the file may not have lived to do.
-func (u *UFS) landed(root *tree, d ufs.Draft, receipt string) (ufs.Info, error) {
+func (u *UFS) landed(ctx context.Context, root *tree, d ufs.Draft, receipt string) (ufs.Info, error) {
 	found, err := look(root, d.Name)
 	if err != nil {
 		return ufs.Info{}, err
 	}
-	if found == nil || !found.Mode().IsRegular() || !u.retimed(versionOf(found), ufs.Version(receipt), d.ModTime) {
-		return ufs.Info{}, syscall.ENOENT
+	if found != nil && d.Edit {
+		_, found = u.follow(root, d.Name, found)
 	}
-	if u.equal(versionOf(found), d.Over) { // without inodes, the old file may look like the new one
-		return ufs.Info{}, syscall.ENOENT
+	if found == nil || !found.Mode().IsRegular() || !u.retimed(versionOf(found), ufs.Version(receipt), d.ModTime) ||
+		u.equal(versionOf(found), d.Over) { // without inodes, the old file may look like the new one
+		return u.resume(ctx, root, found, d, receipt)
 	}
-	if hidden, err := ufs.StagedFor(d); err == nil {
+	if hidden, err := ufs.StagedFor(d); err == nil && d.Edit && overwrites(root, hidden) {
+		return u.describeEntry(d.Name, found), forgetOverwrite(root, hidden)
+	} else if err == nil {
 		u.removeReplaced(root, hidden, d.Over)
 	}
 	return u.describeEntry(d.Name, found), syncParent(root, d.Name)
@@ -281,6 +289,9 @@ func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, handle string) error {
 	return u.change(ctx, "cancel", d.Name, func(root *tree, name string) error {
 		d.Name = name
 		hidden, err := ufs.StagedFor(d)
+		if err == nil && d.Edit && overwrites(root, hidden) {
+			return &ufs.Reason{Errno: syscall.EBUSY, Text: "the file is changed in part, and needs the upload", Temporary: true, Object: true}
+		}
 		if handle != "" {
 			var up upload
 			if up, err = parseUpload(handle); err == nil {

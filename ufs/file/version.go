@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"strings"
 	"syscall"
 
 	"goosefs/ufs"
@@ -30,6 +31,12 @@ func parseVersion(v ufs.Version) (p version, ok bool) {
 func InodeOf(v ufs.Version) (inode uint64, ok bool) {
 	p, ok := parseVersion(v)
 	return p.inode, ok
+}
+
+// FileOf implements [ufs.HardLinker].
+func (u *UFS) FileOf(v ufs.Version) string {
+	inode, _, _ := strings.Cut(string(v), ":")
+	return inode
 }
 
 // unchanged reports whether two versions name the same bytes. Inode numbers say nothing where the file system makes them up.

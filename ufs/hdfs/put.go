@@ -93,7 +93,19 @@ func (s store) write(ctx context.Context, hidden string, content []byte) (ufs.In
 
 // place gives a hidden file the attributes and the name of a draft.
 func (s store) place(ctx context.Context, up upload, d ufs.Draft) (ufs.Info, error) {
-	if err := s.set(up.hidden, &d.Mode, d.ModTime); err != nil {
+	mode := &d.Mode
+	if d.Edit {
+		original, err := s.find(d.Name)
+		if is(original, d.Over) {
+			if err = s.imitate(up.hidden, d.Name); !d.Chmod {
+				mode = nil
+			}
+		}
+		if err != nil {
+			return ufs.Info{}, err
+		}
+	}
+	if err := s.set(up.hidden, mode, d.ModTime); err != nil {
 		return ufs.Info{}, err
 	}
 	info, err := s.u.look(s.c, up.hidden)

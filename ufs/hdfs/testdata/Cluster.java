@@ -187,6 +187,19 @@ public class Cluster {
       case "chown":
         owner.setOwner(path, words[2], words[3]);
         return "";
+      case "acl": // entries to add, or - to remove all
+        if (words[2].equals("-")) {
+          owner.removeAcl(path);
+        } else {
+          owner.modifyAclEntries(path, org.apache.hadoop.fs.permission.AclEntry.parseAclSpec(words[2], true));
+        }
+        return "";
+      case "rights": {
+        var status = owner.getAclStatus(path);
+        StringBuilder all = new StringBuilder(status.getOwner() + " " + status.getGroup() + " " + status.getPermission() + " " + status.getEntries());
+        new java.util.TreeMap<>(owner.getXAttrs(path)).forEach((name, value) -> all.append(" " + name + "=" + new String(value)));
+        return all.toString();
+      }
       case "quota": // names, bytes
         owner.setQuota(path, Long.parseLong(words[2]), Long.parseLong(words[3]));
         return "";

@@ -28,7 +28,7 @@ func (t *try) findOut(s store, k *task) error {
 	}
 	switch {
 	case k.Kind == metastore.Put:
-		info, err = s.Landed(t.ctx, draftOf(k.Record), k.Receipt)
+		info, err = s.Landed(t.ctx, t.draft(k), k.Receipt)
 	case k.Kind == metastore.Move && !k.Dir:
 		info, err = s.Moved(t.ctx, k.Name, ufs.Version(k.Source.Version))
 		k.settled.Copied = s.Copies()

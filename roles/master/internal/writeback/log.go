@@ -115,6 +115,8 @@ type Log struct {
 	senders senders
 	early   earlyUploads
 
+	otherNames otherNames
+
 	sharedUploads singleflight.Group // by multipart upload: its parts wait for one upload of the bucket to begin
 	writeChecks   sync.Map           // of a *writeCheck by the id of its mount
 	copies        sync.Map           // the uploads of the copies that run, see stray.go
@@ -137,6 +139,7 @@ func New(ctx context.Context, o Options) *Log {
 		Options: o, ctx: ctx, waking: make(chan struct{}, 1), steps: make(chan *steps), awaited: make(chan struct{}, 1), looks: newLooks(),
 	}
 	l.senders.mu.orders = map[uint64]*order{}
+	l.otherNames.edited = map[int64]map[string]bool{}
 	l.mu.schedule = newSchedule()
 	l.mu.inherited = o.Store.LastRecord()
 	l.mu.refusals, l.mu.changed = map[uint64]refusal{}, make(chan struct{})

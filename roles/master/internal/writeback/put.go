@@ -11,7 +11,26 @@ import (
 )
 
 func draftOf(r *metastore.Record) ufs.Draft {
-	return ufs.Draft{Name: r.Name, Over: ufs.Version(r.Over.Version), Strict: r.Conditional, Token: r.Token, Size: r.Length, Mode: modeOf(r), ModTime: timeOf(r.ModTime)}
+	return ufs.Draft{
+		Name: r.Name, Over: ufs.Version(r.Over.Version), Strict: r.Conditional, Token: r.Token, Size: r.Length, Mode: modeOf(r), ModTime: timeOf(r.ModTime),
+		Edit: r.Edit != metastore.NoEdit, Chmod: r.Edit == metastore.EditMode,
+	}
+}
+
+// noter keeps the receipts of a task's edit in the log.
+type noter struct {
+	t *try
+	k *task
+}
+
+// Note implements [ufs.Draft.Noter].
+func (n noter) Note(receipt string) error { return n.t.note(n.k, receipt) }
+
+// draft is the draft of a task, for a request that may change the store.
+func (t *try) draft(k *task) ufs.Draft {
+	d := draftOf(k.Record)
+	d.Noter = noter{t, k}
+	return d
 }
 
 func (t *try) put(s store, k *task) error {
@@ -19,6 +38,9 @@ func (t *try) put(s store, k *task) error {
 	if err == nil {
 		k.upload, k.settled.Version, k.settled.Weak = "", string(info.Version), info.Weak
 		k.noteDescribed(info)
+		if linker, able := s.plain.(ufs.HardLinker); able && info.Aliased && t.SyncPath != nil {
+			t.refreshOtherNames(t.mount, linker, info.Version)
+		}
 	} else if k.Conditional && k.unsure && judge(k.Record, err) == conflict { // its caller must not take that for a defeat
 		at := t.pathOf(k.Record)
 		return judged{errorf(at, syscall.EIO, "%s has been written, and the under file system cannot tell whether by this request", at), conflict}
@@ -28,7 +50,7 @@ func (t *try) put(s store, k *task) error {
 
 // write gives the store a file, unless an earlier try has.
 func (t *try) write(s store, k *task) (ufs.Info, error) {
-	d := draftOf(k.Record)
+	d := t.draft(k)
 	d.Attributes, d.Headers = t.attributes(s, k), t.headers(k)
 	if k.From != "" && !k.IsCopy() {
 		d.Before = object(k.From, k.Source)

@@ -112,6 +112,11 @@ func (l *Log) ask(ctx context.Context, c *writeCheck, m metastore.Mount, file st
 
 // checkWrite returns EACCES if the store of a mount is known to refuse a change.
 func (l *Log) checkWrite(ctx context.Context, m metastore.Mount, change Change) error {
+	if !change.Repeated && isEdit(change.Command(change.Header)) {
+		if refusal, _ := l.editRefusal(ctx, m, change.Path); refusal != nil {
+			return errorf(change.Path, syscall.EACCES, "cannot change %s in the under file system: %v", change.Path, refusal)
+		}
+	}
 	parked, doubted := l.Store.Parked(m.ID, metastore.Refused) > 0, l.writeCheckOf(m).doubted.Load()
 	if !parked && !doubted || change.Repeated {
 		return nil
@@ -153,14 +158,15 @@ func (l *Log) refusalOf(ctx context.Context, m metastore.Mount, file string) (re
 // CheckFile tells whether a write of a file would be refused, and whether that of any file in its mount may be.
 func (l *Log) CheckFile(ctx context.Context, file string) (refusals []*clusterpb.WriteRefusal, doubted bool, err error) {
 	m := l.Store.MountAt(file)
-	if l.Store.Parked(m.ID, metastore.Refused) == 0 && !l.writeCheckOf(m).doubted.Load() {
-		return nil, false, nil
+	refusal, doubted := l.editRefusal(ctx, m, file)
+	if refusal == nil && (l.Store.Parked(m.ID, metastore.Refused) > 0 || l.writeCheckOf(m).doubted.Load()) {
+		refusal, err = l.refusalOf(ctx, m, file)
+		doubted = true
 	}
-	refusal, err := l.refusalOf(ctx, m, file)
 	if refusal != nil {
 		refusals = append(refusals, &clusterpb.WriteRefusal{Mount: m.Path, Reason: refusal.Error()})
 	}
-	return refusals, true, err
+	return refusals, doubted, err
 }
 
 // CheckWrites returns those of the writable mounts at and below a path whose stores refuse a write at their top. A store that has accepted

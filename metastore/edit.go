@@ -1,0 +1,36 @@
+package metastore
+
+// Edit tells a later version of a stored file from another file that takes its name. A folder or HDFS has more of a file than the namespace
+// knows: an owner, an access control list, other names. An edit must keep those, and a new file must not get them.
+//
+// A put has it, and so has the inode until there is a put. Buckets keep what they have under a name, so their puts need none.
+type Edit uint8
+
+// The kinds. They are stored: do not reorder.
+const (
+	NoEdit    Edit = iota
+	EditBytes      // the stored file keeps its mode, which may have changed there, or be shown with fewer rights
+	EditMode       // it gets the mode of the namespace, too
+)
+
+// editOf is the Edit of the version that follows that of an inode.
+func (t *tree) editOf(old *Inode) Edit {
+	switch {
+	case t.s.mu.state.format < editFormat || t.header.Store&CopiesToMove != 0:
+		return NoEdit
+	case t.isStored(old):
+		return EditBytes
+	}
+	return old.Edit
+}
+
+// then is the Edit of a put that stands for two.
+func (e Edit) then(later Edit) Edit {
+	if e == NoEdit || later == NoEdit {
+		return NoEdit
+	}
+	return max(e, later)
+}
+
+// mustEdit reports whether a put has to arrive even if its file is renamed, replaced or removed next: the file may have other names.
+func (r *Record) mustEdit() bool { return r.Edit != NoEdit && r.Park == NotParked }

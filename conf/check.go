@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"net"
@@ -9,16 +10,23 @@ import (
 	"strings"
 )
 
-// checkValues checks each value that somebody set against its type.
+// checkValues checks each value that somebody set against its type, and the names of security settings.
 func (c *Conf) checkValues() error {
 	var errs []error
 	for _, name := range inOrder(c.set) {
+		w := c.set[name]
+		if err := c.schema.checkName(name); err != nil {
+			errs = append(errs, &Error{Source: w.origin, Key: w.key, Reason: err.Error()})
+		}
 		p, ok := c.schema.find(name)
 		if !ok || p.Ignored != "" {
 			continue
 		}
-		value := c.text(name)
-		if err := p.check(value); value != "" && err != nil {
+		err := p.checkValue(c.text(name))
+		if p.needsValue() {
+			err = cmp.Or(c.checkVariables(w.raw), err)
+		}
+		if err != nil {
 			errs = append(errs, c.bad(name, err.Error()))
 		}
 	}
@@ -45,6 +53,14 @@ func (c *Conf) badOrder(low, high string) error {
 		return c.bad(high, fmt.Sprintf("has to be above %s (%s)", low, c.text(low)))
 	}
 	return c.bad(low, fmt.Sprintf("has to be below %s (%s)", high, c.text(high)))
+}
+
+// checkValue is check for a value that may be empty.
+func (p Property) checkValue(value string) error {
+	if err := p.checkSecurity(value); err != nil || value == "" {
+		return err
+	}
+	return p.check(value)
 }
 
 // check says what is wrong with a value for this property, and what would be right.
@@ -192,9 +208,12 @@ func orElse(s, other string) string {
 // A value with references is not judged, since they can be resolved by Load only.
 func Check(name, value string) (hint string, err error) {
 	s := newSchema(Table())
+	if err := s.checkName(name); err != nil {
+		return "", err
+	}
 	p, known := s.find(name)
-	if _, refers := cutReference(value); known && p.Ignored == "" && value != "" && !refers {
-		err = p.check(value)
+	if _, refers := cutReference(value); known && p.Ignored == "" && !refers {
+		err = p.checkValue(value)
 	}
 	return s.slip(name, p, known), err
 }

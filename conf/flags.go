@@ -149,15 +149,10 @@ func expandTokenFile(u flagUse) ([]Pair, error) {
 	return []Pair{{Key: tokenFileProperty, Value: file}}, err
 }
 
-const networksProperty = "goosefs.security.unverified.networks"
-
 func expandNetworks(u flagUse) ([]Pair, error) {
 	networks := SplitWords(strings.Join(u.values, ","))
-	for _, text := range networks {
-		_, notNetwork := netip.ParsePrefix(text)
-		if _, notAddress := netip.ParseAddr(text); notNetwork != nil && notAddress != nil {
-			return nil, invalidf("%q is not a network or an address; write e.g. 10.1.0.0/16", text)
-		}
+	if err := checkNetworks(networks); err != nil {
+		return nil, err
 	}
 	return []Pair{{Key: networksProperty, Value: strings.Join(networks, ",")}}, nil
 }

@@ -19,6 +19,9 @@ type Input struct {
 	// Env is asked for environment variables. Default: os.Getenv.
 	Env func(name string) string
 
+	// defined says whether a variable exists, even if it is empty. Only the environment of this process tells that.
+	defined func(name string) bool
+
 	// Role decides which GOOSEFS_…_JAVA_OPTS count, see the Role constants.
 	Role Role
 
@@ -75,8 +78,13 @@ type setting struct {
 // Load gathers the values of all places, expands and checks them. All bad values
 // are reported together, joined. Warnings are valid even with an error.
 func Load(in Input) (*Conf, []Warning, error) {
+	in.defined = func(name string) bool { return in.Env(name) != "" }
 	if in.Env == nil {
 		in.Env = os.Getenv
+		in.defined = func(name string) bool {
+			_, ok := os.LookupEnv(name)
+			return ok
+		}
 	}
 	if in.EtcDir == "" {
 		in.EtcDir = "/etc/goosefs"
@@ -130,7 +138,7 @@ func gather(in Input, s *schema, path string, filePairs []Pair) ([]setting, erro
 		list = append(list, setting{key: p.Key, raw: p.Value, origin: at(path, p.Line), source: "SITE_PROPERTY (" + path + ")"})
 	}
 	for _, name := range s.names {
-		if p := s.byName[name]; p.Env != "" {
+		if p := s.byName[name]; p.Env != "" && in.defined(p.Env) {
 			list = append(list, setting{key: name, raw: in.Env(p.Env), origin: p.Env, source: "ENVIRONMENT (" + p.Env + ")"})
 		}
 	}
@@ -149,11 +157,11 @@ func gather(in Input, s *schema, path string, filePairs []Pair) ([]setting, erro
 	variables, flags, err := flagSettings(in, slices.Concat(list, options, typed))
 	list = slices.Concat(list, variables, options, flags, typed)
 	// A reference to nothing but undefined variables is no value either; it
-	// must not hide what a weaker place says.
+	// must not hide what a weaker place says. A security setting stays, to be checked.
 	return slices.DeleteFunc(list, func(w setting) bool {
 		env := environment{get: in.Env}
 		text, ok := env.expand(w.raw, nil)
-		return w.key == "" || ok && strings.TrimSpace(text) == ""
+		return w.key == "" || ok && strings.TrimSpace(text) == "" && !s.concernsSecurity(w.key)
 	}), err
 }
 
@@ -194,6 +202,9 @@ func inspect(s *schema, set map[string]setting) []Warning {
 	var warnings []Warning
 	var ignored, foreign []string
 	for _, name := range inOrder(set) {
+		if s.checkName(name) != nil { // an error
+			continue
+		}
 		p, known := s.find(name)
 		if known && p.Ignored != "" {
 			ignored = append(ignored, set[name].key)

@@ -67,7 +67,7 @@ const markdownHead = `# Properties
 
 ` + "`goosefs getConf`" + ` shows the values that a process would have, ` + "`goosefs getConf --source`" + ` where they come from.
 
-Later places in this list override earlier ones. An empty value counts as not set.
+Later places in this list override earlier ones. An empty value counts as not set, except in a [security setting](#mistakes-in-security-settings).
 
 1. the default below;
 2. the properties file: that of ` + "`--config`" + `, or the first that exists of ` + "`$GOOSEFS_CONFIG_FILE`, `$GOOSEFS_CONF_DIR/goosefs-site.properties`, `$GOOSEFS_HOME/conf/goosefs-site.properties`, `~/.goosefs/goosefs-site.properties`, `/etc/goosefs/goosefs-site.properties`" + `;
@@ -87,6 +87,14 @@ Alluxio's names are accepted: ` + "`alluxio.master.hostname` is `goosefs.master.
 The properties file is UTF-8 or UTF-16. To use another encoding, name it in one of the first two lines: ` + "`# coding: gbk`" + `. Comments may be in any encoding.
 
 In names, {x} stands for a number and any other {word} for any text. Under "Read by", a client is a command, a mount or a proxy. An under file system is a source.
+
+## Mistakes in security settings
+
+These are the properties under [Security](#security), and ` + "`goosefs.master.readonly`, `goosefs.master.mount.table.root.readonly`, `goosefs.master.secrets.key.file`, `goosefs.master.audit.logging.enabled` and `goosefs.proxy.tls.folder`" + `. No process or command starts, ` + "`goosefs validateConf`" + ` fails, and a manifest is refused, with
+
+- an empty value, also of an environment variable, or a reference to a variable that is not set. Only ` + "`goosefs.security.unverified.networks`" + ` may be empty, which means none;
+- a name that nearly is one of them, as in another case or with another prefix;
+- any other unknown name of GooseFS or Alluxio that has one of the words security, authentication, authorization, impersonation, kerberos, ranger, tls and ssl. It asks for a protection that it would not get.
 `
 
 func writeIgnored(b *bytes.Buffer, rows []Property) {

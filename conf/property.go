@@ -104,6 +104,9 @@ type Property struct {
 	// Secret values are shown as ****** everywhere.
 	Secret bool
 
+	// Protects marks a security setting, in which a slip is an error: see security.go.
+	Protects bool
+
 	// Live says that a running process takes over a change when it reads its configuration again.
 	Live bool
 
@@ -144,7 +147,7 @@ func groups() []group {
 		{"Clients", userProperties()},
 		{"The mount", fuseProperties()},
 		{"The S3 proxy", proxyProperties()},
-		{"Security", securityProperties()},
+		{"Security", protecting(securityProperties())},
 		{"Limits", limitProperties()},
 		{"Under file systems", ufsProperties()},
 		{"Accepted without effect", ignoredProperties()},

@@ -81,6 +81,9 @@ func ignoredOfServers() []ignoredGroup {
 			"goosefs.job.master.embedded.journal.port", "goosefs.job.worker.rpc.port", "goosefs.job.worker.data.port",
 			"goosefs.job.worker.web.port", "goosefs.job.{name}", "gosefs.job.worker.threadpool.size",
 		}},
+		{"Kerberos is set for each source, in the options of its mount.", []string{
+			"goosefs.security.underfs.hdfs.kerberos.client.principal", "goosefs.security.underfs.hdfs.kerberos.client.keytab.file", "goosefs.hadoop.security.krb5.conf",
+		}},
 		{"The console has no such setting.", []string{"goosefs.web.{name}"}},
 		{"The proxy serves only S3, and has the properties above.", []string{"goosefs.proxy.{name}"}},
 	}

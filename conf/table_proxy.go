@@ -9,7 +9,7 @@ func proxyProperties() []Property {
 			Meaning: "The address on which the proxy listens. `goosefs local` and `goosefs up` choose their own."},
 		{Name: "goosefs.proxy.domains", Scope: Client,
 			Meaning: "Not in GooseFS. The host names under which S3 clients reach the proxy, separated by commas. A request to BUCKET.NAME is for that bucket."},
-		{Name: "goosefs.proxy.tls.folder", Scope: Client,
+		{Name: "goosefs.proxy.tls.folder", Protects: true, Scope: Client,
 			Meaning: "Not in GooseFS. A folder with tls.crt and tls.key that the proxy shows to S3 clients. New files count from the next connection on. Not set: the certificate of the host, if goosefs.security.tls.mode is not OFF."},
 		{Name: "goosefs.proxy.client.timeout", Type: Duration, Default: "30s", Scope: Client,
 			Meaning: "Not in GooseFS. How long an S3 client may take to send its headers, and to send or take each 16KB of a body."},

@@ -11,8 +11,8 @@ import (
 func validateConfVerb() verb {
 	return verb{
 		name: "validateConf", summary: "check the configuration of this host",
-		about: "It is read as a master, a worker, a mount and a command would read it. Unknown properties and likely mistakes in tiers are warnings, " +
-			"values that cannot be are errors.",
+		about: "It is read as a master, a worker, a proxy, a mount and a command would read it. Unknown properties and likely mistakes in tiers are warnings, " +
+			"values that cannot be are errors. So is a security setting that is empty or mistyped.",
 		examples: []string{"goosefs validateConf"},
 		flags:    onlyJSON,
 		run: func(_ context.Context, s *session) error {
@@ -31,7 +31,7 @@ func validateConfVerb() verb {
 				said[text] = true
 			}
 			failed := false
-			for _, role := range []conf.Role{conf.RoleUser, conf.RoleMaster, conf.RoleWorker, conf.RoleFuse} {
+			for _, role := range []conf.Role{conf.RoleUser, conf.RoleMaster, conf.RoleWorker, conf.RoleProxy, conf.RoleFuse} {
 				c, warnings, err := s.env.load(role)
 				for _, w := range warnings {
 					once("WARNING", w.String())

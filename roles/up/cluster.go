@@ -148,7 +148,7 @@ func podEnvironment(environ []string) (env, dropped []string) {
 	for _, pair := range environ {
 		name, _, _ := strings.Cut(pair, "=")
 		switch {
-		case !strings.HasPrefix(name, "GOOSEFS_"):
+		case isInherited(name):
 			env = append(env, pair)
 		case name != "GOOSEFS_CONF_DIR" && !strings.HasPrefix(name, "GOOSEFS_TEST_"):
 			dropped = append(dropped, name)
@@ -156,6 +156,8 @@ func podEnvironment(environ []string) (env, dropped []string) {
 	}
 	return env, dropped
 }
+
+func isInherited(variable string) bool { return !strings.HasPrefix(variable, "GOOSEFS_") }
 
 // self is the path of this program for children: it stays right when the file is replaced or removed, as `go run` does.
 func self() string {

@@ -59,7 +59,26 @@ func (u *session) prepare() error {
 	if err := u.writeFiles(); err != nil {
 		return err
 	}
+	if err := u.checkPods(); err != nil {
+		return asUsage(err)
+	}
 	return u.open()
+}
+
+// checkPods refuses the properties with which a pod would not start. Only now can their references be resolved.
+func (u *session) checkPods() error {
+	for _, p := range u.plan.Pods {
+		env := func(name string) string {
+			if value, own := p.Env[name]; own || !isInherited(name) {
+				return value
+			}
+			return os.Getenv(name)
+		}
+		if _, _, err := conf.Load(conf.Input{ConfDir: u.layout.podConf(p.Name), Role: conf.Role(p.Role), Env: env}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // quickStart says whether the user gave no manifest.

@@ -81,7 +81,7 @@ var mayImport = map[string][]string{
 	"internal/hits":                   {"wire"},
 	"internal/activity":               {"wire"},
 	"roles/internal/console":          {"internal/hits", "client", "shell", "conf", "secrets", "internal/visitors"},
-	"internal/visitors":               {"wire"},
+	"internal/visitors":               {"wire", "internal/owneronly"},
 	"internal/owneronly":              {"wire"},
 	"internal/lane":                   {"internal/blockcodec", "wire"},
 	"internal/pagecache":              {},

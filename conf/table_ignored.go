@@ -84,6 +84,7 @@ func ignoredOfServers() []ignoredGroup {
 		{"Kerberos is set for each source, in the options of its mount.", []string{
 			"goosefs.security.underfs.hdfs.kerberos.client.principal", "goosefs.security.underfs.hdfs.kerberos.client.keytab.file", "goosefs.hadoop.security.krb5.conf",
 		}},
+		{"The console needs a login, unless the cluster serves only its owner.", []string{"goosefs.web.ui.login.required"}},
 		{"The console has no such setting.", []string{"goosefs.web.{name}"}},
 		{"The proxy serves only S3, and has the properties above.", []string{"goosefs.proxy.{name}"}},
 	}

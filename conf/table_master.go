@@ -20,8 +20,6 @@ func masterAddresses() []Property {
 		{Name: "goosefs.master.web.bind.host", Scope: Master, Default: "${goosefs.master.bind.host}",
 			Meaning: "The address a master serves its console, metrics and health checks on. Not set: as goosefs.master.bind.host."},
 		{Name: "goosefs.web.ui.enabled", Type: Bool, Default: "true", Scope: Master, Meaning: "Whether a master serves the console at its web port."},
-		{Name: "goosefs.web.ui.login.required", Type: Bool, Default: "false", Scope: Master,
-			Meaning: "Not in GooseFS. Whether the console needs a login even if the cluster checks no access. Set it if more hosts reach the web port than the port for calls."},
 		{Name: "goosefs.master.web.hosts", Type: List, Scope: Master,
 			Meaning: "Not in GooseFS. Further host names under which browsers reach the console, such as that of a proxy. It always answers to IP addresses, localhost, goosefs.master.hostname and the name of its host."},
 		{Name: "goosefs.master.embedded.journal.bind.host", Scope: Master, Default: "${goosefs.master.bind.host}",

@@ -16,7 +16,7 @@ func securityProperties() []Property {
 		{Name: "goosefs.security.unverified.networks", Type: List,
 			Meaning: "Not in GooseFS. The networks, such as 10.1.0.0/16, whose clients are admitted as unverified users. Set it on the masters. Not set: none."},
 		{Name: "goosefs.security.owner.only", Type: Bool, Default: "false",
-			Meaning: "Not in GooseFS. Whether the ports and the mount of a process serve only its own user and root, on its host. For `goosefs local` and `goosefs up` the default is true."},
+			Meaning: "Not in GooseFS. Whether the ports and the mount of a process serve only its own user and root, on its host. They then need no login to the console. For `goosefs local` and `goosefs up` the default is true."},
 		{Name: "goosefs.security.login.username", Env: "GOOSEFS_AUTH_USERNAME",
 			Meaning: "The user name that a process sends to masters and workers. This user owns what the process creates. Not set: the user that runs the process. A verified caller that is neither root nor a superuser cannot choose it."},
 		{Name: "goosefs.security.login.impersonation.username", Default: "_NONE_",

@@ -2,6 +2,9 @@
 //
 // A command asks the master for a link, which has a ticket. The browser exchanges the ticket for a session, once, and from then on has
 // the rights of whoever ran the command. Tickets and sessions are in the memory of that master alone, so they need no leader.
+//
+// Only a master that serves nobody but its owner takes the kernel's word for a browser. Any other may be behind a proxy or a forwarded port, whose
+// user all visitors would be.
 package visitors
 
 import (
@@ -16,6 +19,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/owneronly"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 )
@@ -32,7 +36,7 @@ const (
 
 // The reasons why a browser does not get in.
 var (
-	ErrNoLogin = errors.New("this cluster checks access, so its console needs a login")
+	ErrNoLogin = errors.New("the console needs a login")
 	ErrBadLink = errors.New("the link has expired, was used before, or is for another master")
 )
 
@@ -48,10 +52,8 @@ type Conn struct{ Local, Remote *net.TCPAddr }
 
 // Desk gives links, and admits browsers.
 type Desk struct {
-	gate        auth.Options
-	permissions func() bool
-	closed      bool      // to browsers without a login
-	tls         *wire.TLS // nil: there are no certificates
+	rules Rules
+	tls   *wire.TLS // nil: there are no certificates
 
 	mu struct {
 		sync.Mutex
@@ -71,18 +73,25 @@ type grant struct {
 // place is where a browser runs. Browsers send a cookie to every port of a host, so a session is of no use from another place.
 type place struct {
 	addr netip.Addr
-	user string // as the kernel names it, on this host
+	here bool   // on this host
+	uid  uint32 // of its user, if it is
 }
 
-// Rules say what a master checks beyond its gate.
+func (c Conn) place() place {
+	uid, err := auth.SocketOwner(c.Local, c.Remote)
+	return place{c.Remote.AddrPort().Addr().Unmap(), err == nil, uid}
+}
+
+// Rules say who sees what.
 type Rules struct {
+	Superusers  auth.Superusers
 	Permissions func() bool // whether owner, group and mode are obeyed now
-	Login       bool        // the console needs a login even if the master checks no access
+	OwnerOnly   bool        // the master serves only its own user and root, who then need no login
 }
 
-// NewDesk makes the desk of a master with these options of its gate.
-func NewDesk(gate auth.Options, rules Rules, network wire.Network) *Desk {
-	d := &Desk{gate: gate, permissions: rules.Permissions, closed: rules.Login || gate.Remote != nil}
+// NewDesk makes the desk of a master.
+func NewDesk(rules Rules, network wire.Network) *Desk {
+	d := &Desk{rules: rules}
 	d.tls, _ = network.(*wire.TLS)
 	d.mu.grants = make(map[[sha256.Size]byte]grant)
 	return d
@@ -114,7 +123,7 @@ func (r refusal) Unwrap() error { return r.errno }
 // Link gives a caller a link. The ticket is its fragment, which browsers send to no server or proxy by themselves.
 func (d *Desk) Link(id auth.Identity, certificate *x509.Certificate) (string, error) {
 	if id.Limited && !id.Verified() { // the link would work outside the networks of unverified callers
-		return "", refusal{"Permission denied: a login to the console needs a certificate of the cluster, or a user of the master's host", syscall.EPERM}
+		return "", refusal{"Permission denied: only a verified user gets a login to the console: run this on a host of the cluster", syscall.EPERM}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -155,10 +164,7 @@ func keyOf(secret string) [sha256.Size]byte { return sha256.Sum256([]byte(secret
 
 // Login exchanges a ticket for a session.
 func (d *Desk) Login(ticket string, conn Conn) (session string, err error) {
-	_, from, err := d.anonymous(conn)
-	if err != nil {
-		return "", err
-	}
+	from := conn.place()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	g, found := d.mu.grants[keyOf(ticket)]
@@ -177,30 +183,22 @@ func (d *Desk) Logout(session string) {
 	delete(d.mu.grants, keyOf(session))
 }
 
-// Admit says who makes a request: the user of the session, which may be empty, or else whoever an anonymous call from there would be.
-// Where access is checked, nobody gets in without a session.
-func (d *Desk) Admit(session string, conn Conn) (Visitor, error) {
-	id, from, err := d.anonymous(conn)
-	if err != nil {
-		return Visitor{}, err
-	}
+// Admit says who makes a request: the user of the session, which may be empty.
+func (d *Desk) Admit(session string, conn Conn) (v Visitor, err error) {
+	from := conn.place()
 	d.mu.Lock()
 	g, found := d.mu.grants[keyOf(session)]
 	d.mu.Unlock()
-	v := Visitor{Identity: id}
-	if v.LoggedIn = found && g.browser != nil && *g.browser == from && d.valid(g); v.LoggedIn {
-		v.Identity = g.id
-	} else if d.closed || d.permissions() {
-		return Visitor{}, ErrNoLogin
+	switch owner := d.rules.Superusers.User; {
+	case found && g.browser != nil && *g.browser == from && d.valid(g):
+		v.Identity, v.LoggedIn = g.id, true
+	case d.rules.OwnerOnly && from.here && owneronly.Admits(from.uid):
+		v.Identity = auth.Identity{User: owner, Proof: auth.ByKernel, Peer: owner, UID: from.uid}
+	default:
+		return v, ErrNoLogin
 	}
-	supers := auth.Superusers{User: d.gate.Superuser, Group: d.gate.Supergroup, Groups: d.gate.Groups}
-	v.SeesAll = supers.Include(v.Identity) || !d.permissions() && !v.Limited
+	v.SeesAll = d.rules.Superusers.Include(v.Identity) || !d.rules.Permissions() && !v.Limited
 	return v, nil
-}
-
-func (d *Desk) anonymous(conn Conn) (auth.Identity, place, error) {
-	id, err := d.gate.Anonymous(conn.Local, conn.Remote)
-	return id, place{conn.Remote.AddrPort().Addr().Unmap(), id.Peer}, err
 }
 
 // valid says whether a grant has not expired, and its certificate is still good.

@@ -20,9 +20,8 @@ func from(ip string) Conn {
 	return Conn{Local: &net.TCPAddr{IP: net.ParseIP("10.0.0.1"), Port: 9201}, Remote: &net.TCPAddr{IP: net.ParseIP(ip), Port: 40000}}
 }
 
-func open(gate auth.Options, permissions bool, network wire.Network) *Desk {
-	gate.Superuser = "admin"
-	d := NewDesk(gate, Rules{Permissions: always(permissions)}, network)
+func open(permissions bool, network wire.Network) *Desk {
+	d := NewDesk(Rules{Superusers: auth.Superusers{User: "admin"}, Permissions: always(permissions)}, network)
 	d.Open("http://m1:9201/")
 	return d
 }
@@ -38,7 +37,7 @@ func ticketOf(t *testing.T, link string, err error) string {
 
 func TestLifeOfALogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, here := open(auth.Options{NoKernel: true}, true, nil), from("10.0.0.2")
+		d, here := open(true, nil), from("10.0.0.2")
 		ticket := func() string {
 			link, err := d.Link(auth.Identity{User: "bob"}, nil)
 			return ticketOf(t, link, err)
@@ -67,36 +66,63 @@ func TestLifeOfALogin(t *testing.T) {
 	})
 }
 
-// A firewall may admit more hosts to the web port than to the port for calls.
-func TestLoginWithoutAccessChecks(t *testing.T) {
-	d, here := NewDesk(auth.Options{NoKernel: true}, Rules{Permissions: always(false), Login: true}, nil), from("10.0.0.2")
-	d.Open("http://m1:9201/")
-	if _, err := d.Admit("", here); err != ErrNoLogin {
-		t.Errorf("without a login: %v", err)
+// ownConn is a connection from this process.
+func ownConn(t *testing.T) Conn {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
 	}
-	link, err := d.Link(auth.Identity{User: "bob"}, nil)
-	session, err := d.Login(ticketOf(t, link, err), here)
-	if v, refused := d.Admit(session, here); err != nil || refused != nil || !v.SeesAll {
-		t.Errorf("%+v, %v, %v", v, err, refused)
+	t.Cleanup(func() { l.Close() })
+	conn, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return Conn{Local: conn.RemoteAddr().(*net.TCPAddr), Remote: conn.LocalAddr().(*net.TCPAddr)}
+}
+
+func TestOnlyAnOwnerNeedsNoLogin(t *testing.T) {
+	d, own := open(true, nil), ownConn(t)
+	if _, err := d.Admit("", own); err != ErrNoLogin {
+		t.Errorf("the servers' user at a shared master: %v", err)
+	}
+	d.rules.OwnerOnly = true
+	if v, err := d.Admit("", own); err != nil || v.User != "admin" || v.LoggedIn || !v.SeesAll {
+		t.Errorf("the owner: %+v, %v", v, err)
+	}
+	if _, err := d.Admit("", from("10.0.0.2")); err != ErrNoLogin {
+		t.Errorf("another host: %v", err)
+	}
+}
+
+func TestSessionStaysWithItsUser(t *testing.T) {
+	d := open(true, nil)
+	link, err := d.Link(auth.Identity{User: "bob", Proof: auth.ByKernel}, nil)
+	session, _ := d.Login(ticketOf(t, link, err), ownConn(t))
+	if _, err := d.Admit(session, ownConn(t)); err != nil {
+		t.Errorf("on another connection: %v", err)
+	}
+	if _, err := d.Admit(session, from("127.0.0.1")); err != ErrNoLogin {
+		t.Errorf("from the same address, and not of this user: %v", err)
 	}
 }
 
 func TestWhoGetsIn(t *testing.T) {
 	for _, c := range []struct {
-		permissions, secured bool
-		login                *auth.Identity
-		want                 string
+		permissions bool
+		login       *auth.Identity
+		want        string
 	}{
-		{want: "all"},
+		{want: "no login"},
+		{login: &auth.Identity{User: "bob", Proof: auth.ByCertificate}, want: "all"},
 		{permissions: true, want: "no login"},
-		{secured: true, want: "no login"},
 		{permissions: true, login: &auth.Identity{User: "admin"}, want: "all"},
 		{permissions: true, login: &auth.Identity{User: "bob"}, want: "some"},
 		{login: &auth.Identity{User: "bob", Proof: auth.ByKernel, Limited: true}, want: "some"},
-		{secured: true, login: &auth.Identity{User: "admin", Proof: auth.ByCertificate}, want: "all"},
-		{secured: true, login: &auth.Identity{User: "bob", Limited: true}, want: "no link"},
+		{login: &auth.Identity{User: "admin", Proof: auth.ByCertificate}, want: "all"},
+		{login: &auth.Identity{User: "bob", Limited: true}, want: "no link"},
 	} {
-		d, session, got := open(auth.Options{NoKernel: true}, c.permissions, nil), "", "some"
+		d, session, got := open(c.permissions, nil), "", "some"
 		var link string
 		var refused error
 		if c.login != nil {
@@ -121,7 +147,7 @@ func TestWhoGetsIn(t *testing.T) {
 func TestRevocationEndsALogin(t *testing.T) {
 	authority := pkitest.New(t)
 	network := wire.NewTLS(wire.NewMemory().Host("m1"), authority.Folder(pki.Master, "m1"), wire.Required, nil)
-	d, here := open(auth.Options{NoKernel: true}, false, network), from("10.0.0.2")
+	d, here := open(false, network), from("10.0.0.2")
 	link, err := d.Link(auth.Identity{User: "bob", Proof: auth.ByCertificate}, authority.Folder(pki.Client, "bob").Load().Own.Leaf)
 	session, _ := d.Login(ticketOf(t, link, err), here)
 	if _, err := d.Admit(session, here); err != nil {
@@ -134,7 +160,7 @@ func TestRevocationEndsALogin(t *testing.T) {
 }
 
 func TestLimitsOfLinks(t *testing.T) {
-	d := NewDesk(auth.Options{NoKernel: true}, Rules{Permissions: always(true)}, nil)
+	d := NewDesk(Rules{Permissions: always(true)}, nil)
 	if _, err := d.Link(auth.Identity{}, nil); !errors.Is(err, syscall.ENOENT) {
 		t.Errorf("without a console: %v", err)
 	}

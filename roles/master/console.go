@@ -11,6 +11,12 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
+func (m *Master) newDesk() *visitors.Desk {
+	gate := m.admission.gateOptions()
+	supers := auth.Superusers{User: gate.Superuser, Group: gate.Supergroup, Groups: gate.Groups}
+	return visitors.NewDesk(visitors.Rules{Superusers: supers, Permissions: m.core.Permissions.Load, OwnerOnly: m.options.OwnerOnly}, m.options.Network)
+}
+
 // Visitors knows who visits this master's console.
 func (m *Master) Visitors() *visitors.Desk { return m.visitors }
 

@@ -100,7 +100,7 @@ func Start(o Options) (*Master, error) {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.core = core.New(m.ctx, o.coreOptions(self), m.wg.Go)
 	m.admission = newAdmission(m.core, o, self)
-	m.visitors = visitors.NewDesk(m.admission.gateOptions(), visitors.Rules{Permissions: m.core.Permissions.Load, Login: o.ConsoleLogin}, o.Network)
+	m.visitors = m.newDesk()
 	m.health, m.readThrough = m.newHealth(), m.newReadThrough()
 	m.releases.network, m.releases.log = m.options.Network, m.log
 	m.core.Quorum, m.issuing = m.newQuorum(), newIssuing(m)

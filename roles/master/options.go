@@ -122,9 +122,9 @@ type Options struct {
 	Auth        auth.Options // how callers say who they are; nobody is asked by default
 	Permissions bool         // whether owner, group and mode are obeyed, and only superusers administrate
 
-	ConsoleLogin bool   // whether the console needs a login even if no access is checked
-	Supergroup   string // who is in it is a superuser
-	User         string // a superuser, and the owner of what nobody in particular makes; who this process runs as by default
+	OwnerOnly  bool   // the ports admit only this user and root, so the console needs no login
+	Supergroup string // who is in it is a superuser
+	User       string // a superuser, and the owner of what nobody in particular makes; who this process runs as by default
 
 	Limits limits.Limits // of each user; if all are zero, their properties' defaults
 
@@ -292,7 +292,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		BackUpDaily:     c.Bool("goosefs.master.daily.backup.enabled"),
 		BackupsRetained: c.Int("goosefs.master.daily.backup.files.retained"),
 		Permissions:     c.Bool(permissionsProperty),
-		ConsoleLogin:    c.Bool("goosefs.web.ui.login.required"),
+		OwnerOnly:       c.Bool("goosefs.security.owner.only"),
 		Supergroup:      c.String("goosefs.security.authorization.permission.supergroup"),
 		WebPort:         c.Int("goosefs.master.web.port"),
 		Network:         wire.TCP{Hosts: c.HostTable(), Timeout: c.Duration("goosefs.network.connect.timeout"), Log: log},

@@ -418,6 +418,11 @@ func TestMistakesInManifests(t *testing.T) {
 	if err := run(context.Background(), o); err == nil || exitCode(err) != exitFailure || !strings.Contains(err.Error(), "m.yaml.missing") {
 		t.Errorf("a file that is missing: %v", err)
 	}
+	o = fakeOptions(t.TempDir(), &program.Output{})
+	o.Properties = []string{"-Dgoosefs.security.tls.mode=${NO_SUCH_VARIABLE}"}
+	if err := run(context.Background(), o); err == nil || exitCode(err) != exitUsage || !strings.Contains(err.Error(), "NO_SUCH_VARIABLE") {
+		t.Errorf("a security setting that only a pod resolves: %v", err)
+	}
 	o = fakeOptions(filepath.Join(t.TempDir(), "a,b"), &program.Output{})
 	if err := run(context.Background(), o); err == nil || exitCode(err) != exitUsage {
 		t.Errorf("a comma in --dir: %v", err)

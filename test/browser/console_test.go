@@ -1,16 +1,12 @@
 package browser
 
 import (
-	"context"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -32,7 +28,7 @@ type tour struct {
 
 func TestConsole(t *testing.T) {
 	r := &tour{tab: newTab(t), home: "master-0"}
-	r.c = newCluster(t, 3, "fs.s3a.secret.key=do-not-show")
+	r.c = newCluster(t, 3, "fs.s3a.secret.key=do-not-show", "goosefs.security.owner.only=true") // as goosefs up, so no login ends with a master
 	for _, step := range []func(){r.empty, r.load, r.busy, r.markup, r.staysPut, r.manyNames, r.conflict, r.failover, r.noLeader, r.ownDeath} {
 		step()
 	}
@@ -296,7 +292,7 @@ func (r *tour) ownDeath() {
 
 func TestLogin(t *testing.T) {
 	b := newTab(t)
-	c := newCluster(t, 1, "goosefs.security.authorization.permission.enabled=true")
+	c := newCluster(t, 1)
 	c.run("fs", "mkdir", "/private")
 	home := c.console("master-0")
 	b.open(home + "/files")
@@ -313,43 +309,4 @@ func TestLogin(t *testing.T) {
 
 	b.do(chromedp.SendKeys("#link-field", c.run("console")+"\r"))
 	b.await(`$("#logout")`)
-}
-
-// get fetches a page over a socket that belongs to a user.
-func get(t *testing.T, uid int, url string) string {
-	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		syscall.RawSyscall(syscall.SYS_SETFSUID, uintptr(uid), 0, 0)
-		defer syscall.RawSyscall(syscall.SYS_SETFSUID, uintptr(os.Geteuid()), 0, 0)
-		return new(net.Dialer).DialContext(ctx, network, addr)
-	}}
-	answer, err := (&http.Client{Transport: transport}).Get(url)
-	must(t, err)
-	defer answer.Body.Close()
-	page, err := io.ReadAll(answer.Body)
-	must(t, err)
-	return string(page)
-}
-
-// An open console shows another user of the host no more of a folder than the host does.
-func TestOtherUserOfTheHost(t *testing.T) {
-	if testing.Short() || os.Geteuid() != 0 {
-		t.Skip("it runs a cluster, and needs root")
-	}
-	c := newCluster(t, 1)
-	c.write(filepath.Join(c.root, "dir", "hidden-name"), "")
-	must(t, os.Chmod(c.root, 0o700))
-	for uid, want := range map[int]string{0: "hidden-name", 65534: "Permission denied"} {
-		eventually(t, func() error {
-			page := get(t, uid, c.console("master-0")+"/files?path=/dir")
-			if uid != 0 && strings.Contains(page, "hidden-name") {
-				t.Fatal(page)
-			}
-			if !strings.Contains(page, want) {
-				return fmt.Errorf("user %d does not see %q:\n%s", uid, want, page)
-			}
-			return nil
-		})
-	}
 }

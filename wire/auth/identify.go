@@ -2,7 +2,6 @@ package auth
 
 import (
 	"cmp"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -66,14 +65,4 @@ func refuseStranger(from origin) error {
 		return status.Errorf(codes.Unavailable, "cannot verify the caller: no master or worker of its host answers for it (%s). %s", status.Convert(from.doubt).Message(), remedy)
 	}
 	return refuse("this cluster admits only its own hosts, and the caller shows no certificate. %s", remedy)
-}
-
-// Anonymous is who has the other end of a TCP connection, by the kernel of this host. It is unverified if that end is elsewhere.
-func (o Options) Anonymous(local, remote *net.TCPAddr) (Identity, error) {
-	from, err := o.tcpOrigin(bare(local), bare(remote))
-	if err != nil {
-		return Identity{}, err
-	}
-	from.named = true
-	return o.identify(from, claim{})
 }

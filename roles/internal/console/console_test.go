@@ -237,12 +237,12 @@ func TestWithoutLeader(t *testing.T) {
 	b.await("/", `data-role="leader"`, "2 of 3 masters")
 }
 
-func TestOpenConsole(t *testing.T) {
+func TestPages(t *testing.T) {
 	c := start(t, rolestest.Options{Masters: 1, Workers: 1})
 	for i := range 250 {
 		must(t, os.WriteFile(filepath.Join(c.Root, fmt.Sprintf("f%03d", i)), nil, 0o644))
 	}
-	b := serve(t, c, 0).browser()
+	b := serve(t, c, 0).as("")
 	for query, want := range map[string]string{
 		"": "f000 f099 next", "after=f099": "f100 f199 prev next", "after=f149": "f150 f249 prev", "from=f2": "f200 f249 prev", "from=f200": "f200 f249 prev",
 		"before=f200": "f100 f199 prev next", "before=f100": "f000 f099 next", "before=a": "f000 f099 next", "size=500": "f000 f249", "size=-1": "f000 f099 next",
@@ -301,7 +301,7 @@ func TestFailingSource(t *testing.T) {
 	c, ctx := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1}), t.Context()
 	admin := c.Client()
 	must(t, admin.Mount(ctx, "/w*b", source.URL+"/", client.MountOptions{ReadOnly: true}))
-	b := serve(t, c, 0).browser()
+	b := serve(t, c, 0).as("")
 	down.Store(true)
 	const remedy = `goosefs fs ls -f '/w\*b'`
 	for end, page := time.Now().Add(3*rolestest.Patience), ""; !strings.Contains(page, remedy); time.Sleep(20 * time.Millisecond) {
@@ -318,7 +318,7 @@ func TestCacheOnlyFilesAreAtRisk(t *testing.T) {
 	if _, err := c.Client().Publish(t.Context(), client.Publication{Path: "/beside"}); err != nil {
 		t.Fatal(err)
 	}
-	serve(t, c, 0).browser().await("/", "Only the cache has 1 file", "/beside", "distributedMv")
+	serve(t, c, 0).as("").await("/", "Only the cache has 1 file", "/beside", "distributedMv")
 }
 
 type deaf struct{}

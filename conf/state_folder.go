@@ -3,6 +3,7 @@ package conf
 import (
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // All roles and commands of a host keep their state in stateDir, unless they are told otherwise.
@@ -16,11 +17,11 @@ const (
 )
 
 // folderDefaults returns the defaults that differ from the table's, because of what is set and which folders exist. work is the work
-// folder that is set; empty if none is.
-func folderDefaults(work string, role Role, hasToken bool, exists func(path string) bool) map[string]string {
+// folder that is set; empty if none is. getsOwn says that the process gets a certificate by itself.
+func folderDefaults(work string, role Role, getsOwn bool, exists func(path string) bool) map[string]string {
 	defaults := formerFolders(work, exists)
 	// A process with a work folder of its own uses the host's certificate, unless it can get its own.
-	if isHostWide(work) || role != RoleUser && role != "" && !hasToken && !exists(work+"/tls") {
+	if isHostWide(work) || role != RoleUser && role != "" && !getsOwn && !exists(work+"/tls") {
 		for _, dir := range []string{formerTLSDir, stateDir + "/tls"} { // the last one wins
 			if exists(dir) {
 				defaults[tlsFolderProperty] = dir
@@ -66,7 +67,9 @@ func (c *Conf) adaptDefaults() {
 		_, err := os.Stat(path)
 		return err == nil
 	}
-	for name, dir := range folderDefaults(work, c.role, hasToken, exists) {
+	mode := c.set[tlsModeProperty].raw
+	getsOwn := hasToken || c.role == RoleMaster && (mode == "" || strings.EqualFold(mode, "OFF"))
+	for name, dir := range folderDefaults(work, c.role, getsOwn, exists) {
 		setDefault(name, dir)
 	}
 }

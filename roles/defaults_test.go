@@ -42,8 +42,8 @@ func TestDefaultsAgree(t *testing.T) {
 		differ           string // the fields of which zero is a value of its own, or which have no default
 	}{
 		"master": {m.WithDefaults(), master.Options{}.WithDefaults(),
-			"Name Masters JournalDir MetaDir RootOptions UFSOptions OutageWait ReadThroughRate SyncInterval FollowInterval BackupDir DailyBackup BackupsRetained Auth Supergroup WebPort Network Conf"},
-		"worker": {w.WithDefaults(), worker.Options{}.WithDefaults(), "Host Port Node Masters Socket Cache Auth Login Supergroup WithoutLeader Network Conf"},
+			"Permissions Name Masters JournalDir MetaDir RootOptions UFSOptions OutageWait ReadThroughRate SyncInterval FollowInterval BackupDir DailyBackup BackupsRetained Auth Supergroup WebPort Network Conf"},
+		"worker": {w.WithDefaults(), worker.Options{}.WithDefaults(), "Permissions Host Port Node Masters Socket Cache Auth Login Supergroup WithoutLeader Network Conf"},
 		"client": {c.WithDefaults(), client.Config{}.WithDefaults(), "Masters Source Network Host Node Login ConnectTimeout SlowFactor DurableCopies"},
 		"fuse":   {f, zero, "AllowOther UID GID Prefetch Space WithoutLeader"},
 	} {

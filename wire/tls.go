@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -262,7 +263,8 @@ func (a accepted) handshake() (net.Conn, pki.Peer, error) {
 		_, err = n.trackCertificate(conn, peer.Revocable())
 	}
 	if err != nil {
-		if now := time.Now().Unix() / warnEvery; n.warned.Swap(now) != now {
+		left := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) // as when another server has answered first
+		if now := time.Now().Unix() / warnEvery; !left && n.warned.Swap(now) != now {
 			n.log.Warn("a TLS handshake failed", "client", a.RemoteAddr(), "err", err)
 		}
 		secured.Close()

@@ -106,7 +106,7 @@ func TestTLSHandshakes(t *testing.T) {
 		"pinned":                 {wire.Pinned(wire.TCP{}, hash), on(master, true), "is encrypted"},
 		"pinned, other cluster":  {wire.Pinned(wire.TCP{}, hash), on(theirs.Files(pki.Master, "m", 0), true), "not a master with the token's authority"},
 		"pinned, borrowed chain": {wire.Pinned(wire.TCP{}, hash), on(pretender, true), "of another authority"},
-		"pinned, plain server":   {wire.Pinned(wire.TCP{}, hash), wire.TCP{}, "the master has no TLS"},
+		"pinned, plain server":   {wire.Pinned(wire.TCP{}, hash), wire.TCP{}, "has no certificate of the cluster"},
 	} {
 		if got := whoAmI(t, connectTo(t, c.client, serveMirror(t, c.server))); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %q", name, got, c.want)

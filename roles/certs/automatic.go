@@ -25,9 +25,9 @@ func NeedsAuthority(c *conf.Conf) bool {
 	return slices.ContainsFunc(c.MasterAddresses(), elsewhere) || !c.Bool("goosefs.security.authentication.kernel.enabled")
 }
 
-// automatic is the network of a process in a cluster without a token. A master fills its own folder, as [enroll.Meeting] says. Any other process
+// automatic is the network of a process in a cluster without a token. A master fills its own folder, when it meets the others. Any other process
 // uses the folder of a master of its cluster on this host, once there is one.
-func automatic(c *conf.Conf, below wire.Network, role pki.Role, log *slog.Logger) wire.Network {
+func automatic(c *conf.Conf, below wire.TCP, role pki.Role, log *slog.Logger) wire.Network {
 	n := wire.NewTLS(below, pki.Empty(log), wire.Automatic, log)
 	n.CheckWorker = ident.Asker{Network: n, Masters: c.MasterAddresses}.CheckWorker
 	switch dir := c.String(folderProperty); {

@@ -24,11 +24,11 @@ const (
 // or a mode, a process gets its certificate later: see [automatic].
 func Secure(c *conf.Conf, network wire.Network, role pki.Role, log *slog.Logger) (wire.Network, error) {
 	mode := strings.ToUpper(c.String(modeProperty))
-	if _, private := network.(wire.Unix); private {
-		return network, nil
+	if tcp, public := network.(wire.TCP); public && mode == "OFF" {
+		return automatic(c, tcp, role, log), nil
 	}
-	if mode == "OFF" {
-		return automatic(c, network, role, log), nil
+	if _, private := network.(wire.Unix); private || mode == "OFF" {
+		return network, nil
 	}
 	if c.String("goosefs.security.token.file") != "" {
 		defer enroll.Lock(c.String(folderProperty))()

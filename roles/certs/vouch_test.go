@@ -93,7 +93,7 @@ func TestHostsVouchForTheirUsers(t *testing.T) {
 		}
 		return ""
 	}
-	if said := status(keyless(t, s.net, s.own("m0"))); !strings.Contains(said, "this user has none: use sudo") {
+	if said := status(keyless(t, s.net, s.own("m0"))); !strings.Contains(said, "the caller shows no certificate") {
 		t.Errorf("without a voucher: %q", said)
 	}
 	if said := status(s.userOf("m0", "root")); !strings.Contains(said, "cannot vouch for the user root") {

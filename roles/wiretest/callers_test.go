@@ -107,6 +107,9 @@ func admitted() map[string]string {
 		{"Paths", owners, "ChangeSettings GetQuota"},
 		{"Peers", workers, "ChoosePeer TakeBlock"},
 		{"Prefetch", users, "PrefetchFiles NoteUses"},
+		{"Hosts", certified, "Identify"},
+		{"Hosts", masters, "Owner"},
+		{"Meeting", notServed, "Ask Confirm"}, // in a cluster with a token
 		{"Hints", owners, "Hint"},
 		{"Probe", users, "Ping"},
 		{"Failovers", users, "NoteFailover"},
@@ -138,7 +141,7 @@ func admitted() map[string]string {
 // serversOf are the addresses of a pair that have a service.
 func serversOf(service protoreflect.Name) []int {
 	switch service {
-	case "Raft", "Standby":
+	case "Raft", "Standby", "Meeting":
 		return []int{1}
 	case "BlockWorker", "Peers", "Prefetch", "Hints", "Probe", "Failovers":
 		return []int{2}
@@ -322,7 +325,7 @@ func refusal(caller rune, err error) bool {
 	case codes.PermissionDenied: // handlers have the code for other things, too
 		return slices.ContainsFunc([]string{"denied", "needs TLS", "needs a"}, func(words string) bool { return strings.Contains(s.Message(), words) })
 	case codes.Unavailable:
-		return strings.ContainsRune("erf", caller) // there is no connection
+		return strings.ContainsRune("erf", caller) || strings.Contains(s.Message(), "cannot authenticate") // there is no connection, or no session
 	}
 	return false
 }
@@ -373,7 +376,7 @@ func TestJoinIsForAnyNetwork(t *testing.T) {
 	_, err = clusterpb.NewCertificatesClient(conn).Join(t.Context(), &clusterpb.JoinWithTokenRequest{Token: "none"})
 	want(t, "Join", err, codes.PermissionDenied, "token")
 	_, err = pb.NewServiceVersionClientServiceClient(conn).GetServiceVersion(t.Context(), &pb.GetServiceVersionPRequest{})
-	want(t, "another call", err, codes.Unauthenticated, "requires a certificate")
+	want(t, "another call", err, codes.Unauthenticated, "admits only its own hosts")
 }
 
 func TestCachedFileOpensWithoutAskingTheMaster(t *testing.T) {

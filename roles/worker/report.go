@@ -104,7 +104,7 @@ func (r *reporter) run(m *masterAcks) {
 		if w.ctx.Err() != nil {
 			return
 		}
-		if wasUp := m.disconnected(); status.Code(err) == codes.AlreadyExists {
+		if wasUp, code := m.disconnected(), status.Code(err); code == codes.AlreadyExists || code == codes.Unauthenticated || code == codes.PermissionDenied {
 			warnOnce.Do(func() { w.log.Warn("a master refuses this worker", "master", m.master, "reason", wire.Reason(err)) })
 			ufs.Sleep(w.ctx, time.Second) // each attempt lists the whole cache
 		} else if wasUp || first {

@@ -17,11 +17,17 @@ type claim struct {
 	as   string // whose rights are wanted; empty: user's own
 }
 
+// unknown is what official clients call their user if the variable USER is not set.
+const unknown = "unknown"
+
 // identify decides who makes a call, or why the caller is refused.
 //
 // Those who run the cluster, and hosts that mount, may call themselves what they like. Any other verified caller is the user that the proof names.
 // An unverified caller is admitted only from a named network, and is limited.
 func (o Options) identify(from origin, said claim) (Identity, error) {
+	if said.user == unknown && from.proof != Unverified {
+		said.user = ""
+	}
 	id := Identity{Proof: from.proof, Role: from.role, Host: from.host, Admin: from.admin, Peer: from.user, UID: from.uid, Voucher: from.voucher, By: cmp.Or(said.user, from.user)}
 	supers := Superusers{User: o.Superuser, Group: o.Supergroup, Groups: o.Groups}
 	switch {

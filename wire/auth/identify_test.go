@@ -35,6 +35,7 @@ func TestWhoCalls(t *testing.T) {
 		{closed, origin{named: true}, claim{user: "root"}, "nobody limited"},
 		{closed, kernel("owner"), claim{user: "alice"}, "alice master"},
 		{closed, kernel("owner"), claim{}, "owner master"},
+		{closed, kernel("owner"), claim{user: "unknown"}, "owner master"},
 		{closed, kernel("admin"), claim{user: "alice"}, "alice master"},
 		{closed, kernel("bob"), claim{}, "bob limited"},
 		{closed, kernel("bob"), claim{user: "goosefs"}, "bob limited"},

@@ -73,7 +73,7 @@ func TestLogin(t *testing.T) {
 	g.settles(t, 0, 0)
 }
 
-// A server that asks nobody believes who says something, and takes who says nothing.
+// A server without sessions takes a caller that the kernel names, and no other.
 func TestLoginWhereNobodyIsAsked(t *testing.T) {
 	g := behind(t, Options{}, "127.0.0.1:0")
 	if name, err := who(t, as(t, Login{Scheme: SIMPLE, User: "alice"}, g.addr), ""); name != "alice" {
@@ -83,7 +83,7 @@ func TestLoginWhereNobodyIsAsked(t *testing.T) {
 		t.Errorf("who says nothing is %q (%v)", name, err)
 	}
 	g = behind(t, Options{NoKernel: true}, "127.0.0.1:0")
-	if name, err := who(t, as(t, Login{}, g.addr), ""); name != "nobody" {
+	if name, err := who(t, as(t, Login{}, g.addr), ""); status.Code(err) != codes.Unauthenticated {
 		t.Errorf("without the kernel, who says nothing is %q (%v)", name, err)
 	}
 }

@@ -76,9 +76,9 @@ func (g *Gate) originOf(ctx context.Context, ask bool) (origin, error) {
 		return connectionOf(&g.connections, socket).local(func() (origin, error) { return kernelOrigin(wire.Peer(socket)) })
 	}
 	remote, isTCP := p.Addr.(*net.TCPAddr)
-	if !isTCP { // a host of [wire.Memory] is this process, unless it has an address or the cluster has certificates
+	if !isTCP { // a host of [wire.Memory] is this process, unless it has the address of another host or the cluster has certificates
 		from, _ := netip.ParseAddr(p.Addr.String())
-		return origin{from: from, believed: !from.IsValid() && g.options.Remote == nil}, nil
+		return origin{from: from, believed: (!from.IsValid() || from.IsLoopback()) && g.options.Remote == nil}, nil
 	}
 	c := connectionOf(&g.connections, remote)
 	local, _ := p.LocalAddr.(*net.TCPAddr)
@@ -105,8 +105,11 @@ func (g *Gate) vouchedOrigin(host pki.Name, user string) (origin, error) {
 	return origin{proof: ByKernel, user: user, uid: g.uidOf(user), voucher: host}, nil
 }
 
-// askAgainAfter is how long an answer that may change is used for a connection.
-const askAgainAfter = time.Second
+// How long an answer that names no user counts for a connection.
+const (
+	askAgainAfter = time.Second      // if it is about to change, or there was none
+	strangerFor   = 10 * time.Second // its host may join, or a master may not know that host yet
+)
 
 // connection is what has been found out about one connection. The lock is held meanwhile, so its calls ask once.
 type connection struct {
@@ -143,11 +146,15 @@ func (c *connection) local(find func() (origin, error)) (origin, error) {
 	return *c.origin, nil
 }
 
-// remote asks until it has a final answer. While asking fails, the last answer stays.
+// remote asks until a user is named. While asking fails, the last answer stays.
 func (c *connection) remote(ask func() (Owner, error)) (Owner, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if final := c.doubt == nil && !c.owner.Open; c.asked.IsZero() || !final && time.Since(c.asked) >= askAgainAfter {
+	valid := strangerFor
+	if c.owner.Open || c.doubt != nil && !c.owner.Named {
+		valid = askAgainAfter
+	}
+	if c.owner.User == "" && time.Since(c.asked) >= valid {
 		var owner Owner
 		if owner, c.doubt = ask(); c.doubt == nil {
 			c.owner = owner

@@ -94,7 +94,7 @@ func TestListenerDoesNotOwnAConnection(t *testing.T) {
 
 func TestOtherHostIsUnverified(t *testing.T) {
 	remote := netip.MustParseAddrPort("203.0.113.77:40000") // only looked up in the kernel's table
-	if o, err := tcpOrigin(netip.MustParseAddrPort("203.0.113.76:9200"), remote); o != (origin{from: remote.Addr()}) || err != nil {
+	if o, err := (Options{}).tcpOrigin(netip.MustParseAddrPort("203.0.113.76:9200"), remote); o != (origin{from: remote.Addr()}) || err != nil {
 		t.Errorf("%+v, %v", o, err)
 	}
 }

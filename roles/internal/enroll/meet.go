@@ -101,7 +101,7 @@ func (m *Meeting) step(ctx context.Context) error {
 		return m.install(has.NewFiles(m.name(m.Own), time.Now(), pki.Life))
 	}
 	answers := Survey(ctx, m.Network, without(s.Listed, m.Own))
-	var refusals []error
+	var refusals Answers
 	for _, a := range answers {
 		if a.Authority == "" || certified && slices.ContainsFunc(has.Authorities, func(c *x509.Certificate) bool { return pki.Hash(c) == a.Authority }) {
 			continue
@@ -111,13 +111,13 @@ func (m *Meeting) step(ctx context.Context) error {
 			m.Log.Info("got a certificate", "from", a.Address)
 			return nil
 		}
-		refusals = append(refusals, fmt.Errorf("%s: %s", a.Address, wire.Reason(err)))
+		refusals = append(refusals, Answer{Address: a.Address, Reason: wire.Reason(err)})
 	}
-	if certified {
+	switch creates := m.creates(s.Members, answers, time.Now()); {
+	case !certified && refusals != nil:
+		return errors.New(refusals.String())
+	case certified || !creates:
 		return nil
-	}
-	if !m.creates(s.Members, answers, time.Now()) {
-		return errors.Join(refusals...)
 	}
 	m.Log.Info("creating the cluster's certificate authority")
 	files, err := pki.Token{}.Found(m.name(m.Own).User, time.Now())

@@ -69,7 +69,7 @@ func NewMaster(gate auth.Options, network wire.Network, servers func() []string,
 // Identify implements [clusterpb.HostsServer].
 func (m *Master) Identify(ctx context.Context, req *clusterpb.Connection) (*clusterpb.SocketOwner, error) {
 	if id, _ := auth.Of(ctx); id.Limited && !id.Verified() {
-		return nil, status.Error(codes.PermissionDenied, "this call is for the hosts of the cluster")
+		return nil, status.Error(codes.PermissionDenied, "this call needs a verified caller")
 	}
 	local, remote, err := parseEnds(req)
 	if err != nil {

@@ -15,17 +15,6 @@ type ACLEntry struct {
 	Default bool   // about what is made in the directory, not about the directory
 }
 
-// ModeWithoutACL is the mode to show to those who check no access control list. It has the rights of the group itself, where Mode has the mask.
-func (i Info) ModeWithoutACL() uint32 {
-	mode := i.Mode
-	for _, e := range i.ACL {
-		if e.Kind == ACLOwningGroup {
-			mode &^= 0o070 &^ (e.Rights << 3)
-		}
-	}
-	return mode
-}
-
 // Rights is who may use the file.
 func (i Info) Rights() rights.File {
 	f := rights.File{Dir: i.Dir, Mode: i.Mode, Group: i.Group}

@@ -1,9 +1,7 @@
 package fuse
 
 import (
-	"context"
 	"encoding/binary"
-	"iter"
 	"strconv"
 
 	"goosefs/accounts"
@@ -12,39 +10,18 @@ import (
 
 // A file with an access control list has the mask where its mode has the rights of the group (POSIX 1003.1e). The kernel, which
 // checks modes only, would give those to every member of the group. So a mount shows what the list gives the group itself: users
-// and groups that the list names then have the rights of others. With Options.ACL the kernel is given the lists and obeys them,
-// for a request for each file that somebody else than its owner uses.
+// and groups that the list names then have the rights of others at most, see denials.go. With Options.ACL the kernel is given the lists
+// and obeys them, for a request for each file that somebody else than its owner uses.
 
-// modeTree shows other modes than the masters tell.
-type modeTree struct {
-	Tree
-	masks  bool                          // stay, because the kernel has the lists
-	source func(client.Info) client.Info // see [Options.ShowSource]
-}
-
-func (t modeTree) show(info client.Info) client.Info {
-	if !t.masks {
-		info.Mode = info.ModeWithoutACL()
-	}
-	if info.MountPoint && t.source != nil {
-		info = t.source(info)
-	}
-	return info
-}
-
-func (t modeTree) Stat(ctx context.Context, path string, o client.StatOptions) (client.Info, error) {
-	info, err := t.Tree.Stat(ctx, path, o)
-	return t.show(info), err
-}
-
-func (t modeTree) List(ctx context.Context, path string, o client.StatOptions) iter.Seq2[client.Info, error] {
-	return func(yield func(client.Info, error) bool) {
-		for info, err := range t.Tree.List(ctx, path, o) {
-			if !yield(t.show(info), err) {
-				return
-			}
+// modeOf is the mode that the kernel is told.
+func (m *Mounted) modeOf(info client.Info) uint32 {
+	mode := info.Mode
+	for _, e := range info.ACL {
+		if e.Kind == client.ACLOwningGroup && !m.opts.ACL {
+			mode &^= 0o070 &^ (e.Rights << 3)
 		}
 	}
+	return mode
 }
 
 const (

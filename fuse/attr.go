@@ -45,7 +45,7 @@ func typeOf(info client.Info) uint32 {
 // fillAttr puts what is known of a node into the kernel's words.
 func (n node) fillAttr(info client.Info, out *gofuse.Attr) {
 	out.Ino = n.ino()
-	out.Mode = typeOf(info) | info.Mode&modeBits&^n.m.opts.Umask
+	out.Mode = typeOf(info) | n.m.modeOf(info)&modeBits&^n.m.opts.Umask
 	if info.Symlink != "" {
 		if s, ok := specialOf(info.Symlink); ok {
 			out.Rdev, info.Length = s.device, 0

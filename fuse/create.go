@@ -9,7 +9,6 @@ import (
 	"goosefs/draft"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
 )
 
 // Create makes a file and opens it. Others soon see it, empty, and what is written when it is closed.
@@ -47,7 +46,9 @@ func (s *fileSystem) openInstead(ctx context.Context, in *gofuse.CreateIn, name 
 	last := dir.last()
 	sticky := last == nil || last.Info.Mode&syscall.S_ISVTX != 0
 	if errno, open.NodeId = syscall.ESTALE, out.NodeId; surelyMayOpen(in.Caller, in.Flags, out.Attr, sticky || s.m.opts.ACL) {
-		errno = s.openForWriting(ctx, &open, &out.OpenOut)
+		if errno = (node{s.m, out.NodeId}).admit(nil, &in.InHeader, rightsToOpen(in.Flags)); errno == 0 {
+			errno = s.openForWriting(ctx, &open, &out.OpenOut)
+		}
 	}
 	if errno != 0 {
 		s.m.untell(&out.EntryOut)
@@ -62,13 +63,7 @@ func (s *fileSystem) openInstead(ctx context.Context, in *gofuse.CreateIn, name 
 // surelyMayOpen says whether a file is a regular one that the kernel would let a caller open. The kernel checks nothing of a file that it
 // takes for new, and tells only one of the caller's groups. With ownerOnly, more than the mode decides about all but the owner.
 func surelyMayOpen(caller gofuse.Caller, flags uint32, file gofuse.Attr, ownerOnly bool) bool {
-	var need, granted uint32
-	if flags&syscall.O_ACCMODE != syscall.O_WRONLY {
-		need |= unix.R_OK
-	}
-	if flags&syscall.O_ACCMODE != syscall.O_RDONLY || flags&syscall.O_TRUNC != 0 {
-		need |= unix.W_OK
-	}
+	need, granted := rightsToOpen(flags), uint32(0)
 	switch {
 	case file.Mode&syscall.S_IFMT != syscall.S_IFREG:
 	case caller.Uid == file.Uid:

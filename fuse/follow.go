@@ -52,9 +52,6 @@ func (m *view) shown(info client.Info) client.Info {
 	if m.changes != nil {
 		info = m.changes.shown(info)
 	}
-	if !m.opts.ACL {
-		info.Mode = info.ModeWithoutACL()
-	}
 	return info
 }
 

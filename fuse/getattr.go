@@ -21,6 +21,11 @@ func (s *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 	if err != nil {
 		return status(n.refuse("stat", in.Pid, err))
 	}
+	if s.m.deniable(info) != 0 { // see denials.go
+		if left = 0; in.Flags()&gofuse.FUSE_GETATTR_FH == 0 && s.m.denies(info, in.Pid, s.m.withoutRequest(info)) {
+			return gofuse.EACCES
+		}
+	}
 	if s.m.movedDirs.has(n.id) { // each path through it asks, to check permissions. The kernel does not repeat fstat
 		if left = 0; !s.m.handles.hasDir(n) && n.sendBack(in.Pid) != 0 {
 			return status(syscall.ESTALE)

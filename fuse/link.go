@@ -9,11 +9,15 @@ import (
 	"goosefs/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 // Link gives a file another name. The under file system gets a copy of it.
 func (s *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string, out *gofuse.EntryOut) gofuse.Status {
 	dir, errno := s.changeable(in.NodeId, name, in.Pid)
+	if errno == 0 {
+		errno = dir.admit(cancel, &in.InHeader, unix.W_OK)
+	}
 	if errno != 0 {
 		return status(errno)
 	}

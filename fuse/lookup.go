@@ -161,7 +161,7 @@ func (n node) fillEntry(info client.Info, attributes, name time.Duration, out *g
 	case info.Dir:
 		name = min(name, unconfirmed)
 	}
-	if info.Dir && n.m.movedDirs.has(n.id) {
+	if info.Dir && n.m.movedDirs.has(n.id) || n.m.deniable(info) != 0 {
 		attributes = 0 // see GetAttr
 	}
 	out.SetAttrTimeout(max(0, attributes))

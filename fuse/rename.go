@@ -25,6 +25,9 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 			s.m.retries.found(in.Pid, dir, false)
 		}
 	}
+	if errno == 0 {
+		errno = to.admit(cancel, &in.InHeader, unix.W_OK)
+	}
 	if errno != 0 {
 		return status(errno)
 	}

@@ -4,9 +4,10 @@ import (
 	"syscall"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
-// The requests that [router.serve] routes by their node alone.
+// The requests that [router.serve] routes by their node alone. Those that need a right of it go through [router.admitting].
 
 func (r *router) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, name string, out *gofuse.EntryOut) gofuse.Status {
 	defer r.end(r.begin("lookup", header, name))
@@ -16,7 +17,7 @@ func (r *router) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, name st
 // Open lets the current view know of the second try for a file of an ended history. It must not send that one back, too.
 func (r *router) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
 	defer r.end(r.begin("open", &in.InHeader, ""))
-	code := r.serve(in.NodeId, func(s *fileSystem) gofuse.Status {
+	code := r.admitting(cancel, &in.InHeader, rightsToOpen(in.Flags), func(s *fileSystem) gofuse.Status {
 		if in.Flags&syscall.O_TRUNC != 0 {
 			return s.changing(in.NodeId, anyWriter, func() gofuse.Status { return s.Open(cancel, in, out) })
 		}
@@ -30,7 +31,7 @@ func (r *router) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.Ope
 
 func (r *router) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
 	defer r.end(r.begin("opendir", &in.InHeader, ""))
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.OpenDir(cancel, in, out) })
+	return r.admitting(cancel, &in.InHeader, unix.R_OK, func(s *fileSystem) gofuse.Status { return s.OpenDir(cancel, in, out) })
 }
 
 func (r *router) ReadDir(cancel <-chan struct{}, in *gofuse.ReadIn, out *gofuse.DirEntryList) gofuse.Status {
@@ -45,42 +46,42 @@ func (r *router) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out *gof
 
 func (r *router) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name string, out *gofuse.CreateOut) gofuse.Status {
 	defer r.end(r.begin("create", &in.InHeader, name))
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Create(cancel, in, name, out) })
+	return r.admitting(cancel, &in.InHeader, unix.W_OK, func(s *fileSystem) gofuse.Status { return s.Create(cancel, in, name, out) })
 }
 
 func (r *router) Mknod(cancel <-chan struct{}, in *gofuse.MknodIn, name string, out *gofuse.EntryOut) gofuse.Status {
 	defer r.end(r.begin("mknod", &in.InHeader, name))
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Mknod(cancel, in, name, out) })
+	return r.admitting(cancel, &in.InHeader, unix.W_OK, func(s *fileSystem) gofuse.Status { return s.Mknod(cancel, in, name, out) })
 }
 
 func (r *router) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name string, out *gofuse.EntryOut) gofuse.Status {
 	defer r.end(r.begin("mkdir", &in.InHeader, name))
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Mkdir(cancel, in, name, out) })
+	return r.admitting(cancel, &in.InHeader, unix.W_OK, func(s *fileSystem) gofuse.Status { return s.Mkdir(cancel, in, name, out) })
 }
 
 func (r *router) Symlink(cancel <-chan struct{}, header *gofuse.InHeader, target, name string, out *gofuse.EntryOut) gofuse.Status {
 	defer r.end(r.begin("symlink", header, name))
-	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return s.Symlink(cancel, header, target, name, out) })
+	return r.admitting(cancel, header, unix.W_OK, func(s *fileSystem) gofuse.Status { return s.Symlink(cancel, header, target, name, out) })
 }
 
 func (r *router) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName, newName string) gofuse.Status {
 	defer r.end(r.begin("rename", &in.InHeader, oldName))
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Rename(cancel, in, oldName, newName) })
+	return r.admitting(cancel, &in.InHeader, unix.W_OK, func(s *fileSystem) gofuse.Status { return s.Rename(cancel, in, oldName, newName) })
 }
 
 func (r *router) Unlink(cancel <-chan struct{}, header *gofuse.InHeader, name string) gofuse.Status {
 	defer r.end(r.begin("unlink", header, name))
-	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return status(s.remove(cancel, header, name)) })
+	return r.admitting(cancel, header, unix.W_OK, func(s *fileSystem) gofuse.Status { return status(s.remove(cancel, header, name)) })
 }
 
 func (r *router) Rmdir(cancel <-chan struct{}, header *gofuse.InHeader, name string) gofuse.Status {
 	defer r.end(r.begin("rmdir", header, name))
-	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return status(s.remove(cancel, header, name)) })
+	return r.admitting(cancel, header, unix.W_OK, func(s *fileSystem) gofuse.Status { return status(s.remove(cancel, header, name)) })
 }
 
 func (r *router) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *gofuse.AttrOut) gofuse.Status {
 	defer r.end(r.begin("setattr", &in.InHeader, ""))
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status {
+	return r.admitting(cancel, &in.InHeader, rightsToSet(in), func(s *fileSystem) gofuse.Status {
 		fh, open := in.GetFh()
 		if _, resizes := in.GetSize(); resizes && !open {
 			fh = anyWriter
@@ -91,12 +92,12 @@ func (r *router) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *gofu
 
 func (r *router) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, attr string, data []byte) gofuse.Status {
 	defer r.end(r.begin("setxattr", &in.InHeader, ""))
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.SetXAttr(cancel, in, attr, data) })
+	return r.admitting(cancel, &in.InHeader, unix.W_OK, func(s *fileSystem) gofuse.Status { return s.SetXAttr(cancel, in, attr, data) })
 }
 
 func (r *router) RemoveXAttr(cancel <-chan struct{}, header *gofuse.InHeader, attr string) gofuse.Status {
 	defer r.end(r.begin("removexattr", header, ""))
-	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return s.RemoveXAttr(cancel, header, attr) })
+	return r.admitting(cancel, header, unix.W_OK, func(s *fileSystem) gofuse.Status { return s.RemoveXAttr(cancel, header, attr) })
 }
 
 func (r *router) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) gofuse.Status {

@@ -77,6 +77,9 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	if info.Gone {
 		out.Attr.Nlink = 0
 	}
+	if s.m.deniable(info) != 0 {
+		left = 0
+	}
 	out.SetTimeout(max(left, time.Duration(0)))
 	return gofuse.OK
 }

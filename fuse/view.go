@@ -75,8 +75,8 @@ func (m *Mounted) newView(process uint32) *view {
 	if v.changes != nil {
 		tree = writableTree{tree, v.changes, m.opts.Root}
 	}
-	v.tree = modeTree{tree, m.opts.ACL, m.opts.ShowSource}
-	if m.opts.ReadOnly && m.opts.WithoutLeader > 0 && !m.opts.ACL { // the mount does not keep access control lists
+	v.tree = sourceTree{tree, m.opts.ShowSource}
+	if m.opts.ReadOnly && m.opts.WithoutLeader > 0 && !m.opts.ACL { // the kernel would ask for access control lists
 		v.outage = newOutageTree(v)
 		v.tree = v.outage
 	}

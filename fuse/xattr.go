@@ -11,6 +11,7 @@ import (
 	"goosefs/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 // Extended attributes, with Options.XAttrs:
@@ -75,6 +76,9 @@ func (s *fileSystem) GetXAttr(cancel <-chan struct{}, header *gofuse.InHeader, a
 	info, err := n.ask(ctx, thread)
 	if err != nil {
 		return 0, status(n.refuse("getxattr", thread, err))
+	}
+	if s.m.denies(info, thread, unix.R_OK) {
+		return 0, gofuse.EACCES
 	}
 	if acl {
 		list := info.ACL

@@ -30,7 +30,7 @@ func (e Env) fuseCommand() *cli.Command {
 		Usage:     "mount the namespace, or a part of it, and serve it in the foreground",
 		UsageText: "goosefs fuse [-o OPTIONS] [--snapshot NAME] [--frozen NAME] MOUNTPOINT [PATH]",
 		Description: "The mount is read-only, unless the option rw is given. PATH is / unless given. Options are those of other FUSE file systems: allow_other (the default\n" +
-			"for root; no_allow_other keeps a mount to root), acl (obey access control lists),\n" +
+			"for root; no_allow_other keeps a mount to root), acl (also obey access control lists that grant),\n" +
 			"uid=, gid=,\n" +
 			"umask=, attr_timeout=, entry_timeout=, negative_timeout=, direct_io, no_open, max_readahead=, nonempty, xattr.\n\n" +
 			"With -o rw,lazy_sync a change returns before a disk has it, as on a local file system. fsync, locks and unmounting wait for\n" +

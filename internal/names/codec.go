@@ -12,9 +12,11 @@ import (
 // codec encodes the attributes of one directory's entries, in some 15 bytes each. It stores once what neighbours have in common. It leaves
 // out what a mount asks for anew whenever it is wanted, such as a file's path in its source.
 type codec struct {
-	shapes    []shape
-	places    [][]client.Location // of blocks
-	locations int                 // in all places
+	shapes     []shape
+	places     [][]client.Location // of blocks
+	acls       [][]client.ACLEntry
+	aclEntries int // in all of those
+	locations  int // in all places
 
 	// Ids and times count from those of the first entry.
 	id, millis int64
@@ -25,6 +27,7 @@ type shape struct {
 	owner, group string
 	blockSize    int64
 	mode         uint32
+	acl          uint32 // its index in codec.acls, plus 1; 0: none
 	percent      int
 	policy       client.ReadPolicy
 
@@ -48,7 +51,9 @@ func encodable(dir string, info client.Info) bool {
 }
 
 // size is about how many bytes the common parts take.
-func (c *codec) size() int64 { return int64(96*cap(c.shapes) + 24*cap(c.places) + 128*c.locations) }
+func (c *codec) size() int64 {
+	return int64(96*cap(c.shapes) + 24*cap(c.places) + 128*c.locations + 64*c.aclEntries)
+}
 
 func (c *codec) append(b []byte, info client.Info) []byte {
 	if len(c.shapes) == 0 {
@@ -56,7 +61,7 @@ func (c *codec) append(b []byte, info client.Info) []byte {
 	}
 	id := info.ID - c.id
 	s := shape{
-		info.Owner, info.Group, info.BlockSize, info.Mode, info.Percent, info.ReadPolicy,
+		info.Owner, info.Group, info.BlockSize, info.Mode, c.internACL(info.ACL), info.Percent, info.ReadPolicy,
 		info.Dir, info.Completed, info.Cacheable, info.MountPoint, info.ReadOnly, info.Patched,
 		info.Symlink != "", info.Number != 0, id%idStep == 0,
 	}
@@ -83,12 +88,25 @@ func (c *codec) append(b []byte, info client.Info) []byte {
 	return b
 }
 
+func (c *codec) internACL(list []client.ACLEntry) uint32 {
+	if len(list) == 0 {
+		return 0
+	}
+	known := len(c.acls)
+	index := intern(&c.acls, list, slices.Equal)
+	c.aclEntries += (len(c.acls) - known) * len(list)
+	return uint32(index) + 1
+}
+
 // decode returns an entry without its name and path.
 func (c *codec) decode(d decoder) client.Info {
 	s := &c.shapes[d.unsigned()]
 	info := client.Info{
 		Owner: s.owner, Group: s.group, BlockSize: s.blockSize, Mode: s.mode, Percent: s.percent, ReadPolicy: s.policy,
 		Dir: s.dir, Completed: s.completed, Cacheable: s.cacheable, MountPoint: s.mountPoint, ReadOnly: s.readOnly, Patched: s.patched,
+	}
+	if s.acl != 0 {
+		info.ACL = c.acls[s.acl-1]
 	}
 	id := d.signed()
 	if s.aligned {

@@ -1,6 +1,8 @@
 package rights
 
 import (
+	"archive/tar"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/fstest"
 
 	"goosefs/client"
 	"goosefs/test/need"
@@ -129,6 +132,13 @@ func TestNoCopyIsMoreOpen(t *testing.T) {
 	must(t, syscall.Setxattr(denies, "system.posix_acl_access", []byte(eveOut), 0))
 	must(t, s.run("daemon", "copyFromLocal", denies, "/out/denies"))
 	expect("/out/denies", inCluster("/out/denies"), 0o600)
+
+	var archive bytes.Buffer
+	packed := tar.NewWriter(&archive)
+	must(t, errors.Join(packed.AddFS(fstest.MapFS{"d/f": {Mode: 0o644}}), packed.Close(), os.WriteFile(local+"/a.tar", archive.Bytes(), 0o600)))
+	must(t, errors.Join(s.run("daemon", "copyFromLocal", local+"/a.tar", "/out"), s.run("daemon", "decompress", "/out/a.tar")))
+	expect("/out/d", inCluster("/out/d"), 0o700)
+	expect("/out/d/f", inCluster("/out/d/f"), 0o600)
 
 	must(t, s.run("", "cp", "-R", "-p", "/from", "/out/preserved"))
 	s.clients[""] = s.admin

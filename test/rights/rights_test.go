@@ -148,6 +148,9 @@ func (o oracle) try(op operation, c call) {
 	if refusal != nil && op.whole {
 		want = before
 	}
+	if op.ways["mount"] != nil && refusal != nil && c.user.in(o.plain, func() error { return op.kernel(c) }) == nil {
+		t.Fatalf("%s: %s %s (to %s, over %s): the kernel says %v, and a mount without acl does it\n%s", c.user.name, op.name, c.path, c.to, c.file, refusal, describe(o.tree))
+	}
 	for way, do := range op.ways {
 		what := fmt.Sprintf("%s: %s %s (to %s, over %s) by %s", c.user.name, op.name, c.path, c.to, c.file, way)
 		out, replaced := do(c), ""

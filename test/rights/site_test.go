@@ -37,7 +37,8 @@ type site struct {
 	admin   *client.FS
 	clients map[string]*client.FS // by user
 	keys    map[string]client.AccessKey
-	mount   string
+	mount   string // with the option acl
+	plain   string // without it
 	proxy   string
 	copies  int
 }
@@ -47,7 +48,7 @@ func newSite(t *testing.T, users []*account) *site {
 	for _, a := range users {
 		groups[a.name] = []string{a.name, a.also.name}
 	}
-	s := &site{t: t, clients: map[string]*client.FS{}, keys: map[string]client.AccessKey{}, mount: t.TempDir()}
+	s := &site{t: t, clients: map[string]*client.FS{}, keys: map[string]client.AccessKey{}, mount: t.TempDir(), plain: t.TempDir()}
 	s.cluster = rolestest.Start(t, rolestest.Options{
 		Masters: 1, Workers: 1, Permissions: true, TTLEvery: 10 * time.Millisecond,
 		OpenUFS: func(string, map[string]string) (ufs.UFS, string, error) { return store, "mem", nil },
@@ -66,15 +67,8 @@ func newSite(t *testing.T, users []*account) *site {
 		s.clients[a.name], s.keys[a.name] = s.cluster.ClientOf(a.name), key
 	}
 
-	m, err := fuse.Mount(ctx, fuse.FromClient(s.cluster.Client()), s.mount, fuse.Options{
-		AllowOther: true, Writable: true, ACL: true, UID: -1, GID: -1, WriteType: client.CacheThrough, AttrTimeout: -1, EntryTimeout: -1, NegativeTimeout: -1,
-	})
-	must(t, err)
-	t.Cleanup(func() {
-		wait.NoError(t, "the mount ends", func() error { return m.Unmount(context.Background()) })
-		<-m.Ended()
-	})
-	wait.Until(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
+	s.serve(s.mount, fuse.Options{Writable: true, ACL: true, AttrTimeout: -1, EntryTimeout: -1, NegativeTimeout: -1})
+	s.serve(s.plain, fuse.Options{Writable: true})
 
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -86,6 +80,19 @@ func newSite(t *testing.T, users []*account) *site {
 	t.Cleanup(func() { p.Close() })
 	s.proxy = l.Addr().String()
 	return s
+}
+
+// serve mounts the cluster for all users.
+func (s *site) serve(at string, o fuse.Options) *fuse.Mounted {
+	o.AllowOther, o.UID, o.GID, o.WriteType = true, -1, -1, client.CacheThrough
+	m, err := fuse.Mount(s.t.Context(), fuse.FromClient(s.cluster.Client()), at, o)
+	must(s.t, err)
+	s.t.Cleanup(func() {
+		wait.NoError(s.t, "the mount ends", func() error { return m.Unmount(context.Background()) })
+		<-m.Ended()
+	})
+	wait.Until(s.t, "invalidations are pushed", func() bool { return m.Stats().Watched })
+	return m
 }
 
 // paths lists the tree, each directory before what is in it, and tells which paths are directories.

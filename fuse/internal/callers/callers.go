@@ -1,4 +1,4 @@
-// Package callers ends the FUSE requests of programs that are killed, and no others.
+// Package callers ends the FUSE requests of programs that are killed, and no others. It also tells who a caller is.
 package callers
 
 import (

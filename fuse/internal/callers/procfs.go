@@ -44,6 +44,16 @@ func readStatus(thread uint32) string {
 	return string(status)
 }
 
+// fieldsOf splits a status into its values, by name.
+func fieldsOf(status string) map[string]string {
+	fields := map[string]string{}
+	for line := range strings.Lines(status) {
+		name, value, _ := strings.Cut(line, ":")
+		fields[name] = strings.TrimSpace(value)
+	}
+	return fields
+}
+
 // Blocked reports whether a caller is seen to wait for a lock in the kernel, and not for a processor.
 func (w *Watcher) Blocked(thread uint32) bool {
 	return !w.foreign.Load() && strings.Contains(readStatus(thread), "\nState:\tD")
@@ -63,12 +73,7 @@ const (
 // The kernel turns most fatal signals into a SIGKILL for each thread, as it does when another thread exits the process or calls execve.
 // It does not if the signal dumps core, or if an earlier signal is still pending. So the dispositions are needed.
 func parseStatus(status string) state {
-	fields := map[string]string{}
-	for line := range strings.Lines(status) {
-		name, value, _ := strings.Cut(line, ":")
-		fields[name] = strings.TrimSpace(value)
-	}
-	complete := true
+	fields, complete := fieldsOf(status), true
 	signals := func(name string) uint64 {
 		set, err := strconv.ParseUint(fields[name], 16, 64)
 		complete = complete && err == nil

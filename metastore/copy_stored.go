@@ -87,6 +87,7 @@ func (c CopyStored) decide(t *tree) (from, to found, over Stored, err error) {
 		return from, to, over, c.errUnable(to.path)
 	}
 	to.inode = new(*old)
+	to.inode.Edit = t.editOf(old)
 	c.setContent(t, to.inode)
 	return from, to, t.stored(old), t.writable(c.name(), to.path)
 }
@@ -165,7 +166,9 @@ func (s *Store) PlannedCopy(r *Record) (version string, n Inode, err error) {
 	err = s.read(func(t *tree) error {
 		from, to, _, err := held.(CopyStored).decide(t)
 		if err == nil {
-			version, n = from.inode.Version, *to.inode
+			if version, n = from.inode.Version, *to.inode; held.(CopyStored).Path != "" {
+				n.Number, n.Linked = from.inode.FileNumber(), true
+			}
 		}
 		return err
 	})

@@ -17,7 +17,7 @@ import (
 //	move, move or remove   one move, or the removal of the old name
 //	move, move back        the removal of what was copied already, if anything
 //
-// An [Edit] merges only with later edits and attributes, unless it is parked.
+// An [Edit] in a folder merges only with later edits and attributes, unless it is parked.
 //
 // A merge keeps the order of the log. The put takes the earlier place, unless it would overtake what it has to wait for. Then it takes the
 // later place, unless something between waits for it. If neither will do, both records stay.
@@ -187,9 +187,11 @@ func (t *tree) putAttributes(p, r *Record) {
 func (t *tree) putElsewhere(p, r *Record) {
 	one := *p
 	one.Seq, one.Client, one.Name, one.Over, one.Placed, one.Renamed = r.Seq, r.Client, r.Name, r.Over, "", true
-	one.Edit = NoEdit
+	if p.Edit.ofFile() {
+		one.Edit = NoEdit
+	}
 	switch {
-	case p.Edit != NoEdit && p.Park != Conflict:
+	case p.Edit.ofFile() && p.Park != Conflict:
 		return // a put at the new name would make another file
 	case p.File != r.File, p.From != "" && p.Over.Exists():
 		return // a record removes one old name

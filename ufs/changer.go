@@ -29,15 +29,20 @@ type Draft struct {
 	ModTime time.Time   // zero: now
 
 	// Edit says that the file is a later version of Over, not another file under its name. A kind whose files have owners then keeps the
-	// owner, group, mode, access control list, extended attributes and other names, or refuses. Chmod says that Mode is to be set, too.
+	// owner, group, mode, access control list, extended attributes and other names, or refuses. A bucket keeps tags and metadata.
+	// Chmod says that Mode is to be set, too.
 	Edit, Chmod bool
 	// Noter keeps a receipt for later tries of an edit in place, which can find their own work only by the last one. nil: nobody does.
 	Noter interface{ Note(receipt string) error }
 
 	Attributes *Attributes // for an [AttributeKeeper]; nil: none
-	Headers    *Headers    // for a [HeaderKeeper]: they replace those of the version before. nil: those stay
+	Headers    *Headers    // for a [HeaderKeeper]: the object gets these, and nothing of the one before; nil: none
 
-	// Before is the version before, if that has another name: the file was changed, and then renamed. A bucket takes the headers from it.
+	// Update, if not nil, returns the attributes of an edit in place of Attributes. It gets the stored ones, and the time of their object.
+	Update func(stored Info) Attributes
+
+	// Before is what an edit in a bucket takes all but the bytes from, if that has another name: the file was renamed, or has several.
+	// If it is strict, and gone or replaced while it is read, the write fails with EBUSY.
 	Before Object
 }
 

@@ -27,6 +27,8 @@ type Bucket struct {
 	// Crash, if not nil, is asked about each completion. If it returns true the request fails, and the upload is gone without an object.
 	// A repetition is then answered with success, as by MinIO when it was killed at that moment. It must not call the bucket.
 	Crash func(Request) bool
+	// DeniesTags says that the keys may neither read nor write tags. As at Amazon, a HEAD then counts none.
+	DeniesTags bool
 
 	rules Rules
 	mu    struct {

@@ -19,7 +19,8 @@ const (
 // shown reports whether a HEAD repeats a header of the request that made the object.
 func shown(name string) bool {
 	switch name {
-	case "Content-Type", storageClass, "X-Amz-Archive-Status", "X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id":
+	case "Content-Type", "Content-Encoding", "Content-Language", "Content-Disposition", "Cache-Control", "Expires",
+		storageClass, "X-Amz-Archive-Status", "X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id":
 		return true
 	}
 	return strings.HasPrefix(name, "X-Amz-Meta-")
@@ -43,6 +44,12 @@ func (b *Bucket) get(w http.ResponseWriter, r Request) *Refusal {
 		if shown(name) && !(b.rules.NoMetadata && strings.HasPrefix(name, "X-Amz-Meta-")) {
 			w.Header()[name] = values
 		}
+	}
+	if count := len(o.tags()); count > 0 && !b.DeniesTags {
+		w.Header().Set("X-Amz-Tagging-Count", fmt.Sprint(count))
+	}
+	if r.Header.Get("Range") == "" { // ServeContent leaves it out for an encoded object
+		w.Header().Set("Content-Length", fmt.Sprint(len(o.Data)))
 	}
 	w.Header().Set("ETag", quoted(o.ETag))
 	http.ServeContent(w, r.Request, "", o.Modified, bytes.NewReader(o.Data))
@@ -72,11 +79,16 @@ func (b *Bucket) write(key string, o *Object) {
 	b.mu.written[key] = time.Now()
 }
 
-// copied returns the bytes that a request wants copied.
-func (b *Bucket) copied(r Request) ([]byte, *Refusal) {
+// source returns the object that a request wants copied, or nil.
+func (b *Bucket) source(r Request) *Object {
 	name, _ := url.PathUnescape(r.Header.Get(copySource)) // a bad one is not found
 	_, key, _ := strings.Cut(strings.TrimPrefix(name, "/"), "/")
-	o := b.mu.objects[key]
+	return b.mu.objects[key]
+}
+
+// copied returns the bytes that a request wants copied.
+func (b *Bucket) copied(r Request) ([]byte, *Refusal) {
+	o := b.source(r)
 	switch {
 	case o == nil:
 		return nil, &Refusal{http.StatusNotFound, "NoSuchKey"}
@@ -105,6 +117,9 @@ func (b *Bucket) put(w http.ResponseWriter, r Request, body []byte) (no *Refusal
 		return no
 	}
 	o := newObject(body, r.Header.Clone())
+	if tags := b.tagsOfWrite(r); tags != "" {
+		o.Header.Set(tagging, tags)
+	}
 	b.write(r.Key, o)
 	answerWrite(w, r, o)
 	return nil

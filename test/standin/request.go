@@ -25,6 +25,8 @@ const (
 	Part       Op = "PART"
 	Complete   Op = "COMPLETE"
 	Abort      Op = "ABORT"
+	GetTags    Op = "GET-TAGS"
+	GetACL     Op = "GET-ACL"
 )
 
 // Request is a request to a bucket.
@@ -49,6 +51,10 @@ func Parse(r *http.Request) Request {
 		op = Begin
 	case query.Has("uploadId"):
 		op = map[string]Op{http.MethodPut: Part, http.MethodPost: Complete, http.MethodDelete: Abort}[r.Method]
+	case op == Get && query.Has("tagging"):
+		op = GetTags
+	case op == Get && query.Has("acl"):
+		op = GetACL
 	case query.Has("delete"):
 		op = DeleteMany
 	case r.Header.Get(copySource) != "":
@@ -98,6 +104,8 @@ func (b *Bucket) serve(w http.ResponseWriter, r Request, body []byte) *Refusal {
 		return b.list(w, r)
 	case Get, Head:
 		return b.get(w, r)
+	case GetTags, GetACL:
+		return b.describe(w, r)
 	case Put, Copy:
 		return b.put(w, r, body)
 	case Delete:
@@ -123,6 +131,9 @@ func (b *Bucket) refusal(r Request) *Refusal {
 	}
 	if r.Op != List && b.rules.NoMarkers && strings.HasSuffix(r.Key, "/") {
 		return &Refusal{http.StatusBadRequest, "InvalidArgument"}
+	}
+	if no := b.checkDescription(r); no != nil {
+		return no
 	}
 	if b.Refuse != nil {
 		return b.Refuse(r)

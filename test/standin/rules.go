@@ -24,6 +24,8 @@ type Rules struct {
 	NoBatchDelete   bool
 	NoListV2        bool
 	LongestKey      int
+	MostMetadata    int // bytes of names and values
+	ACLs            bool
 
 	NoMetadata bool // and an ETag depends on the bytes alone
 	NoMarkers  bool // a key that ends in a slash is refused
@@ -33,7 +35,7 @@ type Rules struct {
 // Stores returns the rules for each profile. The sources are those that object.Profiles names.
 func Stores() []Rules {
 	return []Rules{
-		{Name: "amazon", Conditions: true, DeleteByETag: true, Overtaken: true, LongestKey: 1024},
+		{Name: "amazon", Conditions: true, DeleteByETag: true, Overtaken: true, LongestKey: 1024, MostMetadata: 2 << 10, ACLs: true},
 		{Name: "cos", Forbid: true, ListingLag: 20 * time.Second, NoListV2: true, LongestKey: 850},
 		{Name: "oss", Forbid: true, LongestKey: 1023},
 		{Name: "google", WriteInterval: time.Second, NoPartCopies: true, NoBatchDelete: true, LongestKey: 1024},

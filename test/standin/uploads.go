@@ -1,6 +1,8 @@
 package standin
 
 import (
+	"crypto/md5"
+	"encoding/hex"
 	"encoding/xml"
 	"fmt"
 	"maps"
@@ -105,7 +107,7 @@ func (b *Bucket) complete(w http.ResponseWriter, r Request, u *upload, body []by
 	if b.rules.Overtaken && u.overtaken && r.Header.Get("If-None-Match") != "" {
 		return &Refusal{http.StatusConflict, "ConditionalRequestConflict"}
 	}
-	var data []byte
+	var data, sums []byte
 	for i, p := range wanted.Part {
 		part, first, last := u.parts[p.PartNumber], u.parts[wanted.Part[0].PartNumber], i == len(wanted.Part)-1
 		switch {
@@ -116,11 +118,12 @@ func (b *Bucket) complete(w http.ResponseWriter, r Request, u *upload, body []by
 		case b.rules.EqualParts && (len(part.Data) > len(first.Data) || !last && len(part.Data) < len(first.Data)):
 			return &Refusal{http.StatusBadRequest, "InvalidPart"}
 		}
-		data = append(data, part.Data...)
+		sum, _ := hex.DecodeString(part.ETag) // newObject wrote it
+		data, sums = append(data, part.Data...), append(sums, sum...)
 	}
 	o := newObject(data, u.header)
 	if !b.rules.NoMetadata {
-		o.ETag = fmt.Sprintf("%s-%d", o.ETag, len(wanted.Part))
+		o.ETag = fmt.Sprintf("%x-%d", md5.Sum(sums), len(wanted.Part))
 	}
 	b.write(u.key, o)
 	writeXML(w, "CompleteMultipartUploadResult", struct{ Bucket, ETag string }{"bucket", quoted(o.ETag)})

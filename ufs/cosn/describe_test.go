@@ -50,13 +50,19 @@ func (s *other) wantHeaders(t *testing.T, key string, want headers) {
 	t.Errorf("%s is not there", key)
 }
 
+func edit(o ufs.Object) ufs.Draft {
+	d := ufstest.Draft(o.Name, o.Version)
+	d.Edit = true
+	return d
+}
+
 // The mount's own encryption and class are for new files.
 func TestObjectsKeepTheirDescription(t *testing.T) {
 	kept := headers{
 		sse: "aws:kms", kmsKey: "key1", sse + "-Bucket-Key-Enabled": "true", class: "STANDARD_IA", "Content-Type": "text/x-own",
-		"Cache-Control": "no-store", "X-Amz-Meta-Owner": "ann", "X-Amz-Meta-Expires": "never",
+		"Cache-Control": "no-store", "Content-Encoding": "gzip", "X-Amz-Meta-Owner": "ann", "X-Amz-Meta-Expires": "never",
 	}
-	ofTheBytes := headers{"X-Amz-Meta-Mtime": "1.5", "Content-Encoding": "gzip"}
+	ofTheBytes := headers{"X-Amz-Meta-Mtime": "1.5", "X-Amz-Meta-Md5chksum": "x"}
 	for name, change := range map[string]func(context.Context, *other, ufs.Object) error{
 		"move": func(ctx context.Context, s *other, o ufs.Object) error {
 			_, err := s.u.MoveFile(ctx, o, ufs.Object{Name: "e/f.html"})
@@ -69,13 +75,12 @@ func TestObjectsKeepTheirDescription(t *testing.T) {
 		},
 		"move by Rename": func(ctx context.Context, s *other, _ ufs.Object) error { return s.u.Rename(ctx, "d", "e") },
 		"put": func(ctx context.Context, s *other, o ufs.Object) error {
-			_, err := s.u.PutFile(ctx, ufstest.Draft(o.Name, o.Version), []byte("new"))
+			_, err := s.u.PutFile(ctx, edit(o), []byte("new"))
 			return err
 		},
 		"upload": func(ctx context.Context, s *other, o ufs.Object) error {
-			return upload(ctx, s.u, ufstest.Draft(o.Name, o.Version))
+			return upload(ctx, s.u, edit(o))
 		},
-		"create": func(_ context.Context, s *other, o ufs.Object) error { write(t, s.u, o.Name, nil); return nil },
 	} {
 		for _, mostCopy := range []int64{0, 3} {
 			t.Run(name, func(t *testing.T) {
@@ -107,7 +112,7 @@ func TestObjectsKeepTheirDescription(t *testing.T) {
 func TestDescriptionOfNewBytes(t *testing.T) {
 	s := startOther(t, func(opt *object.Options) { opt.Encryption, opt.Storage = encrypt.NewSSE(), "OTHER" })
 	put := func(o ufs.Object, text string) ufs.Object {
-		info, err := s.u.PutFile(t.Context(), ufstest.Draft(o.Name, o.Version), []byte(text))
+		info, err := s.u.PutFile(t.Context(), edit(o), []byte(text))
 		succeed(t, err)
 		return ufs.Object{Name: o.Name, Version: info.Version}
 	}
@@ -134,7 +139,7 @@ func TestDescriptionOfNewBytes(t *testing.T) {
 	succeed(t, err)
 	s.wantHeaders(t, "moved", headers{"X-Amz-Meta-B": long, "X-Amz-Meta-Goosefs-Was": ""})
 	put(full, "new")
-	s.wantHeaders(t, "full", headers{"X-Amz-Meta-A": "a", "X-Amz-Meta-B": ""})
+	s.wantHeaders(t, "full", headers{"X-Amz-Meta-A": "a", "X-Amz-Meta-B": long, "X-Amz-Meta-Goosefs-Token": ""})
 }
 
 // The store answers a copy later than any other call may take.

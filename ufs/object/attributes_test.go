@@ -265,7 +265,7 @@ func TestRefusalsOfAttributes(t *testing.T) {
 		u, denied := mountStandIn(t, b, "amazon"), &standin.Refusal{Status: http.StatusForbidden, Code: "AccessDenied"}
 		putWith(t, u, "link", linkTo("x"))
 		b.Put("empty", nil, "X-Amz-Meta-Mode", "41471")
-		b.Put("full", nil, "X-Amz-Meta-Theirs", strings.Repeat("x", 1900))
+		b.Put("full", nil, "X-Amz-Meta-Theirs", strings.Repeat("x", 2020))
 		b.Put("content/", []byte("x"))
 		refuse := func(op standin.Op, key string, refusal *standin.Refusal) {
 			b.Refuse = func(r standin.Request) *standin.Refusal {

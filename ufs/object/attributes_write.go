@@ -20,8 +20,6 @@ var _ ufs.AttributeKeeper = (*UFS)(nil)
 const (
 	// mostXattr is how many bytes of an object's metadata the encoded extended attributes may take.
 	mostXattr = 1536
-	// roomForWas is what a copy needs to note the version before it.
-	roomForWas = 128
 
 	// How long a writer believes that a directory is still marked. Without the mark, a link would be read as a file.
 	markedFor     = time.Hour
@@ -204,9 +202,8 @@ func (u *UFS) UpdateAttributes(ctx context.Context, file ufs.Object, update func
 		return info, u.failed(op, file.Name, syscall.ESTALE, "the object changed")
 	}
 	wanted, now := old, old
-	if wanted.Metadata = u.notation().Update(old.Metadata, a, false); sizeOf(wanted.Metadata)-len(old.Metadata[wasKey]) > mostMetadata-roomForWas {
-		return info, u.failed(op, file.Name, syscall.EINVAL, "the object's metadata has no room for the attributes")
-	}
+	wanted.Metadata = u.notation().Update(old.Metadata, a, false)
+	u.fit(wanted.Metadata, append(dispensable(old, a), wasKey)...)
 	if !sameAttributes(old.Metadata, wanted.Metadata) {
 		if now, err = u.copyInPlace(ctx, op, file, wanted); err != nil {
 			return info, err
@@ -262,7 +259,8 @@ func (u *UFS) replaceMarker(ctx context.Context, op, name string, update func(uf
 	case old.Key != "" && sameAttributes(old.Metadata, metadata):
 		return ufs.Info{Name: ufs.Base(name), Dir: true, Described: old.LastModified}, nil
 	}
-	info, err := u.putMarkerWith(ctx, name, store.Object{Key: old.Key, Metadata: metadata})
+	old.Metadata = metadata
+	info, err := u.putMarkerWith(ctx, name, old)
 	if err == nil && info.Described.IsZero() {
 		err = u.failed(op, name, syscall.EOPNOTSUPP, "the store keeps no metadata of directories")
 	}

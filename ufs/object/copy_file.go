@@ -8,7 +8,8 @@ import (
 	"goosefs/ufs/internal/store"
 )
 
-// CopyFile is [UFS.PutFile] with the bytes of another file, which the store copies. Of that file's metadata the copy gets only the tags.
+// CopyFile is [UFS.PutFile] with the bytes of another file, which the store copies. Of that file's metadata the copy gets only the tags,
+// unless it is an edit.
 // ESTALE and ENOENT are about that file. proceed is called once it has been found: after an earlier error the name is sure to be unchanged.
 func (u *UFS) CopyFile(ctx context.Context, from ufs.Object, d ufs.Draft, proceed func() error) (info ufs.Info, err error) {
 	const op = "copy"
@@ -23,6 +24,10 @@ func (u *UFS) CopyFile(ctx context.Context, from ufs.Object, d ufs.Draft, procee
 		return info, u.failed(op, from.Name, syscall.ESTALE, "the object changed")
 	}
 	old, err := u.replaced(ctx, op, d.Name, d.Over)
+	var p store.Properties
+	if err == nil {
+		p, err = u.describeDraft(ctx, op, old, d.Name, d, nil)
+	}
 	if err == nil && d.Attributes != nil {
 		err = u.markParent(ctx, d.Name, u.clock.now(), false)
 	}
@@ -32,9 +37,13 @@ func (u *UFS) CopyFile(ctx context.Context, from ufs.Object, d ufs.Draft, procee
 	if err != nil {
 		return info, err
 	}
-	p := u.nextVersion(old, d.Name, d, nil)
+	if source.Tags, source.ACL = p.Tags, p.ACL; d.Edit && p.Tags == nil {
+		source.Tags = map[string]string{}
+	}
 	source.Content, source.Encryption, source.StorageClass, source.Metadata = p.Content, p.Encryption, p.StorageClass, p.Metadata
-	o, err := u.copyUnless(ctx, op, from.Name, ufs.Object{Name: d.Name, Version: d.Over}, source, func(o store.Object) bool { return hasToken(o, d.Token) })
+	o, err := u.copyUnless(ctx, op, from.Name, ufs.Object{Name: d.Name, Version: d.Over}, source, func(o store.Object) bool {
+		return hasToken(o, d.Token) || p.Metadata[tokenKey] == "" && !u.is(o, d.Over) && u.twins(source, o)
+	})
 	if err != nil {
 		return info, err
 	}

@@ -46,24 +46,14 @@ func (u *UFS) fasterInParts(o store.Object) bool {
 	return o.Size > worthParts*u.opt.shortestCopyPart() && strings.Contains(o.ETag, "-") && !u.opt.WholeCopies && !u.opt.PlainPartCopies
 }
 
-// untagged reports whether an object is known to have no tags, which a copy in parts would lose.
-func (u *UFS) untagged(ctx context.Context, name string) bool {
-	tagger, able := u.store.(store.Tagger)
-	if !able {
-		return true
-	}
-	var tags map[string]string
-	err := u.once(ctx, "tags", name, func(ctx context.Context) (err error) {
-		tags, err = tagger.Tags(ctx, u.key(name), "")
-		return err
-	})
-	return err == nil && len(userTags(tags)) == 0 || ufs.Errno(err) == syscall.EOPNOTSUPP
-}
-
 // copyParts copies an object, which a HEAD has described, into an upload, which complete ends.
 func (u *UFS) copyParts(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
+	o, err := u.withTags(ctx, op, from, o)
+	if err != nil {
+		return err
+	}
 	var id string
-	err := u.do(ctx, op, from, func(ctx context.Context) (err error) {
+	err = u.do(ctx, op, from, func(ctx context.Context) (err error) {
 		id, _, err = u.store.Begin(ctx, u.key(to), u.copyOf(o, to), false)
 		return err
 	})

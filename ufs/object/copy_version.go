@@ -31,14 +31,18 @@ func (u *UFS) CopyVersion(ctx context.Context, from, to ufs.Object) (info ufs.In
 	var source store.Object
 	look := func(ctx context.Context) error {
 		return u.do(ctx, op, from.Name, func(ctx context.Context) (err error) {
+			acl := source.ACL
 			source, err = u.store.Head(ctx, u.key(from.Name), want.id)
-			if err == nil && !want.sameBytes(u.pinOf(source)) {
+			if source.ACL = acl; err == nil && !want.sameBytes(u.pinOf(source)) {
 				return &ufs.Reason{Errno: syscall.ESTALE, Text: "the store has another object under the version's id"}
 			}
 			return err
 		})
 	}
 	if err := look(ctx); err != nil {
+		return info, err
+	}
+	if source, err = u.withACL(ctx, op, from.Name, want.id, source); err != nil {
 		return info, err
 	}
 	if u.KeepsAttributes() && s3fs.Decode(source.Metadata) != nil {
@@ -61,7 +65,7 @@ func (u *UFS) CopyVersion(ctx context.Context, from, to ufs.Object) (info ufs.In
 
 // spliceVersion copies a version part by part.
 func (u *UFS) spliceVersion(ctx context.Context, from, to ufs.Object, size int64) (info ufs.Info, err error) {
-	d := ufs.Draft{Name: to.Name, Over: to.Version, Token: rand.Text(), Size: size}
+	d := ufs.Draft{Name: to.Name, Over: to.Version, Token: rand.Text(), Size: size, Edit: true}
 	upload, err := u.Begin(ctx, d)
 	if err != nil {
 		return info, err

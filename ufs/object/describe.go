@@ -4,23 +4,28 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"io"
 	"maps"
 	"mime"
 	"path"
 	"slices"
 	"strings"
+	"syscall"
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 )
 
-// A store gives an object only what the request that makes it says. So a copy, and the next version of a file, repeat what a HEAD has
-// shown of the object before. The mount's encryption and storage class are for objects that have none of their own.
+// A store gives an object only what the request that makes it says. So a copy, and the next version of a file, repeat what the object
+// before has: what a HEAD shows, and what carried.go reads. The mount's encryption, storage class and ACL are for new files.
+//
+// Where metadata has no room, goosefs leaves out its own that it can do without. It drops no other: the store refuses the write then.
 
 const (
-	mostMetadata = 2 << 10 // bytes of the names and values of one object's metadata
-	untyped      = "application/octet-stream"
+	untyped   = "application/octet-stream"
+	gzipMagic = "\x1f\x8b"
+	s3cmdKey  = "S3cmd-Attrs" // such as gid:0/md5:…/mode:33152/mtime:…/uid:0
 )
 
 // put is what all new objects have in common.
@@ -32,13 +37,6 @@ func (u *UFS) put(token string) store.Properties {
 	return options
 }
 
-// newFile describes a file that replaces none.
-func (u *UFS) newFile(name, token string) store.Properties {
-	options := u.put(token)
-	options.Content.Type = typeOf(name)
-	return options
-}
-
 // typeOf is the media type of a name's extension. It has no charset: the name does not tell one.
 func typeOf(name string) string {
 	kind, _, _ := strings.Cut(mime.TypeByExtension(path.Ext(name)), ";")
@@ -46,65 +44,149 @@ func typeOf(name string) string {
 }
 
 // like describes an object as another one is described, but for the metadata.
-func (u *UFS) like(o store.Object, name, token string) store.Properties {
-	options := u.put(token)
-	options.Content, options.Encryption, options.Origin.Key = o.Content, o.Encryption, o.Key
-	options.Content.Encoding = ""                                                 // it depends on the bytes
+func (u *UFS) like(o store.Object, name string) store.Properties {
+	options := u.put("")
+	options.Content, options.Encryption, options.Tags, options.ACL, options.Origin.Key = o.Content, o.Encryption, o.Tags, o.ACL, o.Key
 	if cmp.Or(o.Content.Type, untyped) == untyped && o.Metadata[tokenKey] != "" { // ours, such as a temporary file that gets its real name
 		options.Content.Type = typeOf(name)
 	}
-	if class := o.StorageClass; class != "" && class != "STANDARD" && !archived(o) { // what is written can be read
-		options.StorageClass = class
+	if !archived(o) { // what is written can be read
+		options.StorageClass = o.StorageClass
 	}
 	return options
 }
 
-// describeDraft is nextVersion, with the version that a renamed file had under its old name in place of old.
-func (u *UFS) describeDraft(ctx context.Context, op string, old *store.Object, name string, d ufs.Draft, start []byte) (store.Properties, error) {
-	before, err := u.replaced(ctx, op, d.Before.Name, d.Before.Version)
-	if err != nil && !ufs.Refused(err) {
-		return store.Properties{}, err
+// describeDraft describes the file of a draft. old is the object that it replaces, or nil. content is its bytes, if they are known.
+func (u *UFS) describeDraft(ctx context.Context, op string, old *store.Object, name string, d ufs.Draft, content []byte) (p store.Properties, err error) {
+	if !d.Edit || d.Headers != nil {
+		return u.firstVersion(name, d), nil
 	}
-	return u.nextVersion(cmp.Or(before, old), name, d, start), nil
+	from := name
+	if d.Before.Version != "" {
+		from = d.Before.Name
+		if old, err = u.replaced(ctx, op, from, d.Before.Version); err != nil {
+			return p, err
+		} else if old == nil && d.Before.Strict {
+			return p, u.errChanging(op, from)
+		}
+	}
+	if old == nil || s3fs.IsLink(old.Metadata) || d.Attributes != nil && d.Attributes.Link != "" {
+		return u.firstVersion(name, d), nil
+	}
+	before, err := u.withCarried(ctx, op, from, *old)
+	if err == nil && before.Content.Encoding == "gzip" && content != nil && !bytes.HasPrefix(content, []byte(gzipMagic)) {
+		before.Content.Encoding, err = u.encodingOfPlain(ctx, from, before)
+	}
+	if err == nil && d.Before.Strict { // no condition of the write holds it
+		if old, err = u.replaced(ctx, op, from, d.Before.Version); err == nil && old == nil {
+			err = u.errChanging(op, from)
+		}
+	}
+	if d.Attributes != nil && d.Update != nil {
+		d.Attributes = new(d.Update(storedAttributes(before)))
+	}
+	return u.nextVersion(before, name, d), err
 }
 
-// nextVersion describes the file of a draft, which replaces old unless that is nil. start is the beginning of its bytes, if they are known.
-func (u *UFS) nextVersion(old *store.Object, name string, d ufs.Draft, start []byte) store.Properties {
-	options := u.newFile(name, d.Token)
-	if old != nil {
-		options = u.like(*old, name, d.Token)
+func (u *UFS) errChanging(op, name string) error {
+	return u.failed(op, name, syscall.EBUSY, "another name of the file is being changed")
+}
+
+// encodingOfPlain returns the Content-Encoding of bytes that are not gzip, in place of an object that is said to be. It is none if the
+// edit has unpacked the object.
+func (u *UFS) encodingOfPlain(ctx context.Context, name string, old store.Object) (string, error) {
+	body, err := u.Open(ctx, name, u.pinOf(old).version(), 0, min(old.Size, int64(len(gzipMagic))))
+	var start []byte
+	if err == nil {
+		defer body.Close()
+		start, err = io.ReadAll(body)
 	}
+	if ufs.Retryable(err) {
+		return "", err
+	} else if string(start) == gzipMagic {
+		return "", nil
+	}
+	return old.Content.Encoding, nil
+}
+
+// firstVersion describes a file that takes nothing from another object.
+func (u *UFS) firstVersion(name string, d ufs.Draft) store.Properties {
+	options := u.put(d.Token)
+	options.Content.Type = typeOf(name)
 	if d.Attributes != nil {
 		maps.Copy(options.Metadata, u.notation().Encode(*d.Attributes, false))
 	}
 	if d.Headers != nil {
 		return u.withHeaders(options, *d.Headers)
 	}
-	if old == nil {
-		return options
-	}
-	keepsAttributes := d.Attributes == nil && !s3fs.IsLink(old.Metadata)
-	if old.Content.Encoding == "gzip" && bytes.HasPrefix(start, []byte("\x1f\x8b")) {
-		options.Content.Encoding = old.Content.Encoding
-	}
-	room := mostMetadata - sizeOf(options.Metadata)
-	for _, key := range slices.Sorted(maps.Keys(old.Metadata)) {
-		switch size := len(key) + len(old.Metadata[key]); {
-		case ofOneVersion(key), s3fs.IsKey(key) && !keepsAttributes:
-		case size > room:
-			u.warn("a rewritten object has no room for all its metadata", "bucket", u.opt.Bucket, "key", u.key(name), "dropped", key)
-		default:
-			options.Metadata[key] = old.Metadata[key]
-			room -= size
+	return options
+}
+
+// nextVersion describes the new bytes of an object.
+func (u *UFS) nextVersion(old store.Object, name string, d ufs.Draft) store.Properties {
+	options := u.like(old, name)
+	for key, value := range old.Metadata {
+		if key == s3cmdKey {
+			value = strings.Join(slices.DeleteFunc(strings.Split(value, "/"), func(field string) bool {
+				name, _, _ := strings.Cut(field, ":")
+				return ofOneVersion(name)
+			}), "/")
+		}
+		if !ofOneVersion(key) {
+			options.Metadata[key] = value
 		}
 	}
+	if d.Token != "" {
+		options.Metadata[tokenKey] = d.Token
+	}
+	optional := []string{tokenKey}
+	if d.Attributes != nil {
+		options.Metadata = u.notation().Update(options.Metadata, *d.Attributes, false)
+		optional = append(dispensable(old, *d.Attributes), s3fs.TimeKey)
+	}
+	u.fit(options.Metadata, optional...)
 	return options
+}
+
+// dispensable returns the keys of metadata that an object can do without when it gets some attributes: the token, and what says no more
+// than its absence has.
+func dispensable(old store.Object, a ufs.Attributes) []string {
+	keys := []string{tokenKey}
+	if old.Metadata[s3fs.ModeKey] == "" && a.Mode == s3fs.UsualMode {
+		keys = append(keys, s3fs.ModeKey)
+	}
+	if old.Metadata[s3fs.TimeKey] == "" && a.ModTime.Unix() == old.LastModified.Unix() {
+		keys = append(keys, s3fs.TimeKey)
+	}
+	return keys
+}
+
+// fit deletes those optional keys for which the other metadata leaves no room. The first key has the first claim.
+func (u *UFS) fit(metadata map[string]string, optional ...string) {
+	all := maps.Clone(metadata)
+	for _, key := range optional {
+		delete(metadata, key)
+	}
+	for _, key := range optional {
+		if value, has := all[key]; has && len(value) <= u.roomFor(key, metadata) {
+			metadata[key] = value
+		}
+	}
+}
+
+// roomFor returns how long the value of a further key may be. MinIO counts the prefix of each name, too.
+func (u *UFS) roomFor(key string, metadata map[string]string) int {
+	room := u.opt.MostMetadata - len(metaPrefix+key)
+	for key, value := range metadata {
+		room -= len(metaPrefix) + len(key) + len(value)
+	}
+	return room
 }
 
 // ofOneVersion says whether metadata describes the bytes of one version. Its program would misjudge the next one by it.
 func ofOneVersion(key string) bool {
 	switch key = strings.ToLower(key); key {
-	case "mtime", "md5chksum", "s3cmd-attrs", "goog-reserved-file-mtime", "src_last_modified_millis", "md5", "sha1", "sha256":
+	case "mtime", "md5chksum", "goog-reserved-file-mtime", "src_last_modified_millis", "md5", "sha1", "sha256":
 		return true
 	}
 	return strings.HasPrefix(key, "goosefs-") || strings.HasPrefix(key, "x-amz-") // the latter are of encryption by a client
@@ -112,20 +194,14 @@ func ofOneVersion(key string) bool {
 
 // copyOf describes the copy of an object. It notes the object's version, and those before it, as far as there is room.
 func (u *UFS) copyOf(o store.Object, name string) store.Properties {
-	options := u.like(o, name, "")
-	options.Content.Encoding = o.Content.Encoding
+	options := u.like(o, name)
 	if o.Metadata[tokenKey] != "" { // perhaps stored by release 0.6, which had one notation for all stores
 		o.Metadata = u.timeInOwnNotation(o.Metadata)
 	}
-	room := mostMetadata - len(wasKey)
-	for key, value := range o.Metadata {
-		if key != wasKey {
-			options.Metadata[key] = value
-			room -= len(key) + len(value)
-		}
-	}
+	maps.Copy(options.Metadata, o.Metadata)
+	delete(options.Metadata, wasKey)
 	var versions []string
-	room = min(room, mostWas) + 1
+	room := min(u.roomFor(wasKey, options.Metadata), mostWas) + 1
 	for _, v := range append([]string{string(u.pinOf(o).version())}, strings.Split(o.Metadata[wasKey], "|")...) {
 		if v != "" && len(v) < room && !slices.Contains(versions, v) {
 			versions, room = append(versions, v), room-len(v)-1
@@ -143,11 +219,4 @@ func (u *UFS) timeInOwnNotation(metadata map[string]string) map[string]string {
 		return metadata
 	}
 	return u.notation().Convert(metadata)
-}
-
-func sizeOf(metadata map[string]string) (n int) {
-	for key, value := range metadata {
-		n += len(key) + len(value)
-	}
-	return n
 }

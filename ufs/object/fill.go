@@ -3,8 +3,12 @@ package object
 import (
 	"cmp"
 	"context"
+	"crypto/md5"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"strings"
 	"syscall"
 
 	"goosefs/ufs"
@@ -228,11 +232,11 @@ func made(o store.Object, d ufs.Draft, n note) bool {
 	return (hasToken(o, d.Token) || hasToken(o, n.Token)) && (n.Length < 0 || o.Size == n.Length)
 }
 
-// uploaded is [made], also for a store that keeps no token.
+// uploaded is [made], also for a store that keeps no token, and for an object that had no room for one.
 func (u *UFS) uploaded(ctx context.Context, op string, o store.Object, d ufs.Draft, n note) (is bool, err error) {
 	matcher, tokenless := u.store.(store.PartMatcher)
 	if !tokenless || o.Size != n.Length || u.is(o, d.Over) {
-		return made(o, d, n), nil
+		return made(o, d, n) || o.Metadata[tokenKey] == "" && !d.Strict && o.ETag == n.etag(), nil
 	}
 	err = u.doLong(ctx, op, d.Name, func(ctx context.Context) (err error) {
 		is, err = matcher.IsMadeOf(ctx, o, n.parts())
@@ -300,6 +304,12 @@ func (w *upload) note() note {
 		}
 	}
 	return n
+}
+
+// etag returns the ETag that S3 gives an object of these parts.
+func (n note) etag() string {
+	sums, _ := hex.DecodeString(strings.ReplaceAll(strings.Join(n.Parts, ""), `"`, "")) // what is no MD5 gives an ETag that no object has
+	return fmt.Sprintf("%x-%d", md5.Sum(sums), len(n.Parts))
 }
 
 // parts are the parts as the request that completes the upload names them.

@@ -35,21 +35,18 @@ func isOwnKey(key string) bool { return strings.HasPrefix(strings.ToLower(key), 
 
 // withHeaders describes an object as a client has put it. The token is left out if the client's metadata takes its room.
 func (u *UFS) withHeaders(options store.Properties, h ufs.Headers) store.Properties {
-	options.Content, options.Tags, options.Origin = store.Content{}, h.Tags, store.Ref{}
+	options.Tags = h.Tags
 	for name, field := range contentFields(&options.Content) {
 		*field = h.Fields[name]
 	}
-	size := sizeOf(options.Metadata) + len(metaPrefix)*len(options.Metadata)
 	for name, value := range h.Fields {
 		key, is := strings.CutPrefix(name, metaPrefix)
 		key = http.CanonicalHeaderKey(key)
 		if _, taken := options.Metadata[key]; is && !taken && !isOwnKey(key) {
-			options.Metadata[key], size = value, size+len(name)+len(value) // MinIO counts the prefix too
+			options.Metadata[key] = value
 		}
 	}
-	if size > mostMetadata {
-		delete(options.Metadata, tokenKey)
-	}
+	u.fit(options.Metadata, tokenKey)
 	options.Metadata = u.timeInOwnNotation(options.Metadata)
 	return options
 }
@@ -96,15 +93,16 @@ func (u *UFS) headOf(ctx context.Context, op string, file ufs.Object) (o store.O
 
 // Tags implements [ufs.HeaderKeeper].
 func (u *UFS) Tags(ctx context.Context, name string) (map[string]string, error) {
-	found, err := u.allTags(ctx, name)
+	const op = "gettags"
+	name, err := u.enter(ctx, op, name)
+	if err != nil {
+		return nil, err
+	}
+	found, err := u.allTags(ctx, op, name)
 	return userTags(found), err
 }
 
-func (u *UFS) allTags(ctx context.Context, name string) (found map[string]string, err error) {
-	const op = "gettags"
-	if name, err = u.enter(ctx, op, name); err != nil {
-		return nil, err
-	}
+func (u *UFS) allTags(ctx context.Context, op, name string) (found map[string]string, err error) {
 	tagger, ok := u.store.(store.Tagger)
 	if !ok {
 		return nil, u.failed(op, name, syscall.EOPNOTSUPP, noTags)
@@ -133,7 +131,7 @@ func (u *UFS) SetTags(ctx context.Context, file ufs.Object, wanted map[string]st
 	if _, err := u.headOf(ctx, op, file); err != nil {
 		return err
 	}
-	old, err := u.allTags(ctx, file.Name)
+	old, err := u.allTags(ctx, op, file.Name)
 	if err != nil {
 		return err
 	}

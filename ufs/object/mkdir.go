@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"io/fs"
+	"strings"
 	"time"
 
 	"goosefs/ufs"
@@ -34,13 +35,19 @@ func (u *UFS) mark(ctx context.Context, name string) error {
 // directoryType is the content type by which s3fs knows the marker of a directory.
 const directoryType = "application/x-directory"
 
-// putMarker is mark with the metadata of like, whose Key is that of the marker that it comes from, if any. It returns the store's time.
+// putMarker is mark with the metadata of like. If that has a Key, it is a marker, and the new one gets all else of it, too. It returns the
+// store's time.
 func (u *UFS) putMarker(ctx context.Context, name string, like store.Object) (made time.Time, err error) {
 	if err := u.CheckName("mkdir", name+"/"); err != nil {
 		return made, err
 	}
 	options, metadata := u.put(""), like.Metadata
-	options.Origin.Key = like.Key
+	if like.Key != "" {
+		if like, err = u.withCarried(ctx, "mkdir", strings.TrimPrefix(like.Key, u.prefix), like); err != nil {
+			return made, err
+		}
+		options = u.like(like, "")
+	}
 	for key, value := range metadata {
 		options.Metadata[key], options.Content.Type = value, directoryType
 	}

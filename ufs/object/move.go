@@ -3,7 +3,6 @@ package object
 import (
 	"context"
 	"strings"
-	"sync"
 	"syscall"
 
 	"goosefs/ufs"
@@ -65,6 +64,10 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 
 // copyOver copies an object, which a HEAD has described, in place of a version. ESTALE and ENOENT are about the source.
 func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source store.Object) (store.Object, error) {
+	source, err := u.withACL(ctx, op, from, "", source)
+	if err != nil {
+		return store.Object{}, err
+	}
 	return u.copyUnless(ctx, op, from, to, source, func(o store.Object) bool { return u.twins(source, o) })
 }
 
@@ -96,11 +99,9 @@ func (u *UFS) copyUnless(ctx context.Context, op, from string, to ufs.Object, so
 	whole := source.Size <= u.opt.MostCopy && !inParts
 	faster := whole && !inPlace && u.fasterInParts(source)
 	if !whole || faster || u.unmatched.Load() {
-		var tags sync.WaitGroup
-		tags.Go(func() { faster = faster && u.untagged(ctx, from) })
 		a, done := &attempts{}, false
 		err := u.Link().Do(ctx, func(ctx context.Context) (err error) { done, err = u.compare(ctx, ch, a); return err })
-		if tags.Wait(); done || err != nil {
+		if done || err != nil {
 			return a.made, err
 		}
 	}

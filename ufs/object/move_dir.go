@@ -99,7 +99,7 @@ func (u *UFS) checkObstacles(ctx context.Context, op, from, to string) error {
 		}
 		if err == nil && !tested {
 			var tags map[string]string
-			if tags, err = u.allTags(ctx, name); err == nil {
+			if tags, err = u.allTags(ctx, op, name); err == nil {
 				tested, err = true, u.checkTags(ctx, op, to, tags)
 			}
 		}

@@ -104,7 +104,7 @@ func TestLargeObjectIsCopiedInParts(t *testing.T) {
 		want       syscall.Errno
 	}{
 		{name: "all at once"},
-		{name: "tagged", tags: "<Tag><Key>k</Key><Value>v</Value></Tag>", whole: true},
+		{name: "tagged", tags: "<Tag><Key>k</Key><Value>v</Value></Tag>"},
 		{name: "parts refused", refused: standin.Part, whole: true},
 		{name: "completion refused", refused: standin.Complete, whole: true},
 		{name: "ranges ignored", atPart: func(_ *standin.Bucket, r *http.Request) { r.Header.Set("X-Amz-Copy-Source-Range", "bytes=0-1048575") }, whole: true},
@@ -139,8 +139,10 @@ func TestLargeObjectIsCopiedInParts(t *testing.T) {
 			case ufs.Errno(err) != test.want || b.Uploads() != 0 || b.Asked(standin.Get) != 0:
 				t.Errorf("%s: %v, %d uploads stay, %d reads", test.name, err, b.Uploads(), b.Asked(standin.Get))
 			case err != nil:
-			case !bytes.Equal(b.Objects()["b"].Data, data) || (b.Asked(standin.Copy) > 0) != test.whole || !test.whole && trips > 7:
+			case !bytes.Equal(b.Objects()["b"].Data, data) || (b.Asked(standin.Copy) > 0) != test.whole || !test.whole && trips > 9:
 				t.Errorf("%s: other bytes, or %d whole copies, or %d round trips", test.name, b.Asked(standin.Copy), trips)
+			case test.tags != "":
+				wantHeader(t, b, "b", map[string]string{tagsHeader: "k=v"})
 			}
 		})
 	}

@@ -36,6 +36,8 @@ type UFS struct {
 
 	markerMetadata trait // the store keeps the metadata of a directory's marker
 	copyRenewsTime trait // a copy of an object onto itself gives it a new time
+	acls           trait // objects have ACLs
+	tagCounts      trait // a HEAD shows these keys which objects have tags
 
 	broken atomic.Uint32 // the orders that a listing has broken
 

@@ -35,6 +35,10 @@ type Options struct {
 	Encryption  encrypt.ServerSide       // of new objects; a key of the customer's own is sent with reads, too
 	Storage     string                   // storage class of new objects; "": the bucket's
 
+	InheritedACLs bool // an object without an ACL gets one from its bucket
+	CannedACLs    bool // a write can name an ACL, but list no grants
+	HidesTags     bool // a HEAD may count tags only for keys that may read them
+
 	ACL         string         // canned ACL of new objects; "": none
 	Authorities *x509.CertPool // that vouch for the store; nil: the system's
 	NoKeys      string         // what to do if the store refuses a request for which no keys were found
@@ -68,7 +72,8 @@ type Options struct {
 	WriteInterval time.Duration // the least that the store wants between two writes of one key
 	Listings      Consistency   // how soon listings show a change
 
-	LongestKey int // in bytes; default 1,024
+	LongestKey   int // in bytes; default 1,024
+	MostMetadata int // bytes of one object; default 2 KiB
 
 	PartSize int64         // of an upload; default 8 MiB. See partPlan for files that need more
 	Parallel int           // parts of one file at once; default: as many as the link and memory allow
@@ -95,6 +100,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.LongestKey <= 0 {
 		o.LongestKey = 1024
+	}
+	if o.MostMetadata <= 0 {
+		o.MostMetadata = 2 << 10
 	}
 	if o.MostCopy <= 0 {
 		o.MostCopy = 5 << 30
@@ -124,6 +132,7 @@ func (o Options) backend() store.Backend {
 		Endpoint: host, Base: base, Bucket: o.Bucket, Region: o.Region, Plain: o.Plain, DualStack: o.DualStack, Lookup: o.Lookup,
 		Credentials: o.Credentials, Encryption: o.Encryption, ACL: o.ACL, NoKeys: o.NoKeys, RequesterPays: o.RequesterPays,
 		Dialect: o.Dialect, VersionHeader: o.VersionHeader, Generations: o.Generations, ListV1: o.ListV1, Forbids: o.Forbids,
+		InheritedACLs: o.InheritedACLs, CannedACLs: o.CannedACLs,
 	}
 	if o.Hub {
 		return hubstore.Config{Config: s3}

@@ -21,6 +21,10 @@ type Profile struct {
 	Listings             Consistency
 	WriteInterval        time.Duration
 	LongestKey           int
+	MostMetadata         int
+	InheritedACLs        bool
+	CannedACLs           bool
+	HidesTags            bool
 	MostCopy             int64
 	WholeCopies          bool
 	PlainPartCopies      bool
@@ -40,7 +44,7 @@ func Profiles() []Profile {
 				"https://docs.aws.amazon.com/AmazonS3/latest/userguide/qfacts.html",
 				"S3 API reference: CompleteMultipartUpload, CopyObject, HeadObject",
 			},
-			Conditional: true, CRC32C: true, LongestKey: 1024, MostCopy: 5 << 30,
+			Conditional: true, CRC32C: true, LongestKey: 1024, MostCopy: 5 << 30, HidesTags: true,
 		},
 		{
 			Name: "cos", Domains: []string{"myqcloud.com", "tencentcos.cn"},
@@ -49,7 +53,7 @@ func Profiles() []Profile {
 				"COS documentation 436/7734 (GET Bucket), 436/7749 (PUT Object)",
 			},
 			Forbids: true, ForbidLapses: true, ListV1: true, Listings: LateListings, LongestKey: 850, MostCopy: 5 << 30,
-			VersionHeader: "X-Cos-Version-Id",
+			VersionHeader: "X-Cos-Version-Id", InheritedACLs: true, HidesTags: true,
 		},
 		{
 			Name: "oss", Domains: []string{"aliyuncs.com"},
@@ -58,13 +62,14 @@ func Profiles() []Profile {
 				"https://help.aliyun.com/en/oss/developer-reference/prevent-objects-from-being-overwritten-by-objects-that-have-the-same-names-2",
 			},
 			Forbids: true, ForbidLapses: true, ListV1: true, LongestKey: 1023, MostCopy: 1 << 30,
-			VersionHeader: "X-Oss-Version-Id",
+			VersionHeader: "X-Oss-Version-Id", MostMetadata: 8 << 10, CannedACLs: true, HidesTags: true,
 		},
 		{
 			Name: "google", Domains: []string{"googleapis.com"},
 			Sources: []string{"https://cloud.google.com/storage/quotas"},
 			ListV1:  true, LongestKey: 1024, MostCopy: 5 << 40, WholeCopies: true, SingleRemovals: true,
 			WriteInterval: time.Second, VersionHeader: "X-Goog-Generation", Generations: true,
+			MostMetadata: 8 << 10, InheritedACLs: true, CannedACLs: true,
 		},
 		{
 			Name: "r2", Domains: []string{"r2.cloudflarestorage.com"},
@@ -83,7 +88,7 @@ func Profiles() []Profile {
 		{
 			Name:        "generic",
 			Sources:     []string{"Amazon's protocol and limits, without its guarantees"},
-			Conditional: true, CRC32C: true, Listings: UnknownListings, LongestKey: 1024, MostCopy: 5 << 30,
+			Conditional: true, CRC32C: true, Listings: UnknownListings, LongestKey: 1024, MostCopy: 5 << 30, HidesTags: true,
 		},
 	}
 }
@@ -115,6 +120,7 @@ func (p Profile) Apply(o Options) Options {
 	o.Conditional, o.Forbids, o.ForbidLapses, o.CRC32C = p.Conditional, p.Forbids, p.ForbidLapses, p.CRC32C
 	o.ListV1, o.Listings, o.WriteInterval = o.ListV1 || p.ListV1, p.Listings, p.WriteInterval
 	o.LongestKey, o.MostCopy = p.LongestKey, p.MostCopy
+	o.MostMetadata, o.InheritedACLs, o.CannedACLs, o.HidesTags = p.MostMetadata, p.InheritedACLs, p.CannedACLs, p.HidesTags
 	o.WholeCopies, o.SingleRemovals = p.WholeCopies, p.SingleRemovals
 	o.PlainPartCopies, o.EqualParts = p.PlainPartCopies, p.EqualParts
 	o.VersionHeader, o.Generations = p.VersionHeader, p.Generations

@@ -36,14 +36,19 @@ func (u *UFS) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bo
 	}
 	size, payload := int64(len(content)), withMD5(content)
 	_, tokenless := u.store.(store.PartMatcher)
+	var p store.Properties
+	var described bool // p is that of a write over basis
+	var basis *store.Object
 	o, err := u.apply(ctx, change{
 		op: op, name: name, over: d.Over, strict: d.Strict, request: putting, testable: true, tests: tests, inherits: true,
-		send: func(ctx context.Context, cond store.Condition, old *store.Object) (store.Object, error) {
-			p, err := u.describeDraft(ctx, op, old, name, d, content)
-			if err != nil {
-				return store.Object{}, err
+		send: func(ctx context.Context, cond store.Condition, old *store.Object) (made store.Object, err error) {
+			if !described || old != basis {
+				if p, err = u.describeDraft(ctx, op, old, name, d, content); err != nil {
+					return made, err
+				}
+				described, basis = true, old
 			}
-			made, err := u.store.Put(ctx, u.key(name), payload, p, cond)
+			made, err = u.store.Put(ctx, u.key(name), payload, p, cond)
 			made.Size = size
 			return made, err
 		},

@@ -101,6 +101,9 @@ func (u *UFS) preparePut(ctx context.Context, d ufs.Draft) ([]byte, error) {
 	if r.Properties, err = u.describeDraft(ctx, "put", old, d.Name, d, nil); err != nil {
 		return nil, err
 	}
+	if r.Properties.ACL != nil { // a worker of release 0.7 would drop it
+		return nil, uploads.ErrNotSent
+	}
 	if d.Over != "" {
 		if old == nil || old.ETag == "" || old.Content.Encoding != "" { // whether that stays depends on the bytes
 			return nil, uploads.ErrNotSent

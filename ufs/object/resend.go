@@ -43,10 +43,13 @@ func (u *UFS) copyOrResend(ctx context.Context, op, from, to string, o store.Obj
 
 // resend reads an object and sends it as an upload, which complete ends.
 func (u *UFS) resend(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
+	o, err := u.withTags(ctx, op, from, o)
+	if err != nil {
+		return err
+	}
 	w := u.newUpload(ctx, to)
 	defer w.cancel(nil)
 	w.plan = u.planParts(o.Size)
-	var err error
 	if w.id, w.crc, err = u.beginUpload(ctx, to, u.copyOf(o, to)); err != nil {
 		return err
 	}

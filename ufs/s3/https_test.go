@@ -193,7 +193,7 @@ func encrypted(r *http.Request, kind, key string) string {
 func ownKeyed(r *http.Request, key string) string {
 	makes, copies := creates(r)
 	part := r.Method == http.MethodPut
-	reads := (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.URL.Path != "/"
+	reads := (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.URL.Path != "/" && r.URL.RawQuery == ""
 	if (makes || part || reads) && r.Header.Get("X-Amz-Server-Side-Encryption-Customer-Key") != key {
 		return "the key is missing"
 	}

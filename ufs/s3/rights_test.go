@@ -98,7 +98,7 @@ func (p *policy) needs(r *http.Request) (actions []string) {
 	verb := r.Method[:1] + strings.ToLower(r.Method[1:])
 	for parameter, action := range map[string]string{
 		"versioning": "GetBucketVersioning", "versions": "ListBucketVersions", "lifecycle": "GetLifecycleConfiguration", "location": "GetBucketLocation",
-		"tagging": verb + "Object" + version[q.Has("versionId")] + "Tagging",
+		"tagging": verb + "Object" + version[q.Has("versionId")] + "Tagging", "acl": "GetObject" + version[q.Has("versionId")] + "Acl",
 	} {
 		if q.Has(parameter) {
 			return []string{action}
@@ -140,7 +140,7 @@ func tagAs(t testing.TB, g *s3test.Gateway, bucket, key, name string) {
 func TestRightsOfTheManualSuffice(t *testing.T) {
 	g := s3test.Start(t, false)
 	t.Parallel()
-	for name, rows := range map[string][]string{"Plain": {"read", "write"}, "Tagged": {"read", "write", "use tags"}} {
+	for name, rows := range map[string][]string{"Plain": {"read", "write", "keep"}, "Tagged": {"read", "write", "keep", "use tags"}} {
 		t.Run(name, func(t *testing.T) {
 			p, options := startPolicy(t, g, rightsInManual(t, rows...)...)
 			t.Cleanup(func() {

@@ -57,7 +57,7 @@ func configure(uri string, given map[string]string, h host, log *slog.Logger) (o
 	opt := object.Options{
 		URI: at.shown, Bucket: at.container, Prefix: at.prefix, Logger: log,
 		Conditional: true, SingleRemovals: true, OpaqueMarkers: true, UndatedDeletions: true, LongestKey: 1024, MostCopy: 1 << 50,
-		RFC3339Times: true, ASCIIMetadata: true,
+		RFC3339Times: true, ASCIIMetadata: true, MostMetadata: 8 << 10,
 	}
 	if err != nil {
 		return opt, err

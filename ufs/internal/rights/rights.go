@@ -28,6 +28,9 @@ const (
 	ReadVersionTags
 	WriteTags
 	DeleteTags
+	ReadACL
+	ReadVersionACL
+	WriteACL
 	count
 )
 
@@ -52,18 +55,21 @@ func Of(scheme string) Names {
 			"cos:GetBucket", "cos:GetObject and cos:HeadObject", "cos:PutObject and the actions of multipart uploads", "cos:DeleteObject",
 			"cos:AbortMultipartUpload", "cos:ListMultipartUploads", "cos:GetBucketVersioning", "cos:GetBucketObjectVersions", "cos:GetObject",
 			"cos:DeleteObject", "cos:GetBucketLifecycle", "cos:GetObjectTagging", "cos:GetObjectTagging", "cos:PutObjectTagging", "cos:DeleteObjectTagging",
+			"cos:GetObjectACL", "cos:GetObjectACL", "cos:PutObjectACL",
 		}}
 	case "oss":
 		return Names{join: and, each: [count]string{
 			"oss:ListObjects", "oss:GetObject", "oss:PutObject", "oss:DeleteObject", "oss:AbortMultipartUpload", "oss:ListMultipartUploads",
 			"oss:GetBucketVersioning", "oss:ListObjectVersions", "oss:GetObjectVersion", "oss:DeleteObjectVersion", "oss:GetBucketLifecycle",
 			"oss:GetObjectTagging", "oss:GetObjectVersionTagging", "oss:PutObjectTagging", "oss:DeleteObjectTagging",
+			"oss:GetObjectAcl", "oss:GetObjectVersionAcl", "oss:PutObjectAcl",
 		}}
 	case "gs", "gcs":
 		return Names{join: and, each: [count]string{
 			"storage.objects.list", "storage.objects.get", "storage.objects.create and storage.multipartUploads.create", "storage.objects.delete",
 			"storage.multipartUploads.abort", "storage.multipartUploads.list", "storage.buckets.get", "storage.objects.list", "storage.objects.get",
 			"storage.objects.delete", "storage.buckets.get", "storage.objects.get", "storage.objects.get", "storage.objects.update", "storage.objects.update",
+			"storage.objects.getIamPolicy", "storage.objects.getIamPolicy", "storage.objects.setIamPolicy",
 		}}
 	case "az", "abfs", "abfss", "wasb", "wasbs":
 		return Names{join: roleOrSAS, each: [count]string{"l", "r", "cw", "d", "w", "l", "l", "l", "r", "x", "r", "t", "t", "t", "t"}}
@@ -74,6 +80,7 @@ func Of(scheme string) Names {
 		"s3:ListBucket", "s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload", "s3:ListBucketMultipartUploads",
 		"s3:GetBucketVersioning", "s3:ListBucketVersions", "s3:GetObjectVersion", "s3:DeleteObjectVersion", "s3:GetLifecycleConfiguration",
 		"s3:GetObjectTagging", "s3:GetObjectVersionTagging", "s3:PutObjectTagging", "s3:DeleteObjectTagging",
+		"s3:GetObjectAcl", "s3:GetObjectVersionAcl", "s3:PutObjectAcl",
 	}}
 }
 

@@ -16,8 +16,8 @@ type Notation struct {
 // Convert returns metadata whose time has this notation, if it is in another one.
 func (n Notation) Convert(metadata map[string]string) map[string]string {
 	converted := maps.Clone(metadata)
-	if at := parseTime(metadata[timeKey]); !at.IsZero() && isDate(metadata[timeKey]) != n.RFC3339 {
-		converted[timeKey] = n.formatTime(at)
+	if at := parseTime(metadata[TimeKey]); !at.IsZero() && isDate(metadata[TimeKey]) != n.RFC3339 {
+		converted[TimeKey] = n.formatTime(at)
 	}
 	return converted
 }

@@ -20,8 +20,8 @@ import (
 
 // The names of the metadata, as an HTTP library spells them, without their prefix.
 const (
-	modeKey  = "Mode"
-	timeKey  = "Mtime"
+	ModeKey  = "Mode"
+	TimeKey  = "Mtime"
 	xattrKey = "Xattr"
 	ownerKey = "Uid"
 )
@@ -31,8 +31,11 @@ const (
 	permissionBits = 0o7777
 )
 
+// UsualMode is that of a file whose object has none.
+const UsualMode = 0o644
+
 // IsKey reports whether metadata of this name holds an attribute.
-func IsKey(name string) bool { return name == modeKey || name == timeKey || name == xattrKey }
+func IsKey(name string) bool { return name == ModeKey || name == TimeKey || name == xattrKey }
 
 // Encode returns the metadata of a file or link, or of a directory's marker.
 func (n Notation) Encode(a ufs.Attributes, dir bool) map[string]string {
@@ -44,10 +47,10 @@ func (n Notation) Encode(a ufs.Attributes, dir bool) map[string]string {
 	}
 	metadata := map[string]string{}
 	if a.HasMode || a.Link != "" {
-		metadata[modeKey] = formatMode(kind | a.Mode&permissionBits)
+		metadata[ModeKey] = formatMode(kind | a.Mode&permissionBits)
 	}
 	if !a.ModTime.IsZero() {
-		metadata[timeKey] = n.formatTime(a.ModTime)
+		metadata[TimeKey] = n.formatTime(a.ModTime)
 	}
 	if len(a.Xattr) > 0 {
 		metadata[xattrKey] = EncodeXattr(a.Xattr)
@@ -56,7 +59,7 @@ func (n Notation) Encode(a ufs.Attributes, dir bool) map[string]string {
 }
 
 // Update returns metadata with other attributes. It keeps what goosefs does not read: other names, extended attributes outside of "user.",
-// and the set-id bits and the notation of a file's mode whose permissions stay.
+// values that it cannot parse and need not replace, and the set-id bits and the notation of a file's mode whose permissions stay.
 func (n Notation) Update(metadata map[string]string, a ufs.Attributes, dir bool) map[string]string {
 	updated := n.Encode(a, dir)
 	for key, value := range metadata {
@@ -64,10 +67,17 @@ func (n Notation) Update(metadata map[string]string, a ufs.Attributes, dir bool)
 			updated[key] = value
 		}
 	}
-	if mode, ok := parseMode(metadata[modeKey]); ok && !dir && a.HasMode && mode&0o777 == a.Mode {
-		updated[modeKey] = metadata[modeKey]
+	shown := uint32(UsualMode)
+	if old := Decode(metadata); old != nil && old.HasMode {
+		shown = old.Mode & 0o777
+	}
+	if text := metadata[ModeKey]; text != "" && !dir && a.HasMode && shown == a.Mode&0o777 {
+		updated[ModeKey] = text
 	}
 	others := parseAllXattr(metadata[xattrKey])
+	if text := metadata[xattrKey]; text != "" && others == nil && len(a.Xattr) == 0 {
+		updated[xattrKey] = text
+	}
 	maps.DeleteFunc(others, func(name string, _ []byte) bool { return strings.HasPrefix(name, userPrefix) })
 	if len(others) > 0 {
 		updated[xattrKey] = encodeXattrWith(others, a.Xattr)
@@ -77,7 +87,7 @@ func (n Notation) Update(metadata map[string]string, a ufs.Attributes, dir bool)
 
 // MadeDirectory reports whether s3fs has written the metadata of a marker. Unlike goosefs, it stores an owner.
 func MadeDirectory(metadata map[string]string) bool {
-	return metadata[modeKey] != "" && metadata[ownerKey] != ""
+	return metadata[ModeKey] != "" && metadata[ownerKey] != ""
 }
 
 // EncodeXattr returns the value of the metadata that holds extended attributes.
@@ -95,9 +105,9 @@ func encodeXattrWith(full, xattr map[string][]byte) string {
 // Decode returns the attributes in some metadata, without the target of a link, or nil if there are none. Other programs may use the same
 // names for other things, so values that cannot be parsed are ignored.
 func Decode(metadata map[string]string) *ufs.Attributes {
-	a := &ufs.Attributes{ModTime: parseTime(metadata[timeKey]), Xattr: parseXattr(metadata[xattrKey])}
-	mode, ok := parseMode(metadata[modeKey])
-	if bare, err := strconv.ParseUint(metadata[modeKey], 10, 12); !ok && err == nil && metadata[ownerKey] != "" { // mkdir of s3fs stores no type
+	a := &ufs.Attributes{ModTime: parseTime(metadata[TimeKey]), Xattr: parseXattr(metadata[xattrKey])}
+	mode, ok := parseMode(metadata[ModeKey])
+	if bare, err := strconv.ParseUint(metadata[ModeKey], 10, 12); !ok && err == nil && metadata[ownerKey] != "" { // mkdir of s3fs stores no type
 		mode, ok = uint32(bare), true
 	}
 	if a.Mode, a.HasMode = mode&permissionBits, ok; !ok && a.ModTime.IsZero() && a.Xattr == nil {
@@ -108,7 +118,7 @@ func Decode(metadata map[string]string) *ufs.Attributes {
 
 // IsLink reports whether an object with this metadata is a symbolic link.
 func IsLink(metadata map[string]string) bool {
-	mode, ok := parseMode(metadata[modeKey])
+	mode, ok := parseMode(metadata[ModeKey])
 	return ok && mode&syscall.S_IFMT == syscall.S_IFLNK
 }
 

@@ -1,7 +1,6 @@
 package s3store
 
 import (
-	"io"
 	"maps"
 	"net/http"
 	"strings"
@@ -21,9 +20,9 @@ type amending struct {
 	keys *credentials.Credentials // to sign a request anew; nil: requests are not signed
 	pays bool                     // the requester pays
 
-	base, acl, noKeys string // as in Config
-	dialect           Dialect
-	versions          versionNames
+	base, noKeys string // as in Config
+	dialect      Dialect
+	versions     versionNames
 
 	ceph atomic.Bool // a response has had a request id of Ceph's form. Its gateway does not name itself
 }
@@ -50,16 +49,19 @@ func (t *amending) RoundTrip(r *http.Request) (*http.Response, error) {
 		answer.Body.Close()
 		return nil, err
 	}
+	c.record(r, answer)
 	if _, err := http.ParseTime(answer.Header.Get("Expires")); err != nil {
 		answer.Header.Del("Expires") // such as "0", for which the library would refuse the whole answer
 	}
-	c.record(r, answer)
-	if c.keepsBody && r.URL.Query().Has("lifecycle") && answer.StatusCode == http.StatusOK {
-		body, err := io.ReadAll(io.LimitReader(answer.Body, largestPage))
-		if answer.Body.Close(); err != nil {
-			return nil, err
-		}
-		c.body, answer.Body = body, io.NopCloser(strings.NewReader("<LifecycleConfiguration/>"))
+	switch {
+	case answer.StatusCode != http.StatusOK:
+	case c.keepsBody && r.URL.Query().Has("lifecycle"):
+		err = c.takeBody(answer, largestPage, "<LifecycleConfiguration/>")
+	case c.subresource != "" && r.URL.Query().Has(c.subresource):
+		err = c.takeBody(answer, largestSubresource, "<Tagging><TagSet/></Tagging>")
+	}
+	if err != nil {
+		return nil, err
 	}
 	if c.batch != nil && r.Method == http.MethodPost && answer.StatusCode == http.StatusOK {
 		if err := c.batch.read(answer); err != nil {
@@ -83,10 +85,10 @@ func (t *amending) lacksKeys(r *http.Request, status int) error {
 
 // amend adds to a request what the library has no option for, and signs it anew.
 func (t *amending) amend(r *http.Request, c *call) error {
-	conditional := len(c.conditions) > 0 && r.Method != http.MethodGet // the library may ask for the region first
+	extended := len(c.extra) > 0 && r.Method != http.MethodGet // the library may ask for the region first
 	batched := c.batch != nil && len(c.batch.etags) > 0 && r.Method == http.MethodPost
-	shared := t.acl != "" && creates(r)
-	if !conditional && !batched && !shared && !t.pays && t.dialect == nil && !t.versions.generations && t.base == "" {
+	redirected := c.subresource == "acl" && r.URL.Query().Has("tagging")
+	if !extended && !batched && !redirected && !t.pays && t.dialect == nil && !t.versions.generations && t.base == "" {
 		return nil
 	}
 	r.Header = r.Header.Clone()
@@ -95,11 +97,12 @@ func (t *amending) amend(r *http.Request, c *call) error {
 		r.URL.Path = "/" + t.base + r.URL.Path
 		r.URL.RawPath = s3utils.EncodePath(r.URL.Path)
 	}
-	if conditional {
-		maps.Copy(r.Header, c.conditions)
+	if extended {
+		maps.Copy(r.Header, c.extra)
 	}
-	if shared {
-		r.Header.Set("X-Amz-Acl", t.acl)
+	if redirected {
+		r.URL = new(*r.URL)
+		r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "tagging=", "acl=", 1)
 	}
 	if batched {
 		if err := c.batch.write(r); err != nil {

@@ -12,15 +12,16 @@ import (
 
 // call is what a method and the round trippers tell each other about one request.
 type call struct {
-	conditions http.Header // of a write; the library has no options for most of them
-	batch      *batch      // not nil: the request removes many keys
-	cursor     *cursor     // not nil: the request lists keys or versions
-	keepsBody  bool        // the method reads the lifecycle rules itself
+	extra       http.Header // of a write: what the library has no option for, or would drop
+	subresource string      // see [Store.subresource]
+	batch       *batch      // not nil: the request removes many keys
+	cursor      *cursor     // not nil: the request lists keys or versions
+	keepsBody   bool        // the method reads the lifecycle rules itself
 
 	request       *http.Request // the last one that was answered
 	status        int           // of its response
 	header        http.Header
-	body          []byte // with keepsBody, of a success
+	body          []byte // with keepsBody or subresource, of a success
 	retryAfter    time.Duration
 	temporaryKeys bool // the request had a session token, or one of OAuth
 	foreign       bool // no header of the response is a store's: something in between sent it
@@ -43,6 +44,9 @@ func callOf(r *http.Request) *call {
 // record notes what the library does not tell of a response.
 func (c *call) record(r *http.Request, answer *http.Response) {
 	h := answer.Header
+	if r.Method == http.MethodHead {
+		h = h.Clone() // the library decodes metadata in place
+	}
 	c.request, c.status, c.header, c.retryAfter = r, answer.StatusCode, h, link.RetryAfter(h, time.Now())
 	c.temporaryKeys = r.Header.Get("X-Amz-Security-Token") != "" || strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ")
 	c.foreign = h.Get("X-Amz-Request-Id") == "" && h.Get("X-Amzn-Requestid") == "" && h.Get("X-Cos-Request-Id") == "" &&

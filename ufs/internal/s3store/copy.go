@@ -20,7 +20,7 @@ const taggingDirective = "X-Amz-Tagging-Directive"
 
 // Copy implements [store.Store].
 func (s *Store) Copy(ctx context.Context, from store.Ref, key string, p store.Properties, cond store.Condition) (store.Object, error) {
-	ctx, c := s.newWrite(ctx, cond)
+	ctx, c := s.newWrite(ctx, cond, s.extraHeaders(p))
 	header := s.sourceHeader(from)
 	header.Set("X-Amz-Metadata-Directive", "REPLACE")
 	if p.Tags != nil {

@@ -92,6 +92,8 @@ func (s *Store) answered(answer minio.ErrorResponse, c *call) *ufs.Reason {
 		reason.Errno = syscall.EINVAL
 	case "KeyTooLongError", "KeyTooLong":
 		reason.Errno = syscall.ENAMETOOLONG
+	case "MetadataTooLarge":
+		reason.Errno, reason.Text = syscall.EINVAL, reason.Text+": shorten the object's metadata or extended attributes"
 	case "EntityTooLarge":
 		reason.Errno = syscall.EFBIG
 	case "QuotaExceeded", "InsufficientStorage", "XMinioStorageFull":

@@ -21,7 +21,7 @@ func (s *Store) Head(ctx context.Context, key, versionID string) (store.Object, 
 	options := minio.StatObjectOptions{VersionID: versionID, ServerSideEncryption: s.ownKey()}
 	o, err := s.core.StatObject(ctx, s.cfg.Bucket, key, options)
 	if err == nil {
-		return describedObject(o), nil
+		return verbatim(describedObject(o), c.header), nil
 	}
 	status := minio.ToErrorResponse(err).StatusCode
 	ambiguous := status == http.StatusBadRequest || status == http.StatusForbidden && c.temporaryKeys
@@ -65,6 +65,7 @@ func describedObject(info minio.ObjectInfo) store.Object {
 	o, h := listedObject(info), info.Headers
 	o.StorageClass = cmp.Or(o.StorageClass, h.Get("X-Amz-Storage-Class"), h.Get("X-Cos-Storage-Class"))
 	o.Metadata, o.Encryption, o.Date, o.Tagged = info.UserMetadata, store.Encryption(encryptionOf(h)), dateOf(h), info.UserTagCount != 0
+	o.Tagged = o.Tagged || cmp.Or(h.Get("X-Cos-Tagging-Count"), h.Get("X-Oss-Tagging-Count"), "0") != "0"
 	o.Content = store.Content{
 		Type: h.Get("Content-Type"), Encoding: h.Get("Content-Encoding"), Language: h.Get("Content-Language"),
 		Disposition: h.Get("Content-Disposition"), CacheControl: h.Get("Cache-Control"), Expires: h.Get("Expires"),
@@ -72,5 +73,14 @@ func describedObject(info minio.ObjectInfo) store.Object {
 	}
 	o.InArchiveTier = h.Get("X-Amz-Archive-Status") != "" || strings.Contains(h.Get("X-Cos-Storage-Tier"), "ARCHIVE")
 	o.Restored = info.Restore != nil && !info.Restore.OngoingRestore || strings.Contains(h.Get("X-Cos-Restore")+h.Get("X-Oss-Restore"), `"false"`)
+	return o
+}
+
+// verbatim gives an object the values that the store has sent in place of the library's, so that a write repeats them.
+func verbatim(o store.Object, h http.Header) store.Object {
+	for name := range o.Metadata {
+		o.Metadata[name] = h.Get("X-Amz-Meta-" + name)
+	}
+	o.Content.Expires = h.Get("Expires")
 	return o
 }

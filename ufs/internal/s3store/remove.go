@@ -29,7 +29,7 @@ func (s *Store) Remove(ctx context.Context, key string) error {
 // RemoveMatching implements [store.Store].
 func (s *Store) RemoveMatching(ctx context.Context, o store.Ref) error {
 	ctx, c := newCall(ctx)
-	c.conditions = http.Header{"If-Match": {`"` + o.ETag + `"`}}
+	c.extra = http.Header{"If-Match": {`"` + o.ETag + `"`}}
 	return s.classify(c, s.core.RemoveObject(ctx, s.cfg.Bucket, o.Key, minio.RemoveObjectOptions{}))
 }
 

@@ -17,12 +17,6 @@ func (Config) IsSlow(r *http.Request) bool {
 	return r.Method == http.MethodPost || r.Header.Get("X-Amz-Copy-Source") != ""
 }
 
-// creates tells the requests that make an object, or begin to.
-func creates(r *http.Request) bool {
-	query := r.URL.Query()
-	return r.Method == http.MethodPut && !query.Has("uploadId") && !query.Has("tagging") || r.Method == http.MethodPost && query.Has("uploads")
-}
-
 // requestOf names a request, with the rights that Amazon documents for it.
 func requestOf(r *http.Request) rights.Request {
 	switch r.Method {
@@ -68,6 +62,10 @@ func readOf(r *http.Request) rights.Request {
 		return request("GetObjectTagging of a version", rights.ReadVersionTags)
 	case query.Has("tagging"):
 		return request("GetObjectTagging", rights.ReadTags)
+	case query.Has("acl") && ofVersion:
+		return request("GetObjectAcl of a version", rights.ReadVersionACL)
+	case query.Has("acl"):
+		return request("GetObjectAcl", rights.ReadACL)
 	case ofVersion:
 		return request(name+" of a version", rights.ReadVersions)
 	}
@@ -99,7 +97,10 @@ func writeOf(r *http.Request) (made rights.Request) {
 			made.Tagged = []rights.Right{readTags, rights.WriteTags}
 		}
 	}
-	if r.Header.Get("X-Amz-Tagging") != "" {
+	if setsACL(r.Header) {
+		made.Needs = append(made.Needs, rights.WriteACL)
+	}
+	if r.Header.Get(taggingHeader) != "" {
 		made.Name, made.Needs = made.Name+" with tags", append(made.Needs, rights.WriteTags)
 	}
 	return made

@@ -35,6 +35,8 @@ type Config struct {
 	ACL, NoKeys   string
 	RequesterPays bool
 
+	InheritedACLs, CannedACLs bool
+
 	Dialect                      Dialect
 	VersionHeader                string
 	Generations, ListV1, Forbids bool
@@ -57,6 +59,7 @@ var (
 	_ store.Store          = (*Store)(nil)
 	_ store.UploadLister   = (*Store)(nil)
 	_ store.Tagger         = (*Store)(nil)
+	_ store.ACLReader      = (*Store)(nil)
 	_ store.Expirer        = (*Store)(nil)
 	_ store.VersionRemover = (*Store)(nil)
 )
@@ -73,7 +76,7 @@ func New(cfg Config) (*Store, error) {
 		return nil, errors.New("directory buckets (S3 Express) are not supported, as they sign and list in other ways: use a general purpose bucket")
 	}
 	transport := &amending{
-		next: cfg.Transport, base: cfg.Base, keys: cfg.Credentials, pays: cfg.RequesterPays, acl: cfg.ACL, noKeys: cfg.NoKeys, dialect: cfg.Dialect,
+		next: cfg.Transport, base: cfg.Base, keys: cfg.Credentials, pays: cfg.RequesterPays, noKeys: cfg.NoKeys, dialect: cfg.Dialect,
 		versions: versionNames{header: cfg.VersionHeader, generations: cfg.Generations},
 	}
 	core, err := minio.NewCore(cfg.Endpoint, &minio.Options{

@@ -2,31 +2,45 @@ package s3store
 
 import (
 	"context"
-	"encoding/xml"
-	"errors"
-	"io"
-	"net/http"
+	"net/url"
+	"strings"
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/store"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/tags"
 )
 
+const taggingHeader = "X-Amz-Tagging"
+
 // Tags implements [store.Tagger].
 func (s *Store) Tags(ctx context.Context, key, versionID string) (map[string]string, error) {
-	ctx, c := newCall(ctx)
-	set, err := s.core.GetObjectTagging(ctx, s.cfg.Bucket, key, minio.GetObjectTaggingOptions{VersionID: versionID})
-	switch {
-	case err == nil:
-		return set.ToMap(), nil
-	case minio.ToErrorResponse(err).Code == "NoSuchTagSet":
-		return nil, nil
-	case c.status == http.StatusOK && isOtherThanXML(err): // it has ignored the query, and sent the object
-		err = &ufs.Reason{Errno: syscall.EOPNOTSUPP, Text: "the store has no tags"}
+	var set struct {
+		Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
 	}
-	return nil, s.classify(c, err)
+	switch root, _, err := s.subresource(ctx, "tagging", key, versionID, &set); {
+	case store.Details(err).Code == "NoSuchTagSet":
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case root != "Tagging":
+		return nil, s.lacks("tags")
+	}
+	found := map[string]string{}
+	for _, tag := range set.Tags {
+		found[tag.Key] = tag.Value
+	}
+	return found, nil
+}
+
+func encodeTags(set map[string]string) string {
+	query := url.Values{}
+	for name, value := range set {
+		query.Set(name, value)
+	}
+	return strings.ReplaceAll(query.Encode(), "+", "%20")
 }
 
 // CheckTags implements [store.Tagger].
@@ -48,8 +62,4 @@ func (s *Store) SetTags(ctx context.Context, key, versionID string, wanted map[s
 		err = s.core.PutObjectTagging(ctx, s.cfg.Bucket, key, set, minio.PutObjectTaggingOptions{VersionID: versionID})
 	}
 	return s.classify(c, err)
-}
-
-func isOtherThanXML(err error) bool {
-	return err == io.EOF || errors.As(err, new(*xml.SyntaxError)) || errors.As(err, new(xml.UnmarshalError))
 }

@@ -18,18 +18,36 @@ const Forbid = "X-Cos-Forbid-Overwrite"
 
 const algorithmHeader = "X-Amz-Checksum-Algorithm"
 
-// newWrite is newCall for a request that makes an object.
-func (s *Store) newWrite(ctx context.Context, cond store.Condition) (context.Context, *call) {
+// newWrite is newCall for a request that makes an object, or begins to.
+func (s *Store) newWrite(ctx context.Context, cond store.Condition, extra http.Header) (context.Context, *call) {
 	ctx, c := newCall(ctx)
-	switch {
+	switch c.extra = extra; {
 	case cond.Absent && s.cfg.Forbids:
-		c.conditions = http.Header{Forbid: {"true"}}
+		extra.Set(Forbid, "true")
 	case cond.Absent:
-		c.conditions = http.Header{"If-None-Match": {"*"}}
+		extra.Set("If-None-Match", "*")
 	case cond.ETag != "":
-		c.conditions = http.Header{"If-Match": {`"` + cond.ETag + `"`}}
+		extra.Set("If-Match", `"`+cond.ETag+`"`)
 	}
 	return ctx, c
+}
+
+// extraHeaders has the properties that putOptions lacks. The library would drop tags that are not ASCII, and an Expires that is no time.
+func (s *Store) extraHeaders(p store.Properties) http.Header {
+	h := http.Header{}
+	if p.ACL == nil && s.cfg.ACL != "" {
+		h.Set(aclHeader, s.cfg.ACL)
+	}
+	for name, value := range p.ACL {
+		h.Set(name, value)
+	}
+	if len(p.Tags) > 0 {
+		h.Set(taggingHeader, encodeTags(p.Tags))
+	}
+	if p.Content.Expires != "" {
+		h.Set("Expires", p.Content.Expires)
+	}
+	return h
 }
 
 func (s *Store) putOptions(p store.Properties) minio.PutObjectOptions {
@@ -37,9 +55,8 @@ func (s *Store) putOptions(p store.Properties) minio.PutObjectOptions {
 		ContentType: p.Content.Type, ContentEncoding: p.Content.Encoding, ContentLanguage: p.Content.Language,
 		ContentDisposition: p.Content.Disposition, CacheControl: p.Content.CacheControl, WebsiteRedirectLocation: p.Content.Redirect,
 		ServerSideEncryption: s.encryptionFor(encryption(p.Encryption)), StorageClass: p.StorageClass,
-		UserMetadata: map[string]string{}, UserTags: p.Tags, DisableContentSha256: true,
+		UserMetadata: map[string]string{}, DisableContentSha256: true,
 	}
-	options.Expires, _ = http.ParseTime(p.Content.Expires) // what is no time is left out
 	for name, value := range p.Metadata {
 		options.UserMetadata["X-Amz-Meta-"+name] = value // without the prefix the library takes some for headers
 	}
@@ -48,14 +65,14 @@ func (s *Store) putOptions(p store.Properties) minio.PutObjectOptions {
 
 // Put implements [store.Store].
 func (s *Store) Put(ctx context.Context, key string, data store.Payload, p store.Properties, cond store.Condition) (store.Object, error) {
-	ctx, c := s.newWrite(ctx, cond)
+	ctx, c := s.newWrite(ctx, cond, s.extraHeaders(p))
 	made, err := s.core.PutObject(ctx, s.cfg.Bucket, key, io.NewSectionReader(data.Data, 0, data.Size), data.Size, data.MD5, "", s.putOptions(p))
 	return c.made(made.ETag), s.classify(c, err)
 }
 
 // Begin implements [store.Store].
 func (s *Store) Begin(ctx context.Context, key string, p store.Properties, wantCRC bool) (id string, crc bool, err error) {
-	ctx, c := newCall(ctx)
+	ctx, c := s.newWrite(ctx, store.Condition{}, s.extraHeaders(p))
 	options := s.putOptions(p)
 	if wantCRC {
 		options.UserMetadata[algorithmHeader] = minio.ChecksumCRC32C.String()
@@ -80,7 +97,7 @@ func (s *Store) PutPart(ctx context.Context, to store.Upload, number int, data s
 
 // Commit implements [store.Store].
 func (s *Store) Commit(ctx context.Context, upload store.Upload, parts []store.Part, cond store.Condition) (store.Object, error) {
-	ctx, c := s.newWrite(ctx, cond)
+	ctx, c := s.newWrite(ctx, cond, http.Header{})
 	list := make([]minio.CompletePart, len(parts))
 	for i, p := range parts {
 		list[i] = minio.CompletePart{PartNumber: p.Number, ETag: p.ETag, ChecksumCRC32C: p.CRC32C}

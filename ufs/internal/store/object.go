@@ -32,6 +32,10 @@ type Object struct {
 	Tagged        bool
 	InArchiveTier bool // of a storage class with several tiers
 	Restored      bool // it is archived, and has a readable copy
+
+	// Only from requests of their own; as in [Properties]:
+	Tags map[string]string
+	ACL  ACL
 }
 
 // Content holds the HTTP headers that an object is served with.
@@ -43,11 +47,15 @@ type Content struct {
 // Encryption says how a store has encrypted an object with a key that it keeps. Only that store interprets it.
 type Encryption map[string][]string
 
+// ACL says who may use an object. Only its store interprets it.
+type ACL map[string]string
+
 // Properties are what a new object has besides its bytes.
 type Properties struct {
 	Metadata     map[string]string // as in [Object]
 	Content      Content
 	Tags         map[string]string // nil: a copy gets those of its source
+	ACL          ACL               // nil: the configured one
 	StorageClass string            // "": the bucket's
 	Encryption   Encryption        // to keep from an earlier object, unless the configured one takes precedence; empty: the configured one
 	Origin       Ref               // the object that the metadata comes from, if any

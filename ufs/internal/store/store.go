@@ -62,6 +62,12 @@ type Tagger interface {
 	SetTags(ctx context.Context, key, versionID string, tags map[string]string) error
 }
 
+// ACLReader is a [Store] whose objects may have ACLs.
+type ACLReader interface {
+	// ACL returns what gives another object the ACL of a version, or with an empty id of the current one.
+	ACL(ctx context.Context, key, versionID string) (ACL, error)
+}
+
 // Backend makes the [Store] of another protocol than S3's.
 type Backend interface {
 	// Open returns a store whose requests go through transport. It does not connect.

@@ -17,10 +17,7 @@ func (t *try) attributes(s store, k *task) *ufs.Attributes {
 	if keeper == nil {
 		return nil
 	}
-	n, _, err := t.Store.Get(k.File)
-	if k.IsCopy() {
-		_, n, err = t.Store.PlannedCopy(k.Record)
-	}
+	n, err := t.inodeOf(k)
 	switch {
 	case err == nil:
 	case k.Link != "":
@@ -35,6 +32,16 @@ func (t *try) attributes(s store, k *task) *ufs.Attributes {
 		a.Xattr, k.settled.Described = nil, metastore.NamespaceOnly
 	}
 	return a
+}
+
+// inodeOf returns the inode of a task. That of a copy is yet to be made.
+func (t *try) inodeOf(k *task) (n metastore.Inode, err error) {
+	if k.IsCopy() {
+		_, n, err = t.Store.PlannedCopy(k.Record)
+	} else {
+		n, _, err = t.Store.Get(k.File)
+	}
+	return n, err
 }
 
 // attributesOf is nil for what the S3 proxy has made: a bucket gets no more than its client has put.

@@ -129,6 +129,8 @@ func (l *Log) beginEarly(s store, bucket uploads.Bucket, m metastore.Mount, f me
 	if s.keeper() != nil {
 		d.Attributes = &ufs.Attributes{Mode: f.StoredMode(), HasMode: true}
 	}
+	d.Edit = f.Version != "" || f.Edit != metastore.NoEdit || l.Store.IsOldEdit(&f.Inode)
+	mergeInto(&d, &f.Inode)
 	upload, err := s.Begin(l.ctx, d)
 	if err != nil {
 		return nil, forCallers(draft, f.Path, err)

@@ -13,7 +13,7 @@ import (
 func draftOf(r *metastore.Record) ufs.Draft {
 	return ufs.Draft{
 		Name: r.Name, Over: ufs.Version(r.Over.Version), Strict: r.Conditional, Token: r.Token, Size: r.Length, Mode: modeOf(r), ModTime: timeOf(r.ModTime),
-		Edit: r.Edit != metastore.NoEdit, Chmod: r.Edit == metastore.EditMode,
+		Edit: r.Edit != metastore.NoEdit, Chmod: r.Edit.SetsMode(),
 	}
 }
 
@@ -52,9 +52,12 @@ func (t *try) put(s store, k *task) error {
 func (t *try) write(s store, k *task) (ufs.Info, error) {
 	d := t.draft(k)
 	d.Attributes, d.Headers = t.attributes(s, k), t.headers(k)
-	if k.From != "" && !k.IsCopy() {
-		d.Before = object(k.From, k.Source)
-	}
+	merged := t.inherit(s, k, &d)
+	info, err := t.writeDraft(s, k, d)
+	return merged.described(info), err
+}
+
+func (t *try) writeDraft(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 	if k.Link != "" {
 		return t.link(s, k, d)
 	}

@@ -29,7 +29,8 @@ func TestMergeUnread(t *testing.T) {
 		"chmod, touch": {metastore.Record{HasMode: true}, attributes(0o755, touched), attributes(0o755, touched, "theirs")},
 		"setfattr":     {metastore.Record{}, attributes(0o644, listed, "ours"), attributes(0o600, kept, "ours", "theirs")},
 	} {
-		if got := mergeUnread(&c.record, c.inode, stored); !reflect.DeepEqual(got, c.want) {
+		m := merger{inode: c.inode, unread: true, chmod: c.record.HasMode, writesTime: c.record.ModTime != 0}
+		if got := m.merge(stored); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}

@@ -178,8 +178,10 @@ func (a *admission) standing() (s enroll.Standing) {
 	for _, m := range a.options.Masters {
 		s.Listed = append(s.Listed, m.Journal)
 	}
-	if s.Members = slices.Clone(s.Listed); !a.core.Quorum.Joined() {
-		s.Unused = !a.core.Quorum.HasFolder()
+	if s.Members, s.Stake = slices.Clone(s.Listed), enroll.Settled; !a.core.Quorum.Joined() {
+		if !a.core.Quorum.HasFolder() {
+			s.Stake = enroll.Unused
+		}
 		return s
 	}
 	members := a.core.Raft.Members()
@@ -200,7 +202,11 @@ func (a *admission) standing() (s enroll.Standing) {
 	for _, member := range a.core.Raft.EverMembers() {
 		s.Joined = append(s.Joined, member.Address)
 	}
-	s.Unused = len(members) == 1 && len(s.Listed) > 1 && aside.Unused(a.core.Store, a.options.User, a.options.RootUFS)
+	if len(members) == 1 && len(s.Listed) > 1 {
+		if s.Stake = enroll.Alone; aside.Unused(a.core.Store, a.options.User, a.options.RootUFS) {
+			s.Stake = enroll.Unused
+		}
+	}
 	return s
 }
 

@@ -170,7 +170,7 @@ func (g *Gate) admit(ctx context.Context, method string) (context.Context, error
 	case err != nil && public:
 		return With(ctx, Identity{User: Nobody, Limited: true}), nil
 	case err != nil:
-		if now := time.Now().Unix() / warnEvery; g.warned.Swap(now) != now { // official clients try again without a word
+		if now := time.Now().Unix() / warnEvery; from.doubt == nil && g.warned.Swap(now) != now { // official clients try again without a word
 			g.options.Log.Warn("refused a caller", "from", from.from, "err", status.Convert(err).Message())
 		}
 		return ctx, err

@@ -165,7 +165,7 @@ type MeetingRequest struct {
 	JournalAddress string                 `protobuf:"bytes,1,opt,name=journal_address,json=journalAddress,proto3" json:"journal_address,omitempty"` // of the caller
 	PublicKey      []byte                 `protobuf:"bytes,2,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`                // of the master that asks; PKIX, DER
 	Authority      string                 `protobuf:"bytes,3,opt,name=authority,proto3" json:"authority,omitempty"`                                 // in Confirm: the hash of the caller's authority
-	Certified      bool                   `protobuf:"varint,4,opt,name=certified,proto3" json:"certified,omitempty"`                                // in Ask: the caller has a certificate of another authority
+	Stake          int32                  `protobuf:"varint,4,opt,name=stake,proto3" json:"stake,omitempty"`                                        // in Ask: what the caller loses by taking another authority; see enroll.Stake
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -221,11 +221,11 @@ func (x *MeetingRequest) GetAuthority() string {
 	return ""
 }
 
-func (x *MeetingRequest) GetCertified() bool {
+func (x *MeetingRequest) GetStake() int32 {
 	if x != nil {
-		return x.Certified
+		return x.Stake
 	}
-	return false
+	return 0
 }
 
 type MeetingConfirmed struct {
@@ -279,13 +279,13 @@ const file_cluster_hosts_proto_rawDesc = "" +
 	"\thost_role\x18\x03 \x01(\tR\bhostRole\x12\x12\n" +
 	"\x04host\x18\x04 \x01(\tR\x04host\x12\x14\n" +
 	"\x05named\x18\x05 \x01(\bR\x05named\x12\x12\n" +
-	"\x04open\x18\x06 \x01(\bR\x04open\"\x94\x01\n" +
+	"\x04open\x18\x06 \x01(\bR\x04open\"\x8c\x01\n" +
 	"\x0eMeetingRequest\x12'\n" +
 	"\x0fjournal_address\x18\x01 \x01(\tR\x0ejournalAddress\x12\x1d\n" +
 	"\n" +
 	"public_key\x18\x02 \x01(\fR\tpublicKey\x12\x1c\n" +
-	"\tauthority\x18\x03 \x01(\tR\tauthority\x12\x1c\n" +
-	"\tcertified\x18\x04 \x01(\bR\tcertified\"\x12\n" +
+	"\tauthority\x18\x03 \x01(\tR\tauthority\x12\x14\n" +
+	"\x05stake\x18\x04 \x01(\x05R\x05stake\"\x12\n" +
 	"\x10MeetingConfirmed2\x9e\x01\n" +
 	"\x05Hosts\x12H\n" +
 	"\x05Owner\x12\x1e.goosefs.cluster.v1.Connection\x1a\x1f.goosefs.cluster.v1.SocketOwner\x12K\n" +

@@ -2,6 +2,7 @@ package enroll
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -55,8 +56,20 @@ type Standing struct {
 	Listed  []string // in the configuration, or members; with its own
 	Members []string // that count when the authority is created
 	Joined  []string // that have had a certificate as members
-	Unused  bool     // it is alone, and has no data: it loses nothing by taking another authority
+	Stake   Stake
 }
+
+// Stake is what a master loses by taking another authority. Masters that began alone have one each. When they are listed together, the
+// authority of the highest stake stays, and among equals that of the first address.
+type Stake int32
+
+// The stakes, in rising order.
+const (
+	noStake Stake = iota // it has no certificate
+	Unused               // it is alone, and has no data
+	Alone                // it is the only member of its cluster
+	Settled              // it never takes another authority
+)
 
 // Run gets this master a certificate. It goes on until ctx ends, since a master that began alone may still need that of another authority.
 func (m *Meeting) Run(ctx context.Context) {
@@ -95,10 +108,13 @@ func (m *Meeting) step(ctx context.Context) error {
 	s, has := m.Standing(), m.Folder.Load()
 	certified := Suffices(has, pki.Master)
 	switch {
-	case certified && (!s.Unused || has.KnowsClusterToken()):
+	case certified && (s.Stake == Settled || has.KnowsClusterToken()):
 		return nil
 	case !certified && has.Authority != nil: // a crash came before this master's own certificate
 		return m.install(has.NewFiles(m.name(m.Own), time.Now(), pki.Life))
+	}
+	if !certified {
+		s.Stake = noStake
 	}
 	answers := Survey(ctx, m.Network, without(s.Listed, m.Own))
 	var refusals Answers
@@ -106,7 +122,7 @@ func (m *Meeting) step(ctx context.Context) error {
 		if a.Authority == "" || certified && slices.ContainsFunc(has.Authorities, func(c *x509.Certificate) bool { return pki.Hash(c) == a.Authority }) {
 			continue
 		}
-		err := m.install(m.ask(ctx, a, certified))
+		err := m.install(m.ask(ctx, a, s.Stake))
 		if err == nil {
 			m.Log.Info("got a certificate", "from", a.Address)
 			return nil
@@ -167,7 +183,7 @@ func (m *Meeting) name(journal string) pki.Name {
 func (m *Meeting) caller() wire.Network { return m.Network.From(m.name(m.Own).User, m.Privileged) }
 
 // ask returns the files that another master grants, if that master has called back.
-func (m *Meeting) ask(ctx context.Context, other Answer, certified bool) (pki.Files, error) {
+func (m *Meeting) ask(ctx context.Context, other Answer, stake Stake) (pki.Files, error) {
 	key, err := pki.NewKey()
 	if err != nil {
 		return nil, err
@@ -184,7 +200,7 @@ func (m *Meeting) ask(ctx context.Context, other Answer, certified bool) (pki.Fi
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	m.askWith(public)
-	reply, err := clusterpb.NewMeetingClient(conn).Ask(ctx, &clusterpb.MeetingRequest{JournalAddress: m.Own, PublicKey: public, Certified: certified})
+	reply, err := clusterpb.NewMeetingClient(conn).Ask(ctx, &clusterpb.MeetingRequest{JournalAddress: m.Own, PublicKey: public, Stake: int32(stake)})
 	if confirmed := m.askWith(nil); err == nil && confirmed != other.Authority {
 		err = errors.New("it has not called back")
 	}
@@ -238,7 +254,7 @@ func (m *Meeting) Ask(ctx context.Context, req *clusterpb.MeetingRequest) (*clus
 		return nil, status.Error(codes.FailedPrecondition, "this master issues no certificates")
 	case has.KnowsClusterToken(), revoked, !m.Privileged && slices.Contains(s.Joined, addr) && !m.isInvited(addr):
 		return nil, status.Errorf(codes.PermissionDenied, "%s needs a token: %s", addr, masterTokenRemedy)
-	case req.GetCertified() && s.Unused && addr < m.Own: // or they would swap their authorities
+	case cmp.Or(cmp.Compare(Stake(req.GetStake()), s.Stake), cmp.Compare(m.Own, addr)) > 0:
 		return nil, status.Error(codes.FailedPrecondition, "this master takes the authority of the one that asks")
 	}
 	key, err := x509.ParsePKIXPublicKey(req.GetPublicKey())

@@ -55,7 +55,7 @@ type seat struct {
 
 // master returns one that does not listen.
 func (tb *table) master(i int) *seat {
-	s := &seat{standing: Standing{Listed: tb.addrs, Members: tb.addrs}}
+	s := &seat{standing: Standing{Listed: tb.addrs, Members: tb.addrs, Stake: Settled}}
 	s.Meeting = &Meeting{Folder: pki.Empty(nil), Own: tb.addrs[i], Standing: func() Standing { return s.standing }, Log: slog.New(slog.DiscardHandler)}
 	s.Folder.Follow(filepath.Join(tb.t.TempDir(), "tls"))
 	return s
@@ -212,15 +212,18 @@ func TestInvitedMasterGetsItsCertificate(t *testing.T) {
 func TestMastersThatRanAloneAgreeOnAnAuthority(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		unused [2]bool
+		stakes [2]Stake
 		want   [2]int // whose authority each has in the end
-	}{{[2]bool{true, true}, [2]int{0, 0}}, {[2]bool{true, false}, [2]int{1, 1}}, {[2]bool{false, true}, [2]int{0, 0}}, {[2]bool{false, false}, [2]int{0, 1}}} {
+	}{
+		{[2]Stake{Unused, Unused}, [2]int{0, 0}}, {[2]Stake{Unused, Alone}, [2]int{1, 1}}, {[2]Stake{Alone, Unused}, [2]int{0, 0}},
+		{[2]Stake{Alone, Settled}, [2]int{1, 1}}, {[2]Stake{Settled, Settled}, [2]int{0, 1}},
+	} {
 		tb := newTable(t, 2)
 		var seats [2]*seat
 		var before [2]string
 		for i := range seats {
 			seats[i] = tb.start(i).found(t, pki.Token{})
-			seats[i].standing.Unused, before[i] = c.unused[i], seats[i].authority()
+			seats[i].standing.Stake, before[i] = c.stakes[i], seats[i].authority()
 		}
 		for i, s := range seats {
 			if s.Step(t.Context()); s.authority() != before[c.want[i]] {

@@ -11,6 +11,8 @@ import (
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
 )
 
 // What a leader does about the members of the log. New ones come as learners and get a vote once they have the log;
@@ -27,7 +29,7 @@ func (q *Quorum) Add(ctx context.Context, addr string) error {
 // addMember takes the master at addr in, if it runs there with an empty folder. In the place of a member at the same
 // address that does not live any more it is put by removing that one first.
 func (q *Quorum) addMember(ctx context.Context, addr string) error {
-	p, err := q.peerConns.exchange(ctx, addr, q.peer())
+	p, err := q.peerConns.exchange(ctx, addr, q.peer(), grpc.WaitForReady(true)) // the connection may have failed a moment ago
 	switch {
 	case err != nil:
 		return &raftError{fmt.Sprintf("no master answers at %s: start it, with an empty folder, and with this master among its goosefs.master.embedded.journal.addresses", addr), syscall.EHOSTUNREACH}

@@ -1,4 +1,5 @@
 # For clusters that keep Fluid 1.1 or newer: its CacheRuntimes of this class run goosefs. It needs no operator of goosefs.
+# Each runtime's namespace needs the Secret goosefs-authority: see docs/reference/fluid.md.
 apiVersion: data.fluid.io/v1alpha1
 kind: CacheRuntimeClass
 metadata: {name: goosefs}
@@ -21,8 +22,8 @@ topology:
             env: &pod
               - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
               - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-            volumeMounts: [{name: journal, mountPath: /var/lib/goosefs}]
-        volumes: [{name: journal, emptyDir: {}}]
+            volumeMounts: [{name: journal, mountPath: /var/lib/goosefs}, &mount {name: authority, mountPath: /etc/goosefs-authority}]
+        volumes: [{name: journal, emptyDir: {}}, &authority {name: authority, secret: {secretName: goosefs-authority}}]
   worker:
     service: {headless: {}}
     template:
@@ -33,8 +34,8 @@ topology:
             image: goosefs:0.8.0-dev
             command: [goosefs-operator, cache-runtime, start]
             env: *pod
-            volumeMounts: [{name: state, mountPath: /var/lib/goosefs}]
-        volumes: [{name: state, emptyDir: {}}]
+            volumeMounts: [{name: state, mountPath: /var/lib/goosefs}, *mount]
+        volumes: [{name: state, emptyDir: {}}, *authority]
   client:
     template:
       spec:
@@ -44,3 +45,5 @@ topology:
             command: [goosefs-operator, cache-runtime, start]
             env: *pod
             securityContext: {privileged: true, runAsUser: 0, runAsGroup: 0}
+            volumeMounts: [*mount]
+        volumes: [*authority]

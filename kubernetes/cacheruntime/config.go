@@ -103,13 +103,16 @@ func (c config) mounts() (all []manifest.Mount, err error) {
 // properties are those of a process in a pod: a master, a worker or a client.
 func (c config) properties(role, pod, address string) (map[string]string, error) {
 	site := map[string]string{
-		"goosefs.master.rpc.addresses":              strings.Join(c.masters(masterPort), ","),
-		"goosefs.master.embedded.journal.addresses": strings.Join(c.masters(journalPort), ","),
-		"goosefs.master.rpc.port":                   masterPort,
-		"goosefs.master.embedded.journal.port":      journalPort,
-		"goosefs.master.bind.host":                  "0.0.0.0",
-		"goosefs.worker.bind.host":                  "0.0.0.0",
-		"goosefs.work.dir":                          "/var/lib/goosefs",
+		"goosefs.master.rpc.addresses":                   strings.Join(c.masters(masterPort), ","),
+		"goosefs.master.embedded.journal.addresses":      strings.Join(c.masters(journalPort), ","),
+		"goosefs.master.rpc.port":                        masterPort,
+		"goosefs.master.embedded.journal.port":           journalPort,
+		"goosefs.master.bind.host":                       "0.0.0.0",
+		"goosefs.worker.bind.host":                       "0.0.0.0",
+		"goosefs.work.dir":                               "/var/lib/goosefs",
+		"goosefs.security.tls.mode":                      "REQUIRED",
+		"goosefs.security.tls.folder":                    tlsFolder(),
+		"goosefs.security.authentication.kernel.enabled": "false", // it would name the users of all pods that share the node's network
 	}
 	of := c.Client
 	switch role {

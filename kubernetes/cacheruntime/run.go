@@ -19,7 +19,6 @@ import (
 	"goosefs/internal/hits"
 	"goosefs/manifest/properties"
 	"goosefs/roles/apply"
-	"goosefs/wire"
 	"goosefs/wire/auth"
 
 	"github.com/docker/go-units"
@@ -35,7 +34,11 @@ func Run(ctx context.Context, words []string, env func(string) string, out io.Wr
 	if what == "start" {
 		return c.start(env)
 	}
-	fs, err := client.New(client.Config{Masters: c.masters(masterPort), Network: wire.TCP{}, Login: auth.Self()})
+	network, err := podNetwork(tlsFolder())
+	if err != nil {
+		return err
+	}
+	fs, err := client.New(client.Config{Masters: c.masters(masterPort), Network: network, Login: auth.Self()})
 	if err != nil {
 		return err
 	}
@@ -56,6 +59,9 @@ func (c config) start(env func(string) string) error {
 	role := env("FLUID_RUNTIME_COMPONENT_TYPE")
 	site, err := c.properties(role, env("POD_NAME"), env("POD_IP"))
 	if err != nil {
+		return err
+	}
+	if err := certify(authorityFolder, tlsFolder(), role, env("POD_NAME"), time.Now()); err != nil {
 		return err
 	}
 	folder := filepath.Join(os.TempDir(), "goosefs-conf")

@@ -118,7 +118,7 @@ func (b backups) start(ctx context.Context, backup *unstructured.Unstructured, s
 	if err == nil {
 		_, cluster.Record, err = b.findRecord(ctx, runtime)
 	}
-	if cluster.TLS = cluster.Record.TLS; err == nil {
+	if cluster.Uncertified = cluster.Record.TLS == plan.TLSOptional; err == nil {
 		cluster.Environment, err = b.environment(ctx, at.Namespace)
 	}
 	if err != nil {

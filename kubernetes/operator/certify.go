@@ -21,43 +21,16 @@ import (
 const (
 	// certificatesNote, with the value own, leaves the runtime's Secrets to another authority, such as cert-manager.
 	certificatesNote = "goosefs.io/certificates"
-	// modeKey has the runtime's TLS mode in the operator's copy of the masters' Secret.
+	// modeKey has the TLS mode of the operator's own calls, in its copy of the masters' Secret.
 	modeKey = "mode"
 )
 
-// chooseTLS decides [plan.Cluster.TLS]. runs says whether the runtime has been given pods.
-func (o *Operator) chooseTLS(ctx context.Context, runtime client.Object, c *plan.Cluster, runs bool) (err error) {
-	known := *c
-	if runs && c.Record.TLS == "" { // the record may have gone with an earlier installation
-		config, err := o.findIfOwn(ctx, runtime, c.ConfigMapName())
-		if err != nil {
-			return err
-		}
-		if config != nil {
-			known.Record.TLS = plan.TLSModeIn(config.(*corev1.ConfigMap))
-		}
-	}
-	if c.TLS, err = known.TLSMode(runs); err != nil {
-		return refusal(err.Error())
-	}
-	return nil
-}
-
 // certify gives the pods of an admitted cluster their certificates, and renews them.
 func (o *Operator) certify(ctx context.Context, runtime client.Object, c plan.Cluster, now time.Time) error {
-	if c.TLS == "" {
-		return nil
-	}
 	kept := o.Options.RecordSecret(runtime)
 	err := o.Fresh.Get(ctx, client.ObjectKeyFromObject(kept), kept)
 	if client.IgnoreNotFound(err) != nil {
 		return err
-	}
-	if !c.Secured() { // the authority stays, for when TLS comes back
-		if err != nil {
-			return nil
-		}
-		return o.keepCopy(ctx, runtime, kept, kept.Data, c.TLS)
 	}
 	var masters pki.Files
 	if runtime.GetAnnotations()[certificatesNote] == "own" {
@@ -68,7 +41,11 @@ func (o *Operator) certify(ctx context.Context, runtime client.Object, c plan.Cl
 	if err != nil {
 		return err
 	}
-	return o.keepCopy(ctx, runtime, kept, masters, c.TLS)
+	mode := plan.TLSRequired
+	if c.PlainMasters {
+		mode = plan.TLSOptional
+	}
+	return o.keepCopy(ctx, runtime, kept, masters, mode)
 }
 
 // ownCertificates checks the Secrets of another authority, and returns the masters'.

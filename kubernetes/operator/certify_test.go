@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/conf"
 	"goosefs/internal/pki"
 	"goosefs/internal/pki/pkitest"
 	"goosefs/kubernetes/plan"
@@ -17,7 +18,6 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
@@ -57,11 +57,8 @@ func (b *bench) wantTLS(mode string) (authority []byte) {
 	authority = b.tlsSecret("master").Data[pki.AuthorityFile]
 	for role, want := range map[string]pki.Role{"master": pki.Master, "worker": pki.Worker, "fuse": pki.Client} {
 		files := pki.Files(b.tlsSecret(role).Data)
-		if mode == "" && files == nil {
-			continue
-		}
 		has, err := files.Parse()
-		if mode == "" || err != nil || has.Check(time.Now()) != nil || has.Name.Role != want || has.Authority != nil && want != pki.Master || !bytes.Equal(files[pki.AuthorityFile], authority) {
+		if err != nil || has.Check(time.Now()) != nil || has.Name.Role != want || has.Authority != nil && want != pki.Master || !bytes.Equal(files[pki.AuthorityFile], authority) {
 			b.t.Fatalf("%s: %+v, %v", role, has, err)
 		}
 	}
@@ -91,7 +88,7 @@ func TestNewRuntimeRequiresTLS(t *testing.T) {
 	b := newBench(t)
 	authority := b.wantTLS("REQUIRED")
 	config, mounts := &corev1.ConfigMap{ObjectMeta: at("d-config")}, &appsv1.DaemonSet{ObjectMeta: at("d-fuse")}
-	if b.load(config); plan.TLSModeIn(config) != "REQUIRED" {
+	if b.load(config); !strings.Contains(config.Data[conf.SiteFile], "goosefs.security.tls.mode=REQUIRED") {
 		t.Errorf("the properties are %v", config.Data)
 	}
 	for role, set := range map[string]plan.Object{"master": &appsv1.StatefulSet{ObjectMeta: at("d-master")}, "worker": &appsv1.StatefulSet{ObjectMeta: at("d-worker")}, "fuse": mounts} {
@@ -117,33 +114,10 @@ func TestNewRuntimeRequiresTLS(t *testing.T) {
 	b.reaches(masters.Data)
 	c, err := b.read(t.Context(), b.runtime, b.dataset)
 	b.must(err)
-	c.TLS = "REQUIRED"
 	b.must(b.certify(t.Context(), b.runtime, c, time.Now().Add(pki.Life*3/4)))
 	if after := b.tlsSecret("worker"); bytes.Equal(after.Data[pki.CertificateFile], before.Data[pki.CertificateFile]) || !bytes.Equal(after.Data[pki.KeyFile], before.Data[pki.KeyFile]) {
 		t.Error("the certificate is not renewed for its key")
 	}
-}
-
-func TestEarlierRuntimeMovesToTLS(t *testing.T) {
-	b := newBench(t, fluidSet())
-	b.round()
-	b.wantTLS("")
-	set := func(properties map[string]any) {
-		b.load(b.runtime)
-		b.must(unstructured.SetNestedMap(b.runtime.Object, properties, "spec", "properties"))
-		b.must(b.Update(t.Context(), b.runtime))
-	}
-	for _, step := range []struct{ mode, refusal string }{
-		{"REQUIRED", "set OPTIONAL first"}, {"perhaps", "OPTIONAL"}, {"OPTIONAL", ""}, {"REQUIRED", ""}, {"OFF", "set OPTIONAL first"},
-	} {
-		if set(map[string]any{"goosefs.security.tls.mode": step.mode}); step.refusal != "" {
-			b.wantRefusal(step.refusal)
-		} else {
-			b.wantTLS(step.mode)
-		}
-	}
-	set(map[string]any{})
-	b.wantTLS("REQUIRED")
 }
 
 func TestSecretsOfAnotherAuthority(t *testing.T) {

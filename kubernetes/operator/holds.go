@@ -42,7 +42,7 @@ func (o *Operator) noteHolds(ctx context.Context, runtime client.Object, h plan.
 	return o.annotate(ctx, runtime, holdsNote, string(text))
 }
 
-// protect gives a cluster what keeps its acknowledged files: its record, its isolation, its TLS mode, its holds, and what is durable.
+// protect gives a cluster what keeps its acknowledged files: its record, its isolation, its holds, and what is durable.
 func (o *Operator) protect(ctx context.Context, runtime *unstructured.Unstructured, c *plan.Cluster) error {
 	record, runs, err := o.recall(ctx, runtime)
 	if err != nil {
@@ -50,9 +50,6 @@ func (o *Operator) protect(ctx context.Context, runtime *unstructured.Unstructur
 	}
 	c.BetaBudgets, c.Record, c.Durable = o.betaBudgets(), record, record.Durable
 	if err := o.isolate(ctx, runtime, c, runs); err != nil {
-		return err
-	}
-	if err := o.chooseTLS(ctx, runtime, c, runs); err != nil {
 		return err
 	}
 	switch {

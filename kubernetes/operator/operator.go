@@ -55,7 +55,7 @@ type Operator struct {
 	said     sync.Map // events
 	networks sync.Map // the wire.Network to a runtime's masters, by its UID
 	waits    sync.Map // the *rollout.Wait of a runtime's workers, by its UID
-	idle     sync.Map // the demand.Idle of a runtime's mounts, by its key
+	idle     sync.Map // the demand.Idle of a runtime's mounts, by its key; of those without certificates, by its UID
 	faulted  sync.Map // the names of the volumes whose own rounds have a warning for their users
 	cache    client.Reader
 	written  written

@@ -42,6 +42,7 @@ func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructure
 	o.sessions.forget(runtime.GetNamespace() + "/" + runtime.GetName())
 	o.networks.Delete(runtime.GetUID())
 	o.waits.Delete(runtime.GetUID())
+	o.idle.Delete(runtime.GetUID())
 	took := min(time.Since(removalBegan(runtime)), time.Since(o.started)) // nothing was tried while no operator ran
 	limit := patienceFor(left)
 	late := took > limit

@@ -114,6 +114,12 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	if err != nil {
 		return ctrl.Result{}, err
 	}
+	uncertified, err := o.findUncertified(ctx, runtime, cluster, pods)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	cluster.Uncertified, cluster.Kept.Masters = len(uncertified.pods) > 0, uncertified.keepsMaster
+	cluster.PlainMasters = len(withoutCertificate(pods["master"])) > 0
 	inPlace, err := o.keepPods(ctx, runtime, &cluster, pods)
 	if err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, err)
@@ -143,7 +149,7 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	if replaced { // until a set is back, what is seen of it means nothing
 		return ctrl.Result{RequeueAfter: soon}, nil
 	}
-	if err := errors.Join(o.updatePods(ctx, runtime, objects, pods, inPlace), o.dropServices(ctx, cluster, runtime)); err != nil {
+	if err := errors.Join(o.updatePods(ctx, runtime, objects, pods, inPlace), o.dropServices(ctx, cluster, runtime), o.replaceUncertified(ctx, runtime, uncertified)); err != nil {
 		return ctrl.Result{}, err
 	}
 	seen, err := o.look(ctx, runtime)

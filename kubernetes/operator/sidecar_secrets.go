@@ -69,6 +69,9 @@ func (s sidecars) supply(ctx context.Context, pod *corev1.Pod, v corev1.Volume, 
 	if secret.UID != "" && !metav1.IsControlledBy(secret, pod) {
 		return false, refusal("the Secret " + name + " is another pod's: create this pod from its template, not as a copy of one that has a sidecar")
 	}
+	if lacksCertificate(secret) { // its sidecar would not use one, and [Operator.findUncertified] has to know
+		return true, nil
+	}
 	t, err := s.targetOf(ctx, pod, v)
 	if t == nil || !t.bound {
 		return false, err
@@ -91,7 +94,7 @@ func (s sidecars) supply(ctx context.Context, pod *corev1.Pod, v corev1.Volume, 
 	if _, c.Record, err = s.findRecord(ctx, runtime); err != nil {
 		return false, err
 	}
-	if c.TLS = c.Record.TLS; c.Record.Isolated && runtime.GetNamespace() != pod.Namespace {
+	if c.Uncertified = c.Record.TLS == plan.TLSOptional; c.Record.Isolated && runtime.GetNamespace() != pod.Namespace {
 		if _, err := s.put(ctx, runtime, c.SidecarPolicy(pod.Namespace)); err != nil {
 			return false, err
 		}
@@ -135,11 +138,13 @@ func (s sidecars) runtimeFor(ctx context.Context, t *target, secret *corev1.Secr
 
 // settingsOf are those of the mounts of a cluster.
 func settingsOf(c plan.Cluster, path string) sidecar.Settings {
-	s := sidecar.Settings{Path: path, Options: properties.FuseOptions(c.Dataset, c.Runtime, true), Env: c.Runtime.Fuse.Env, Properties: map[string]string{}}
+	s := sidecar.Settings{Path: path, Options: properties.FuseOptions(c.Dataset, c.Runtime, true), Env: map[string]string{}, Properties: map[string]string{}}
 	if chosen := c.Runtime.Properties[sidecar.WriteTypeProperty]; strings.TrimSpace(chosen) != "" {
 		s.Properties[sidecar.WriteTypeProperty] = chosen
 	}
 	maps.Copy(s.Properties, c.Runtime.Fuse.Properties)
+	maps.Copy(s.Env, c.Runtime.Fuse.Env)
+	maps.Copy(s.Env, c.ModeVariables())
 	return s
 }
 
@@ -149,12 +154,10 @@ func (s sidecars) filesFor(ctx context.Context, runtime client.Object, c plan.Cl
 	if config == nil {
 		return nil, err
 	}
-	certificate := &corev1.Secret{}
-	if holders := c.Holders(); c.Secured() {
-		certificate = holders[len(holders)-1].Secret
-		if err := s.Fresh.Get(ctx, client.ObjectKeyFromObject(certificate), certificate); err != nil {
-			return nil, client.IgnoreNotFound(err)
-		}
+	holders := c.Holders()
+	certificate := holders[len(holders)-1].Secret
+	if err := s.Fresh.Get(ctx, client.ObjectKeyFromObject(certificate), certificate); err != nil {
+		return nil, client.IgnoreNotFound(err)
 	}
 	return settings.Files(config.(*corev1.ConfigMap).Data[conf.SiteFile], certificate.Data), nil
 }

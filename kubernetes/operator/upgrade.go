@@ -37,9 +37,10 @@ func (o *Operator) keepPods(ctx context.Context, runtime client.Object, c *plan.
 		return nil, refusal(err.Error())
 	}
 	// The holds of a writable cluster take care of its journal.
-	c.Kept.Masters = single && (!c.Writable() || c.OldMaster) && rollout.Unedited(&masters[0], templateOf(objects, runtime, "master"))
-	if c.Kept.Masters && !(c.Writable() && c.Holds.MasterUpdate) {
-		inPlace = append(inPlace, masters[0].Name)
+	if single && (!c.Writable() || c.OldMaster) && rollout.Unedited(&masters[0], templateOf(objects, runtime, "master")) {
+		if c.Kept.Masters = true; !(c.Writable() && c.Holds.MasterUpdate) {
+			inPlace = append(inPlace, masters[0].Name)
+		}
 	}
 
 	template := templateOf(objects, runtime, "worker")

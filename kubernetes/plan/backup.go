@@ -17,7 +17,7 @@ const restoreProperty = "goosefs.master.journal.init.from.backup"
 // restoreProperties name the backup until the masters have served, so that a later loss of all journals does not bring old changes back. A
 // single master with its journal in the pod begins with the backup in each pod, as in Fluid.
 func (c Cluster) restoreProperties() map[string]string {
-	if c.Restore == nil || len(c.Record.Journal) > 0 && !c.restartEmptiesJournal() {
+	if c.Restore == nil || len(c.Record.Journal) > 0 && !c.RestartEmptiesJournal() {
 		return nil
 	}
 	return map[string]string{restoreProperty: c.Restore.Path()}

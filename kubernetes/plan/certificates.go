@@ -1,11 +1,8 @@
 package plan
 
 import (
-	"cmp"
-	"fmt"
-	"strings"
+	"slices"
 
-	"goosefs/conf"
 	"goosefs/internal/pki"
 
 	corev1 "k8s.io/api/core/v1"
@@ -13,38 +10,44 @@ import (
 )
 
 const (
-	tlsProperty = "goosefs.security.tls.mode"
-	tlsFolder   = "/etc/goosefs-tls"
-	tlsVolume   = "goosefs-tls"
-
-	// TLSRequired is the mode of a new runtime.
-	TLSRequired = "REQUIRED"
-	tlsOff      = "OFF"
+	tlsProperty      = "goosefs.security.tls.mode"
+	kernelProperty   = "goosefs.security.authentication.kernel.enabled"
+	networksProperty = "goosefs.security.unverified.networks"
+	tlsFolder        = "/etc/goosefs-tls"
+	tlsVolume        = "goosefs-tls"
 )
 
-// TLSMode is the mode that a cluster is to have, or "" if it has never had TLS. runs says whether it has been given pods.
-func (c Cluster) TLSMode(runs bool) (string, error) {
-	wanted, has := strings.ToUpper(c.Runtime.Properties[tlsProperty]), cmp.Or(c.Record.TLS, tlsOff)
-	switch {
-	case wanted != "" && wanted != tlsOff && wanted != "OPTIONAL" && wanted != TLSRequired:
-		return "", fmt.Errorf("%s is %s: write OFF, OPTIONAL or REQUIRED", tlsProperty, wanted)
-	case !runs:
-		return cmp.Or(wanted, TLSRequired), nil
-	case wanted == TLSRequired && has == tlsOff, wanted == tlsOff && has == TLSRequired:
-		return "", fmt.Errorf("%s was %s, and pods with %s would not reach the others: set OPTIONAL first, until all pods are replaced", tlsProperty, has, wanted)
+// Values of goosefs.security.tls.mode.
+const (
+	TLSRequired = "REQUIRED"
+	TLSOptional = "OPTIONAL"
+)
+
+// TLSMode is the mode of new pods, whatever the runtime's properties say. With OFF, masters would make certificates of their own.
+func (c Cluster) TLSMode() string {
+	if c.Uncertified {
+		return TLSOptional
 	}
-	return cmp.Or(wanted, c.Record.TLS), nil
+	return TLSRequired
 }
 
-// Secured says whether the pods have certificates.
-func (c Cluster) Secured() bool { return c.TLS != "" && c.TLS != tlsOff }
+// securityDefaults admit callers by their certificates alone. The kernel would take every caller for a user of the pod where a service mesh
+// has put a proxy into it.
+func securityDefaults() map[string]string {
+	return map[string]string{"goosefs.security.tls.folder": tlsFolder, kernelProperty: "false"}
+}
 
-// tlsDefaults keep clients without TLS working, as unverified users. The NetworkPolicy says which pods can connect at all.
-func (c Cluster) tlsDefaults() map[string]string {
-	if !c.Secured() {
+// ModeVariables give a new pod the mode that the ConfigMap lacks while the cluster is [Cluster.Uncertified].
+func (c Cluster) ModeVariables() map[string]string {
+	if !c.Uncertified {
 		return nil
 	}
-	return map[string]string{tlsProperty: c.TLS, "goosefs.security.tls.folder": tlsFolder, "goosefs.security.unverified.networks": "0.0.0.0/0,::/0"}
+	return map[string]string{"GOOSEFS_TLS_MODE": TLSOptional}
+}
+
+// HasCertificate reports whether the pod of a master, worker or mount was made with one.
+func HasCertificate(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == tlsVolume })
 }
 
 // A Holder is the pods of a role, which share one certificate.
@@ -72,9 +75,6 @@ func (c Cluster) tlsSecret(role string) string { return c.name() + "-" + role + 
 
 // addCertificate gives a container the Secret of its role. The kubelet replaces the files when that changes.
 func (c Cluster) addCertificate(role string, container *corev1.Container, volumes []corev1.Volume) []corev1.Volume {
-	if !c.Secured() {
-		return volumes
-	}
 	container.VolumeMounts = append(container.VolumeMounts, corev1.VolumeMount{Name: tlsVolume, MountPath: tlsFolder, ReadOnly: true})
 	return append(volumes, corev1.Volume{Name: tlsVolume, VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: c.tlsSecret(role)}}})
 }
@@ -88,11 +88,4 @@ func (o Options) RecordSecret(runtime metav1.Object) *corev1.Secret {
 // ConfigMapName is the cluster's ConfigMap without its data.
 func (c Cluster) ConfigMapName() *corev1.ConfigMap {
 	return &corev1.ConfigMap{ObjectMeta: c.meta(c.name()+"-config", "")}
-}
-
-// TLSModeIn is the mode that the pods have by that ConfigMap, or "".
-func TLSModeIn(config *corev1.ConfigMap) string {
-	_, rest, _ := strings.Cut(config.Data[conf.SiteFile], "\n"+tlsProperty+"=")
-	mode, _, _ := strings.Cut(rest, "\n")
-	return strings.ToUpper(mode)
 }

@@ -72,8 +72,10 @@ type Cluster struct {
 	Isolated bool
 	// UnlabelledOperator says that the operator's namespace lacks the label with its name, as before Kubernetes 1.21.
 	UnlabelledOperator bool
-	// TLS is the value of goosefs.security.tls.mode; empty for a runtime that has never had TLS. See [Cluster.TLSMode].
-	TLS string
+	// Uncertified says that pods still run which an earlier operator has made without certificates.
+	Uncertified bool
+	// PlainMasters says that masters are among them. The operator has to reach these until they are gone, whatever the mode of new pods.
+	PlainMasters bool
 	// Environment is what the defaults of the pods have to fit into.
 	Environment defaults.Environment
 	// Kept says whose pods the StatefulSets must not replace now, because an upgrade would disturb jobs.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -54,16 +55,14 @@ func (c Cluster) ports() (p ports, err error) {
 func (c Cluster) site(p ports) (map[string]string, error) {
 	site := map[string]string{"goosefs.work.dir": workFolder}
 	maps.Copy(site, c.copies())
-	maps.Copy(site, c.tlsDefaults())
+	maps.Copy(site, securityDefaults())
 	maps.Copy(site, properties.OfExpected(c.Dataset.Mounts))
 	maps.Copy(site, c.restoreProperties())
 	if c.Isolated && !c.Writable() {
 		site["goosefs.master.readonly"] = "true"
 	}
-	if c.Isolated && c.TLS != TLSRequired { // the policy admits every pod to the web port
-		site["goosefs.web.ui.login.required"] = "true"
-	}
 	maps.Copy(site, c.Runtime.Properties)
+	site[tlsProperty] = c.TLSMode()
 	if c.NeedsKey() {
 		site[keyProperty] = keyFolder + "/" + keyFile
 	}
@@ -101,12 +100,29 @@ func (c Cluster) site(p ports) (map[string]string, error) {
 
 // configMap holds the properties, in the file that every process and every command in a pod reads.
 func (c Cluster) configMap(site map[string]string) *corev1.ConfigMap {
+	if c.Uncertified { // a container without a certificate could not restart with it: see [Cluster.ModeVariables]
+		site = maps.Clone(site)
+		delete(site, tlsProperty)
+		if c.Isolated && c.PlainMasters { // the policy admits every pod to their web port
+			site["goosefs.web.ui.login.required"] = "true"
+		}
+	}
 	text := conf.FormatProperties(site, "Written by the operator of goosefs: change the GooseFSRuntime instead.")
 	return &corev1.ConfigMap{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
 		ObjectMeta: c.meta(c.name()+"-config", ""),
 		Data:       map[string]string{conf.SiteFile: string(text)},
 	}
+}
+
+// earlierSite is what release 0.7 made of the same runtime, if that had certificates: see [rollout.EarlierConfigAnnotation].
+func (c Cluster) earlierSite(site map[string]string) map[string]string {
+	earlier := merged(map[string]string{networksProperty: "0.0.0.0/0,::/0"}, site)
+	earlier[tlsProperty] = cmp.Or(c.Runtime.Properties[tlsProperty], TLSRequired)
+	if _, set := c.Runtime.Properties[kernelProperty]; !set {
+		delete(earlier, kernelProperty)
+	}
+	return earlier
 }
 
 // sumOf tells one configuration from another. Pods carry it, so that they start anew when a property changes that concerns them: not

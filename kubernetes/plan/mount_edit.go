@@ -160,14 +160,14 @@ func (c Cluster) rootChanged(t MountTable) bool {
 	})
 }
 
-// restartEmptiesJournal reports whether the cluster is a single master with its journal in the pod.
-func (c Cluster) restartEmptiesJournal() bool {
+// RestartEmptiesJournal reports whether the cluster is a single master with its journal in the pod.
+func (c Cluster) RestartEmptiesJournal() bool {
 	return max(c.Now.Masters, c.Runtime.Master.Replicas) == 1 && len(c.journalClaims()) == 0 && c.mountsAtJournal() == ""
 }
 
 // CheckRoot refuses a change of the root mount that the masters cannot follow, unless the edit also empties the journal.
 func (c Cluster) CheckRoot(t MountTable) error {
-	if !c.rootChanged(t) || c.restartEmptiesJournal() {
+	if !c.rootChanged(t) || c.RestartEmptiesJournal() {
 		return nil
 	}
 	return fmt.Errorf("the mount at / cannot be removed, get another source, or be added above other mounts while the masters keep their journal: "+

@@ -95,18 +95,3 @@ func TestReadOnlyMasters(t *testing.T) {
 		}
 	}
 }
-
-// The policy leaves the web port open, so the console must ask for a login. Masters that require TLS do that anyway.
-func TestConsoleOfAnIsolatedRuntime(t *testing.T) {
-	for mode, want := range map[string]bool{"": true, tlsOff: true, "OPTIONAL": true, TLSRequired: false} {
-		cluster, _ := planned(t, `mounts: [{name: b, mountPoint: "s3://bucket/"}]`, "")
-		cluster.Isolated, cluster.TLS = true, mode
-		objects, err := cluster.Processes()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := strings.Contains(objects[0].(*corev1.ConfigMap).Data[conf.SiteFile], "goosefs.web.ui.login.required=true"); got != want {
-			t.Errorf("TLS %q: got %t", mode, got)
-		}
-	}
-}

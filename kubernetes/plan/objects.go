@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"goosefs/kubernetes/internal/rollout"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -41,9 +43,16 @@ func (c Cluster) Processes() ([]Object, error) {
 	if c.Runtime.Proxy.Enabled {
 		objects = append(objects, c.proxyService(p))
 	}
-	return append(append(objects, c.Budgets()...),
-		sparingSources(c.withRestore().masterSet(p, sumOf(site, "goosefs.worker.", "goosefs.fuse.")+c.rootSum())),
-		c.workerSet(p, sumOf(site, "goosefs.fuse.")), c.mountSet(p, sumOf(site))), nil
+	ofMasters := func(site map[string]string) string {
+		return sumOf(site, "goosefs.worker.", "goosefs.fuse.") + c.rootSum()
+	}
+	ofWorkers := func(site map[string]string) string { return sumOf(site, "goosefs.fuse.") }
+	masters, workers := c.withRestore().masterSet(p, ofMasters(site)), c.workerSet(p, ofWorkers(site))
+	if !c.Uncertified { // else they need new pods, for the variables
+		masters.Spec.Template.Annotations[rollout.EarlierConfigAnnotation] = ofMasters(c.earlierSite(site))
+		workers.Spec.Template.Annotations[rollout.EarlierConfigAnnotation] = ofWorkers(c.earlierSite(site))
+	}
+	return append(append(objects, c.Budgets()...), sparingSources(masters), workers, c.mountSet(p, sumOf(site))), nil
 }
 
 // service gives a master its name.

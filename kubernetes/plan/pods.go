@@ -102,8 +102,9 @@ func (c Cluster) template(role string, of Pod, process manifest.Process, config 
 	container.Name, container.Image, container.ImagePullPolicy = role, c.Image, corev1.PullPolicy(c.PullPolicy)
 	kind, tiers := c.defaultsOf(role)
 	container.Resources, _ = c.Environment.Resources(kind, of.Resources, tiers)
-	for _, name := range slices.Sorted(maps.Keys(process.Env)) {
-		container.Env = append(container.Env, corev1.EnvVar{Name: name, Value: process.Env[name]})
+	env := merged(process.Env, c.ModeVariables())
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		container.Env = append(container.Env, corev1.EnvVar{Name: name, Value: env[name]})
 	}
 	container.VolumeMounts = append(append(container.VolumeMounts, corev1.VolumeMount{Name: "config", MountPath: configFolder, ReadOnly: true}), of.VolumeMounts...)
 	volumes = append(volumes, corev1.Volume{Name: "config", VolumeSource: corev1.VolumeSource{

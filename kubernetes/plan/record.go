@@ -63,7 +63,7 @@ func RecordIn(m *corev1.ConfigMap, runtime metav1.Object) (r Record, err error) 
 func (c Cluster) Recorded() Record {
 	r := c.Record
 	r.Durable, r.Isolated = cmp.Or(r.Durable, c.Durable), r.Isolated || c.Isolated
-	r.TLS, r.Restored = cmp.Or(c.TLS, r.TLS), r.Restored || c.Restore != nil
+	r.TLS, r.Restored = c.TLSMode(), r.Restored || c.Restore != nil
 	r.Bounds, r.Written = merged(r.Bounds), c.Native.written()
 	for _, folder := range c.hostPaths() {
 		if bound := c.boundOf(folder); bound != "" {

@@ -11,13 +11,14 @@ import (
 )
 
 // The manual's volume shows a bucket to pods on two nodes, each of which gets a mount only when it needs one. When the volume is deleted, all
-// that was made for it goes, and the bucket has every write.
+// that was made for it goes, and the bucket has every write. Pods without the claim are refused.
 func bucket(t *testing.T, n node) {
 	stored := n.serveBucket("lake", "my-bucket", 9001)
 	if err := os.WriteFile(filepath.Join(stored, "old"), []byte("theirs\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	n.apply(volumeOfManual(t, "lake", 9001))
+	strangers := n.strangers()
 	start := func(name, on string) {
 		n.apply(fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %s}, spec: {nodeSelector: {kubernetes.io/hostname: %s}, terminationGracePeriodSeconds: 0,
   containers: [{name: c, image: "localhost/busybox:1", command: [sleep, "100000"], volumeMounts: [{name: v, mountPath: /data}]}],
@@ -34,6 +35,9 @@ func bucket(t *testing.T, n node) {
 	mountsAre("")
 	start("lake-writer", "n1")
 	mountsAre("n1")
+	runtime := n.kubectl("get", "pv", "lake", "-o", `jsonpath={.metadata.annotations.goosefs\.io/runtime}`)
+	strangers.wantRefused("goosefs-system", "release="+runtime, "fs cat /old", "fs rm /old", "fs copyFromLocal /etc/passwd /added")
+	n.kubectl("delete", "namespace", "strangers", "--wait=false")
 	n.kubectl("exec", "lake-writer", "--", "sh", "-c", "mkdir /data/out && seq 300000 >/data/out/numbers")
 	start("lake-reader", "n2")
 	n.kubectl("delete", "pod", "lake-writer")

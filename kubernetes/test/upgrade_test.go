@@ -2,6 +2,7 @@ package test
 
 import (
 	"flag"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,7 +12,7 @@ import (
 var earlier = flag.String("earlier", "", "the tree of a release, in which tools/image earlier has run")
 
 // The operator of a release runs the seed, and a runtime with a single master and a tier in memory. It is upgraded while pods read both. They
-// meet no error, keep their mounts, and the source sends no file again.
+// meet no error, keep their mounts, and the source sends no file again. Runtimes without TLS get certificates meanwhile. In the end all are closed.
 func TestUpgrade(t *testing.T) {
 	if *earlier == "" {
 		t.Skip("make kubernetes-upgrade runs this")
@@ -24,6 +25,8 @@ func TestUpgrade(t *testing.T) {
 	single := n.in("single")
 	single.kubectl("create", "-f", "testdata/dataset.yaml")
 	single.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: hbase}, spec: {replicas: 1, fuse: {cleanPolicy: OnDemand}}}`)
+	const certified = "--field-selector=metadata.namespace!=plain-1,metadata.namespace!=plain-3"
+	plain := []node{n.plainRuntime(1), n.plainRuntime(3)}
 	both := []node{n, single}
 	var readers []reading
 	for _, n := range both {
@@ -32,16 +35,20 @@ func TestUpgrade(t *testing.T) {
 		n.kubectl("exec", "hbase-master-0", "--", "goosefs", "fs", "distributedLoad", "/hbase")
 		readers = append(readers, n.startReading(sums))
 	}
+	for _, n := range plain {
+		n.read("hbase", sums)
+		readers = append(readers, n.startReading(sums))
+	}
 	fetches := func() int {
 		return len(regexp.MustCompile(`(?m)GET /\S*[^/\s]$`).FindAllString(n.kubectl("logs", "source"), -1))
 	}
 	places := func() string {
-		return n.kubectl("get", "pods", "-A", "-l", "role=goosefs-worker", "-o", "jsonpath={.items[*].spec.nodeName} ") +
-			n.kubectl("get", "pods", "-A", "-l", "role=goosefs-fuse", "-o", "jsonpath={.items[*].metadata.uid}")
+		return n.kubectl("get", "pods", "-A", certified, "-l", "role=goosefs-worker", "-o", "jsonpath={.items[*].spec.nodeName} ") +
+			n.kubectl("get", "pods", "-A", certified, "-l", "role=goosefs-fuse", "-o", "jsonpath={.items[*].metadata.uid}")
 	}
 	upgraded := func(role string) {
 		n.await(time.Minute, "the new image of the "+role, func() (string, bool) {
-			said := n.says("get", "pods", "-A", "-l", "role=goosefs-"+role, "-o", "jsonpath={range .items[*]}{.spec.containers[0].image} {.status.containerStatuses[0].ready},{end}")
+			said := n.says("get", "pods", "-A", certified, "-l", "role=goosefs-"+role, "-o", "jsonpath={range .items[*]}{.spec.containers[0].image} {.status.containerStatuses[0].ready},{end}")
 			return said, said == strings.Repeat("localhost/goosefs:first true,", 4)
 		})
 	}
@@ -75,7 +82,50 @@ func TestUpgrade(t *testing.T) {
 		t.Errorf("the workers' nodes and the mounts were %s, and are %s", before, now)
 	}
 	const spared = `jsonpath={.items[*].metadata.annotations.cluster-autoscaler\.kubernetes\.io/enable-ds-eviction}`
-	if said := n.kubectl("get", "pods", "-A", "-l", "role=goosefs-fuse", "-o", spared); said != "false false false" { // one is on demand
+	if said := n.kubectl("get", "pods", "-A", certified, "-l", "role=goosefs-fuse", "-o", spared); said != "false false false" { // one is on demand
 		t.Errorf("the autoscaler may evict the running mounts: %q", said)
 	}
+
+	strangers := n.strangers()
+	strangers.wantRefused("default", "release=hbase", "fs ls /")
+	strangers.wantRefused("single", "release=hbase", "fs ls /")
+	for i, n := range plain {
+		n.awaitCertificates(readers[len(both)+i], sums)
+		strangers.wantRefused(n.namespace, "release=hbase", "fs ls /")
+	}
+}
+
+// plainRuntime starts one without TLS, with a namespace and a source of its own.
+func (n node) plainRuntime(masters int) node {
+	n = n.in(fmt.Sprint("plain-", masters))
+	n.apply(`{apiVersion: v1, kind: Pod, metadata: {name: source, labels: {app: source}}, spec: {containers: [{name: source, image: "localhost/source:1"}]}}`)
+	n.apply(`{apiVersion: v1, kind: Service, metadata: {name: source}, spec: {selector: {app: source}, ports: [{port: 80}]}}`)
+	n.apply(fmt.Sprintf(`{apiVersion: data.fluid.io/v1alpha1, kind: Dataset, metadata: {name: hbase}, spec: {
+  mounts: [{name: hbase, mountPoint: "http://source.%s.svc.cluster.local/apache/hbase/stable/"}]}}`, n.namespace))
+	n.apply(fmt.Sprintf(`{apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: hbase}, spec: {replicas: 1, master: {replicas: %d},
+  properties: {goosefs.security.tls.mode: "OFF"}}}`, masters))
+	return n
+}
+
+// awaitCertificates wants a job to read on while the pods around it are replaced. When it has ended, the rest follow.
+func (n node) awaitCertificates(job reading, sums string) {
+	n.awaitSaid("callers need no certificate", "get", "events", "--field-selector", "reason=Open")
+	settled := func(set string) {
+		n.await(time.Minute, set+" has its last pods", func() (string, bool) {
+			said := n.says("get", "statefulset", set, "-o", "jsonpath={.spec.replicas} {.status.updatedReplicas} {.status.availableReplicas}")
+			return said, said == "1 1 1" || said == "3 3 3"
+		})
+	}
+	if settled("hbase-worker"); n.namespace == "plain-3" {
+		settled("hbase-master")
+	}
+	job.end()
+	n.kubectl("delete", "pod", "hbase-reader", "--grace-period=1")
+	n.await(time.Minute, "no master or worker is open", func() (string, bool) {
+		said := n.says("get", "pods", "-l", "role in (goosefs-master,goosefs-worker)", "-o", "jsonpath={..image} {..env}")
+		return said, !strings.Contains(said, "OPTIONAL") && !strings.Contains(said, "earlier")
+	})
+	settled("hbase-master")
+	settled("hbase-worker")
+	n.read("hbase", sums)
 }

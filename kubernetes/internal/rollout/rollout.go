@@ -21,6 +21,8 @@ const (
 	SpecAnnotation = "goosefs.io/spec"
 	// ConfigAnnotation has a hash of the properties for which it has to restart.
 	ConfigAnnotation = "goosefs.io/config"
+	// EarlierConfigAnnotation, of a template, has the [ConfigAnnotation] that release 0.7 gave to pods of the same runtime. Its defaults differed.
+	EarlierConfigAnnotation = "goosefs.io/earlier-config"
 	// replacedAnnotation has the id of the container that the last update in place has ended.
 	replacedAnnotation = "goosefs.io/replaced-container"
 )
@@ -30,7 +32,15 @@ const (
 func Unedited(pod *corev1.Pod, template *corev1.PodTemplateSpec) bool {
 	spec, known := pod.Annotations[SpecAnnotation]
 	return pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp.IsZero() &&
-		pod.Annotations[ConfigAnnotation] == template.Annotations[ConfigAnnotation] && (!known || spec == template.Annotations[SpecAnnotation])
+		(pod.Annotations[ConfigAnnotation] == template.Annotations[ConfigAnnotation] || hasEarlierDefaults(pod, template)) &&
+		(!known || spec == template.Annotations[SpecAnnotation])
+}
+
+// hasEarlierDefaults reports whether a pod's properties differ from the template's only by defaults, which it gets with the new image.
+func hasEarlierDefaults(pod *corev1.Pod, template *corev1.PodTemplateSpec) bool {
+	earlier, known := template.Annotations[EarlierConfigAnnotation]
+	return known && pod.Annotations[ConfigAnnotation] == earlier && earlier != template.Annotations[ConfigAnnotation] &&
+		pod.Spec.Containers[0].Image != template.Spec.Containers[0].Image
 }
 
 // NeedsNewPod reports whether a template has what a running pod cannot get, and must not go without: a memory limit with room for its tiers,
@@ -41,9 +51,14 @@ func NeedsNewPod(pod *corev1.Pod, template *corev1.PodTemplateSpec) bool {
 }
 
 // UpdateInPlace gives a pod the image of its StatefulSet, and marks it as up to date. Until Kubernetes has named the new revision, it does
-// nothing.
+// nothing. A pod with earlier defaults takes two calls: the first change has the kubelet refresh the file of properties, which the new
+// container must find.
 func UpdateInPlace(pod *corev1.Pod, set *appsv1.StatefulSet) {
 	if set.Status.ObservedGeneration != set.Generation || set.Status.UpdateRevision == "" || !Unedited(pod, &set.Spec.Template) {
+		return
+	}
+	if hasEarlierDefaults(pod, &set.Spec.Template) {
+		pod.Annotations[ConfigAnnotation] = set.Spec.Template.Annotations[ConfigAnnotation]
 		return
 	}
 	pod.Labels[appsv1.ControllerRevisionHashLabelKey] = set.Status.UpdateRevision

@@ -57,7 +57,7 @@ func (s Settings) For(pod *corev1.Pod, namespace string, writable bool) Settings
 	return s
 }
 
-// Files returns the contents of the Secret. site is the runtime's file of properties, and certificate the Secret of its mounts, if any.
+// Files returns the contents of the Secret. site is the runtime's file of properties, and certificate the Secret of its mounts.
 func (s Settings) Files(site string, certificate map[string][]byte) map[string][]byte {
 	text, _ := json.Marshal(s) // strings cannot fail
 	files := map[string][]byte{settingsFile: text, conf.SiteFile: []byte(site)}

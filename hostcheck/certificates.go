@@ -29,11 +29,14 @@ type Validity struct {
 }
 
 func certificates(c *conf.Conf) *Certificates {
-	if strings.EqualFold(c.String("goosefs.security.tls.mode"), "OFF") {
-		return nil
-	}
 	found := &Certificates{Folder: c.String("goosefs.security.tls.folder")}
 	folder, err := pki.Open(found.Folder, nil)
+	if strings.EqualFold(c.String("goosefs.security.tls.mode"), "OFF") && (err != nil || !certifies(folder.Load(), c.MasterAddresses())) {
+		return nil
+	}
+	if err == nil && len(folder.Load().Authorities) == 0 {
+		err = fmt.Errorf("%s has no %s", found.Folder, pki.AuthorityFile)
+	}
 	if err != nil {
 		found.Error = err.Error()
 		return found
@@ -48,6 +51,11 @@ func certificates(c *conf.Conf) *Certificates {
 		}
 	}
 	return found
+}
+
+// certifies reports whether credentials are those that one of these masters got without a token.
+func certifies(has *pki.Credentials, masters []string) bool {
+	return len(has.Authorities) > 0 && slices.ContainsFunc(masters, func(addr string) bool { return slices.Contains(has.Masters, addr) })
 }
 
 // expiryWarning is the longest time before a certificate's end that it is a problem.

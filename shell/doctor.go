@@ -19,7 +19,7 @@ func doctorVerb() verb {
 	return verb{
 		name: "doctor", args: "[clients|configuration|hosts|masters|security|sources|storage|workers|writes]", max: 1,
 		summary: "print what is wrong with the cluster, and what to do about it",
-		about: "It looks at masters and workers, at the hosts that they run on, at their disks, at sources, proxies and mounts, at changes on their way to under file systems, at properties that must be the same everywhere, at certificates, and at what is open to other hosts. " +
+		about: "It looks at masters and workers, at the hosts that they run on, at their disks, at sources, proxies and mounts, at changes on their way to under file systems, at properties that must be the same everywhere, at certificates, and at who gets in. " +
 			"The exit code is 0 if nothing is wrong, 1 if something is, and 255 if the cluster cannot be asked. Hints do not count.",
 		examples: []string{"goosefs fsadmin doctor", "goosefs fsadmin doctor storage"},
 		flags:    onlyJSON,

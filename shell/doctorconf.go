@@ -16,7 +16,7 @@ func sameEverywhere() map[string]bool {
 		"goosefs.master.mount.table.root.ufs":                        false,
 		"goosefs.master.worker.timeout":                              false,
 		"goosefs.security.authentication.type":                       true,
-		"goosefs.security.authorization.permission.enabled":          true,
+		permissionsProperty:                                          false,
 		"goosefs.security.authorization.permission.supergroup":       true,
 		"goosefs.user.block.size.bytes.default":                      false,
 		"goosefs.master.consistent.hash.virtual.node.num.per.worker": false,

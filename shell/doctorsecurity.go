@@ -14,39 +14,27 @@ import (
 	"goosefs/secrets"
 )
 
+const (
+	modeProperty        = "goosefs.security.tls.mode"
+	permissionsProperty = "goosefs.security.authorization.permission.enabled"
+)
+
 // An opening is a way in that a configuration leaves.
 type opening struct{ problem, remedy string }
 
 // openingsOf are those of a master or worker with these properties.
 func openingsOf(p process, properties map[string]string) (found []opening) {
-	if strings.EqualFold(properties["goosefs.security.authentication.kernel.enabled"], "false") {
-		found = append(found, opening{"Users of a server's own host are not verified, so they can do what callers on other hosts can",
-			"Unless a proxy on that host passes calls on, set goosefs.security.authentication.kernel.enabled=true."})
+	if networks := properties["goosefs.security.unverified.networks"]; networks != "" && !onlyLocal(p, properties) {
+		found = append(found, opening{"Callers from " + networks + " need no certificate, and their names are not verified",
+			"If no client there needs that any more, empty goosefs.security.unverified.networks."})
 	}
-	if onlyLocal(p, properties) {
-		return found
+	if strings.EqualFold(properties[modeProperty], "OPTIONAL") {
+		found = append(found, opening{"TLS is optional, so servers without a certificate are trusted",
+			"When all hosts have certificates, set " + modeProperty + "=REQUIRED, or run goosefs join with the host's flags."})
 	}
-	switch networks := properties["goosefs.security.unverified.networks"]; strings.ToUpper(properties["goosefs.security.tls.mode"]) {
-	case "REQUIRED":
-		if networks != "" {
-			found = append(found, opening{"Callers from " + networks + " need no certificate, and their names are not verified",
-				"If no client without TLS is left, empty goosefs.security.unverified.networks."})
-		}
-	case "OPTIONAL":
-		found = append(found, opening{"TLS is optional, so callers on other hosts can still act as any user, worker or master",
-			"When all hosts have certificates, set goosefs.security.tls.mode=REQUIRED."})
-	default:
-		found = append(found, opening{"There is no TLS, so callers on other hosts can act as any user, worker or master",
-			"docs/operate/security.md shows how a running cluster moves to TLS."})
-	}
-	switch {
-	case strings.EqualFold(properties["goosefs.security.authorization.permission.enabled"], "true"):
-	case properties["goosefs.security.token.file"] != "":
-		found = append(found, opening{"Permissions are off, so any user of a joined host can read, change and remove all files with goosefs fs",
-			"Run goosefs join on each master again, with its flags and -Dgoosefs.security.authorization.permission.enabled=true; in the foreground, add that to goosefs master."})
-	default:
+	if strings.EqualFold(properties[permissionsProperty], "false") {
 		found = append(found, opening{"Permissions are off, so each user who gets in can read and change all files",
-			"Set goosefs.security.authorization.permission.enabled=true on masters and workers."})
+			"Unless that is meant, remove " + permissionsProperty + "=false."})
 	}
 	return found
 }
@@ -62,14 +50,15 @@ func onlyLocal(p process, properties map[string]string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback() || properties["goosefs.network.socket.folder"] != ""
 }
 
-// checkSecurity says what is open to other hosts. These are hints: a cluster in a closed network may be meant so.
+// checkSecurity says what has been opened. These are hints: it may be meant so.
 func checkSecurity(ctx context.Context, s *session, c cluster) (healthy bool, err error) {
 	list, err := s.examined(ctx, c)
 	if err != nil {
 		return false, err
 	}
 	var found []opening
-	var keyless []string // masters
+	var keyless []string        // masters
+	state, _ := leading(ctx, c) // other checks say that no master answers
 	at := make(map[opening][]string)
 	for _, p := range list {
 		properties, failed := propertiesOf(ctx, c, p)
@@ -79,6 +68,9 @@ func checkSecurity(ctx context.Context, s *session, c cluster) (healthy bool, er
 		}
 		if p.kind == "master" && properties[keyProperty] == "" {
 			keyless = append(keyless, p.address)
+		}
+		if p.address == state.Leader && strings.HasPrefix(state.Release, "0.7") && !strings.EqualFold(properties[modeProperty], "REQUIRED") { // a later one says so itself
+			state.Hints = append(state.Hints, "The cluster is open to every host, because its leader runs 0.7. It closes when the upgrade is complete: see docs/operate/upgrade.md.")
 		}
 		for _, o := range openingsOf(p, properties) {
 			if at[o] == nil {
@@ -100,13 +92,12 @@ func checkSecurity(ctx context.Context, s *session, c cluster) (healthy bool, er
 				"Set "+keyProperty+" on all masters: see docs/operate/security.md.", true)
 		}
 	}
-	state, _ := leading(ctx, c) // other checks say that no master answers
 	for _, line := range state.Hints {
 		f := findingOf("security", line)
 		s.finding("security", "", f.Problem+".", f.Remedy, true)
 	}
-	if len(found) == 0 && err == nil {
-		err = s.allWell("No caller on another host gets in without a certificate.")
+	if len(found)+len(state.Hints) == 0 && err == nil {
+		err = s.allWell("Only verified callers get in.")
 	}
 	return true, err
 }
@@ -128,6 +119,9 @@ func propertiesOf(ctx context.Context, c cluster, p process) (map[string]string,
 	x, err := c.Process(ctx, p.address)
 	properties := make(map[string]string)
 	for _, property := range x.Properties {
+		if property.Name == permissionsProperty && property.Source == "DEFAULT" {
+			property.Value = "true" // also in a process of 0.7, once it is upgraded
+		}
 		properties[property.Name] = property.Value
 	}
 	return properties, err

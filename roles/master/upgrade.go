@@ -87,14 +87,16 @@ func (u upgrader) finish(ctx context.Context) {
 // commonFormat is the newest format that all members read. met are those that have just answered. A silent one may run the previous release.
 func commonFormat(self uint64, members []raftlog.Member, met []*clusterpb.Peer) int {
 	for _, m := range members {
-		reads := func(p *clusterpb.Peer) bool {
-			return p.GetMemberId() == m.ID && p.GetFormat() >= Format && !p.GetHoldsUpgrade()
-		}
-		if m.ID != self && !slices.ContainsFunc(met, reads) {
+		if m.ID != self && !slices.ContainsFunc(met, func(p *clusterpb.Peer) bool { return allowsFormat(p, m) }) {
 			return previousFormat
 		}
 	}
 	return Format
+}
+
+// allowsFormat reports whether p is a member's word that the journal may be raised to [Format].
+func allowsFormat(p *clusterpb.Peer, m raftlog.Member) bool {
+	return p.GetMemberId() == m.ID && p.GetFormat() >= Format && !p.GetHoldsUpgrade()
 }
 
 func (u upgrader) raiseToCommonFormat(ctx context.Context, met []*clusterpb.Peer) error {

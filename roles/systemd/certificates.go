@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	modeProperty   = "goosefs.security.tls.mode"
-	folderProperty = "goosefs.security.tls.folder"
+	modeProperty     = "goosefs.security.tls.mode"
+	folderProperty   = "goosefs.security.tls.folder"
+	networksProperty = "goosefs.security.unverified.networks"
 
 	authorityFolder = "_authority" // beside those of the hosts; no host is called so
 	tlsFolder       = "tls"        // in that of a host
@@ -49,6 +50,14 @@ func (c cluster) issues() bool {
 }
 
 func (c cluster) secured() bool { return c.tls != "" && c.tls != "OFF" }
+
+// uncertified returns the hosts that the cluster would refuse. Without TLS only masters get certificates, from each other. A host that only
+// mounts may be in a named network.
+func (c cluster) uncertified() []string {
+	return slices.DeleteFunc(c.hosts(), func(host string) bool {
+		return c.secured() || slices.Contains(c.masters, host) || !slices.Contains(c.workers, host) && c.runtime.Properties[networksProperty] != ""
+	})
+}
 
 // nameOf is the name in a host's certificate.
 func (c cluster) nameOf(host string) pki.Name {
@@ -118,18 +127,20 @@ func newAuthority(out string, hosts []string, now time.Time) (pki.Files, error) 
 // tlsScript is the part of the install script that keeps a host from leaving its cluster by mistake, and installs its certificate.
 func (c cluster) tlsScript() string {
 	var script strings.Builder
+	if c.secured() {
+		work := cmp.Or(c.runtime.Properties["goosefs.work.dir"], workDir)
+		fmt.Fprintf(&script, "tls='%s'\n", strings.ReplaceAll(filepath.Join(work, tlsFolder), "'", `'\''`))
+	}
 	if c.tls == "REQUIRED" {
 		script.WriteString(`site=$root/etc/goosefs/goosefs-site.properties
-if grep -qs '^# Written by .goosefs systemd render' "$site" && ! grep -qs '^goosefs.security.tls.mode=' "$site"; then
-	echo "this host is in a cluster without TLS: render with --tls off, or move to TLS with --tls optional and then --tls required" >&2
+if grep -qs '^# Written by .goosefs systemd render' "$site" && ! grep -qs '^goosefs.security.tls.mode=' "$site" && [ ! -f "$root$tls/masters" ]; then
+	echo "this host is in a cluster of 0.7 without TLS: render with --tls off, or with --tls optional and then --tls required" >&2
 	exit 1
 fi
 `)
 	}
 	if c.issues() {
-		work := cmp.Or(c.runtime.Properties["goosefs.work.dir"], workDir)
-		fmt.Fprintf(&script, `tls='%s'
-if [ -f "$root$tls/ca.crt" ] && ! grep -qF -e "$(sed -n 2p "$root$tls/ca.crt")" tls/ca.crt; then
+		script.WriteString(`if [ -f "$root$tls/ca.crt" ] && ! grep -qF -e "$(sed -n 2p "$root$tls/ca.crt")" tls/ca.crt; then
 	echo "$tls is of another authority: copy ca.crt and ca.key from a master to the folder _authority and render again, or remove $tls" >&2
 	exit 1
 fi
@@ -147,7 +158,7 @@ if ! cmp -s tls.key "$root$tls/tls.key"; then
 	put 600 goosefs:goosefs tls.key "$tls"
 fi
 cd ..
-`, strings.ReplaceAll(filepath.Join(work, tlsFolder), "'", `'\''`))
+`)
 	}
 	return script.String()
 }

@@ -113,13 +113,22 @@ func TestRenderAgainKeepsCertificates(t *testing.T) {
 }
 
 func TestExistingClusterMovesToTLS(t *testing.T) {
-	out, root := rendered(t, t.TempDir(), "--tls", "off"), t.TempDir()
+	onlyMasters := func(tls string) []string { return []string{"--masters", "m,w,h", "--tls", tls} }
+	out, root, closed := rendered(t, t.TempDir(), onlyMasters("off")...), t.TempDir(), t.TempDir()
+	required := filepath.Join(rendered(t, t.TempDir()), "w")
 	installOn(t, root, filepath.Join(out, "w"))
-	if says := installOn(t, root, filepath.Join(rendered(t, t.TempDir()), "w")); !strings.Contains(says, "in a cluster without TLS") {
+	if says := installOn(t, root, required); !strings.Contains(says, "in a cluster of 0.7 without TLS") {
 		t.Errorf("straight to REQUIRED: %q", says)
 	}
+	installOn(t, closed, filepath.Join(out, "w"))
+	if err := (pki.Files{pki.MastersFile: []byte("m:9200\n")}).Write(filepath.Join(closed, workDir, tlsFolder)); err != nil {
+		t.Fatal(err)
+	}
+	if says := installOn(t, closed, required); says != "" {
+		t.Errorf("a closed cluster needs no second pass: %q", says)
+	}
 	for _, step := range []struct{ flag, want string }{{"", "OFF"}, {"optional", "OPTIONAL"}, {"", "OPTIONAL"}, {"required", "REQUIRED"}} {
-		says := installOn(t, root, filepath.Join(rendered(t, out, "--tls", step.flag), "w"))
+		says := installOn(t, root, filepath.Join(rendered(t, out, onlyMasters(step.flag)...), "w"))
 		mode, err := modeIn(filepath.Join(root, "etc"))
 		if has := len(filesIn(t, root, workDir, tlsFolder)) > 0; says != "" || err != nil || mode != step.want || has != (mode != "OFF") {
 			t.Errorf("--tls %q: %s with certificates %v; %s, %v", step.flag, mode, has, says, err)

@@ -55,7 +55,7 @@ func renderCommand() *cli.Command {
 			&cli.StringFlag{Name: "workers", Usage: "the hosts of workers"},
 			&cli.StringFlag{Name: "mounts", Usage: "the hosts where the dataset is mounted for programs"},
 			&cli.StringFlag{Name: "mount", Value: "/mnt/goosefs", Usage: "the mount point on those"},
-			&cli.StringFlag{Name: "tls", Usage: "off, optional or required; by default as in the manifest, or as rendered to DIR before, or required"},
+			&cli.StringFlag{Name: "tls", Usage: "required; off if all hosts are masters; optional for a cluster of 0.7 on its way to TLS. By default as in the manifest, or as rendered to DIR before, or required"},
 			programPath(),
 			&cli.StringFlag{Name: "out", Usage: "the folder to write to"},
 		},

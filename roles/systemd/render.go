@@ -122,6 +122,10 @@ func (c cluster) check() error {
 	if !slices.Contains([]string{"", "OFF", "OPTIONAL", "REQUIRED"}, c.tls) {
 		errs = append(errs, fmt.Errorf("--tls: %q is no mode; write off, optional or required", c.tls))
 	}
+	if further := c.uncertified(); len(further) > 0 {
+		errs = append(errs, fmt.Errorf("without TLS the cluster admits only the hosts of its masters, and would refuse %s: render with --tls required. "+
+			"A running cluster of 0.7 needs --tls optional first", strings.Join(further, ", ")))
+	}
 	return errors.Join(errs...)
 }
 

@@ -27,7 +27,13 @@ func example(t *testing.T) cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return cluster{dataset: d, runtime: r, masters: []string{"m1", "m2", "a"}, workers: []string{"a", "w1"}, mounts: []string{"a"}, mountPoint: "/mnt/goose-fs", program: "/usr/bin/goosefs"}
+	return cluster{dataset: d, runtime: r, masters: []string{"m1", "m2", "a"}, workers: []string{"a", "w1"}, mounts: []string{"a"}, mountPoint: "/mnt/goose-fs", program: "/usr/bin/goosefs", tls: "REQUIRED"}
+}
+
+// withoutTLS is a cluster whose install scripts need no certificates.
+func withoutTLS(c cluster) cluster {
+	c.tls, c.workers = "OFF", c.masters
+	return c
 }
 
 // TestGolden compares the files of each kind of host with testdata/golden. Run it with -update after a change, and read what
@@ -142,6 +148,10 @@ func TestMistakes(t *testing.T) {
 		{func(c *cluster) { c.workers = nil }, "--workers: name at least one host"},
 		{func(c *cluster) { c.workers = []string{"a", "a"} }, "--workers: a is there twice"},
 		{func(c *cluster) { c.mounts = []string{"../x"} }, `--mounts: "../x" is not the name of a host`},
+		{func(c *cluster) { c.tls, c.mounts = "OFF", []string{"h"} }, "would refuse h, w1: render with --tls required"},
+		{func(c *cluster) {
+			c.tls, c.mounts, c.runtime.Properties[networksProperty] = "OFF", []string{"h"}, "10.1.0.0/16"
+		}, "would refuse w1: "},
 		{func(c *cluster) { c.mountPoint = "mnt" }, `--mount: "mnt" is not the absolute path`},
 		{func(c *cluster) { c.program = "/my programs/goosefs" }, "--program: "},
 		{func(c *cluster) {
@@ -190,7 +200,7 @@ func TestWriteAgain(t *testing.T) {
 // The install script writes to a folder what it would write to the host, and again, and says what is missing.
 func TestInstallToAFolder(t *testing.T) {
 	dir := t.TempDir()
-	files, err := example(t).render()
+	files, err := withoutTLS(example(t)).render()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 // Masters alone get the key. It stays when the cluster is rendered again, and a host loses none that it has.
 func TestKeyForSecrets(t *testing.T) {
-	in, root := example(t), t.TempDir()
+	in, root := withoutTLS(example(t)), t.TempDir()
 	install := func(out string) (rendered, installed string) {
 		t.Helper()
 		files, err := in.render()

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"strings"
 
 	"goosefs/conf"
 	"goosefs/internal/pki"
@@ -31,7 +30,7 @@ func awaitCertificate(ctx context.Context, c *conf.Conf, role pki.Role, log *slo
 	if role != pki.Master {
 		return p.Run(ctx)
 	}
-	p.Name, p.Masters, p.Moving = c.String(masterHostname), c.JournalAddresses(), strings.EqualFold(c.String(tlsModeProperty), "OPTIONAL")
+	p.Name, p.Masters = c.String(masterHostname), c.JournalAddresses()
 	for _, addr := range p.Masters {
 		if name, port, _ := net.SplitHostPort(addr); name == p.Name && (p.Own == "" || port == c.String("goosefs.master.embedded.journal.port")) {
 			bind := cmp.Or(c.String("goosefs.master.embedded.journal.bind.host"), c.String("goosefs.master.bind.host"), name)

@@ -61,7 +61,7 @@ func (c *Credentials) Answer(r Request, now time.Time) (Name, Files, []byte, err
 	}
 	authority := Hash(c.Authority.Certificate)
 	if !hmac.Equal(r.Proof, r.proof(hostSide, secret, authority)) {
-		return Name{}, nil, nil, errDamagedToken
+		return Name{}, nil, nil, ErrWrongToken
 	}
 	t.secret = secret
 	name, err := c.admit(t, r.Host, r.Role, now)
@@ -87,7 +87,8 @@ func (c *Credentials) secretOf(t Token) (string, error) {
 	return string(c.tokenKey), nil
 }
 
-var errDamagedToken = errors.New("the token is damaged, or of another cluster")
+// ErrWrongToken is the refusal of a token whose secret is not the right one.
+var ErrWrongToken = errors.New("the token is damaged, or of another cluster")
 
 const newTokenRemedy = "make a new one on a master, with goosefs token --valid 1h, or with goosefs tls token master for a master"
 
@@ -110,7 +111,7 @@ func (c *Credentials) admit(t Token, host string, want Role, now time.Time) (Nam
 	case err != nil:
 		return Name{}, err
 	case !hmac.Equal([]byte(secret), []byte(t.secret)):
-		return Name{}, errDamagedToken
+		return Name{}, ErrWrongToken
 	case t.IsCluster() && !c.HasClusterToken():
 		return Name{}, errors.New("the cluster token is revoked: " + newTokenRemedy)
 	case !t.IsCluster() && now.After(t.Until):

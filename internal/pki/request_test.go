@@ -16,7 +16,7 @@ func TestRequestNeedsItsProof(t *testing.T) {
 		t.Errorf("with a proof: %s, %v", name, err)
 	}
 	r.Token, r.Proof = token.Reveal(), nil
-	if _, _, _, err := a.Answer(r, now); err != errDamagedToken {
+	if _, _, _, err := a.Answer(r, now); err != ErrWrongToken {
 		t.Errorf("with the secret in place of a proof: %v", err)
 	}
 }

@@ -62,13 +62,14 @@ func tlsCommand(load func(*cli.Context) (setup, error)) *cli.Command {
 	name := &cli.StringFlag{Name: "name", Usage: "the name in this host's certificate; by default that of the host"}
 	role := &cli.StringFlag{Name: "role", Value: string(pki.Client), Usage: "client, mount, admin, worker or master"}
 	return &cli.Command{
-		Name:        "tls",
-		Usage:       "create, hand out and revoke the certificates of a cluster",
-		UsageText:   "goosefs tls init|token|join|issue|revoke|status [options]",
-		Description: "A host keeps its certificates in " + folderProperty + ". Processes use them if " + modeProperty + " says so.\n\nExample:\n  goosefs tls status",
+		Name:      "tls",
+		Usage:     "create, hand out and revoke the certificates of a cluster",
+		UsageText: "goosefs tls init|token|join|issue|revoke|status [options]",
+		Description: "A host keeps its certificates in " + folderProperty + ". Masters get theirs by themselves, and other hosts with a token:\n" +
+			"see goosefs token. init, join and issue do that by hand.\n\nExample:\n  goosefs tls status",
 		Subcommands: []*cli.Command{{
 			Name: "init", Usage: "create the authority of a cluster, and a master's certificate for this host", UsageText: "goosefs tls init [--name NAME]",
-			Description: "Run it once, on one master. The other hosts join.\n\nExamples:\n  sudo goosefs tls init",
+			Description: "Run it once, on one master, before the cluster first starts. The other hosts join.\n\nExamples:\n  sudo goosefs tls init",
 			Flags:       []cli.Flag{name}, Action: action(0, 0, runInit),
 		}, {
 			Name: "token", Usage: "print a token with which hosts get certificates", UsageText: "goosefs tls token [--valid DURATION] master|worker|mount|admin|client [USER]",

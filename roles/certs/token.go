@@ -21,10 +21,11 @@ func TokenCommand(load func(*cli.Context) (*conf.Conf, error)) *cli.Command {
 func tokenCommand(load func(*cli.Context) (setup, error)) *cli.Command {
 	return &cli.Command{
 		Name:      "token",
-		Usage:     "print a token with which hosts form a cluster that has mutual TLS",
+		Usage:     "print a token that admits hosts to a cluster",
 		UsageText: "goosefs token [--valid DURATION [--admin] | --revoke]",
-		Description: "Without flags it prints the cluster token of a new cluster, which admits masters, workers and mounts. Copy it to each host,\n" +
-			"and give it to goosefs join, master, worker or fuse as --token-file. The flags are for a running cluster: use them on a master.\n\n" +
+		Description: "Without flags it prints a new cluster token, which admits masters, workers and mounts once the masters have it. The flags are for\n" +
+			"a running cluster, also one that began without a token: use them as root on a master. Copy the token to a host, and give it to\n" +
+			"goosefs join, master, worker or fuse as --token-file. That process then encrypts all its traffic.\n\n" +
 			"Examples:\n  goosefs token > token\n  sudo goosefs token --valid 1h > token\n  sudo goosefs token --revoke",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "valid", Usage: "print a token that admits workers and mounts, but no master, for this `DURATION`"},

@@ -163,37 +163,6 @@ func TestClusterToken(t *testing.T) {
 	s.check(s.read(t.Context(), f))
 }
 
-// TestMastersThatMoveToTLSAtOnce get one authority. None creates it while another is silent.
-func TestMastersThatMoveToTLSAtOnce(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, 3)
-	token := s.token("m0")
-	moving := func(host string) enroll.Process {
-		p := s.process(host, pki.Master, token)
-		p.Moving = true
-		return p
-	}
-	type result struct {
-		host string
-		err  error
-	}
-	ended := make(chan result, 3)
-	for _, host := range []string{"m0", "m1"} {
-		done := s.waiting(moving(host))
-		go func() { ended <- result{host, done()} }()
-	}
-	last := moving("m2")
-	go func() { ended <- result{"m2", last.Run(t.Context())} }()
-	for range 3 {
-		r := <-ended
-		s.check(r.err)
-		s.start(r.host, "OPTIONAL")
-	}
-	if first := s.installed("m0"); !first.Trusts(s.installed("m1")) || !first.Trusts(s.installed("m2")) {
-		t.Error("there are several authorities")
-	}
-}
-
 // falseMaster has an authority of its own, and gives a certificate to everybody. It first passes the request to a true master.
 type falseMaster struct {
 	clusterpb.UnimplementedCertificatesServer

@@ -180,7 +180,7 @@ func TestJoin(t *testing.T) {
 	s.loadGoesOn("at first")
 
 	// A host with no token, or a wrong one
-	s.refuses("h1", "goosefs fs ls --masters m1,m2,m3 /", "requires a certificate")
+	s.refuses("h1", "goosefs fs ls --masters m1,m2,m3 /", "admits only its own hosts")
 	s.refuses("h1", "goosefs join --masters m1,m2,m3 --mount /mnt/goosefs", "give its token")
 	s.refuses("h1", makeToken+"\n"+join, "the token is refused")
 	s.says("h1", "test ! -e /etc/goosefs; for port in 9201 9204; do curl -sf m1:$port/healthz; curl -sfo /dev/null m1:$port/metrics; done", "^ok\nok$")
@@ -196,6 +196,7 @@ func TestJoin(t *testing.T) {
 	s.pullPlug("m3")
 	s.loadGoesOn("without m3")
 	replace := strings.Replace(join, "m1,m2,m3", "m1,m2,m4", 1)
+	s.refuses("m4", strings.Replace(replace, "--token-file token", "", 1), "give its token")
 	s.giveToken(token, "m4")
 	s.refuses("m4", replace, "cluster token is revoked")
 	s.giveToken(s.run("m1", "goosefs tls token master"), "m4")
@@ -246,9 +247,10 @@ func TestJoin(t *testing.T) {
 	s.eventually("m1", "goosefs fsadmin doctor")
 }
 
-// TestJoinAfterForeground begins with the README's foreground lines, which have no TLS, and joins each host twice. Then it clones a worker.
+// TestJoinAfterForeground begins with the README's foreground lines, which have no token. It admits a further host, and joins each master once
+// with a new cluster token, under a reader and a writer. Then it clones a worker.
 func TestJoinAfterForeground(t *testing.T) {
-	hosts := []string{"m3", "m1", "m2"}
+	hosts := []string{"m2", "m3", "m1"}
 	s := bootWithProgram(t, hosts...)
 	makeToken, join := joinLines(t)
 	lines := fromReadme(t, `(?m)^    (goosefs master .*)\n    (goosefs worker .*)\n    (goosefs fuse .*)\n    (goosefs fs masterInfo)$`)
@@ -258,25 +260,32 @@ func TestJoinAfterForeground(t *testing.T) {
 	s.eventually("m1", lines[3]+"; goosefs fsadmin report | grep 'Live Workers: 3'; goosefs fsadmin doctor masters")
 	s.run("m1", mountBucket+"/data s3://bucket/; goosefs fs copyFromLocal -Dgoosefs.user.file.writetype.default=MUST_CACHE /root/file /cache-only")
 	s.run("m1", makeToken)
-	s.giveToken(s.run("m1", "cat /root/token"), "m2", "m3", "h1")
-	s.refuses("h1", join, "on its masters first")
+	token := s.run("m1", "cat /root/token")
+	s.giveToken(token, "m2", "h1")
+	s.refuses("h1", join, "has no cluster token")
+	s.giveToken(s.run("m1", "goosefs token --valid 1h"), "h1")
+	s.says("h1", join+"; cmp /root/file /mnt/goosefs/data/file; goosefs leave", "worker.service is running.*has left")
 	s.refuses("m1", join+" --dir /srv/other", "would start anew")
 	for _, host := range hosts {
-		s.says(host, join, "Stopping goosefs master.*moving to TLS")
-		s.run("m2", "cmp /root/file /mnt/goosefs/data/file")
-	}
-	s.run("m2", "systemd-run --unit=load sh /in/load")
-	for _, host := range hosts {
-		s.says(host, join+"; goosefs getConf goosefs.security.tls.mode", "updated in place.*REQUIRED$")
-		s.loadGoesOn("with TLS required on " + host)
+		if host == "m3" {
+			s.refuses(host, makeToken+"\n"+join, "has another token")
+			s.giveToken(token, host)
+		}
+		s.says(host, join+"; goosefs getConf goosefs.security.tls.mode", "Stopping goosefs master.*REQUIRED$")
+		if host == "m2" {
+			s.run(host, "systemd-run --unit=load sh /in/load")
+		}
+		s.loadGoesOn("with " + host + " joined")
+		s.checkBytes("m1", "/mnt/goosefs/data")
 	}
 	s.run("m2", endLoad)
 	s.checkBytes("m1", "/mnt/goosefs/data")
 	s.run("m1", "cmp /root/file /mnt/goosefs/cache-only; rm /mnt/goosefs/cache-only")
 	s.eventually("m1", "goosefs fsadmin doctor")
-	s.refuses("h1", "goosefs fs ls --masters m1,m2,m3 /", "requires a certificate")
+	s.refuses("h1", "goosefs fs ls --masters m1,m2,m3 /", "admits only its own hosts")
 
-	s.run("h1", "mkdir -p /mnt/disk1; echo '"+s.run("m1", "cat /mnt/disk1/goosefs-worker.json")+"' > /mnt/disk1/goosefs-worker.json")
+	s.giveToken(token, "h1")
+	s.run("h1", "rm -r /var/lib/goosefs /mnt/disk1/*; mkdir -p /mnt/disk1; echo '"+s.run("m1", "cat /mnt/disk1/goosefs-worker.json")+"' > /mnt/disk1/goosefs-worker.json")
 	s.refuses("h1", join+" --wait 1s", "is not ready")
 	s.eventually("h1", "journalctl -u goosefs-worker | grep 'has the same id.*formatWorker'")
 	s.eventually("m1", "goosefs fsadmin doctor workers | grep '10.213.8.14:9203 is refused'")

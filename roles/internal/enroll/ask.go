@@ -79,7 +79,7 @@ func Survey(ctx context.Context, network wire.Network, addresses []string) Answe
 			authority, err := claimedAuthority(ctx, network, addr)
 			list[i] = Answer{Address: addr, Authority: authority}
 			if errors.As(err, new(tls.RecordHeaderError)) {
-				list[i].State, list[i].Reason = Plain, "the master has no TLS"
+				list[i].State, list[i].Reason = Plain, "the master has no certificate"
 			} else if err != nil {
 				list[i].Reason = err.Error()
 			}
@@ -87,6 +87,29 @@ func Survey(ctx context.Context, network wire.Network, addresses []string) Answe
 	}
 	all.Wait()
 	return list
+}
+
+// RequireToken reports whether the masters at some journal addresses admit another only with a token: some have certificates, and none of
+// those runs a [Meeting].
+func RequireToken(ctx context.Context, network wire.Network, journals []string) (required bool) {
+	for _, a := range Survey(ctx, network, journals) {
+		if a.Authority == "" {
+			continue
+		}
+		conn, err := wire.Dial(wire.Pinned(network, a.Authority), a.Address)
+		if err != nil {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+		_, err = clusterpb.NewMeetingClient(conn).Confirm(ctx, &clusterpb.MeetingRequest{})
+		cancel()
+		conn.Close()
+		if status.Code(err) == codes.PermissionDenied {
+			return false
+		}
+		required = required || status.Code(err) == codes.Unimplemented
+	}
+	return required
 }
 
 // claimedAuthority returns the hash of the last certificate that a server shows. It sends nothing but the handshake.

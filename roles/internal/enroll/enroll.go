@@ -35,7 +35,6 @@ type Process struct {
 	Masters   []string // their addresses for clients; for a master, those of their journals
 
 	Own, Listen string // of a master: its journal address in Masters, and the address to listen on
-	Moving      bool   // a master's cluster may be running without TLS
 
 	Log     *slog.Logger
 	Waiting func(what string) // is told what the process waits for, when that changes
@@ -78,7 +77,7 @@ func (p Process) Run(ctx context.Context) error {
 		return files, answers, "a master to issue this host's certificate", err
 	}
 	if p.Role == pki.Master && token.IsCluster() && has == nil {
-		f := &founder{first: slices.Min(p.Masters) == p.Own, moving: p.Moving}
+		f := &founder{first: slices.Min(p.Masters) == p.Own}
 		stop, err := f.listen(h, p.Listen, p.Log)
 		if err != nil {
 			return err

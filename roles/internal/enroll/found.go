@@ -22,15 +22,14 @@ const silentGrace = 3 * time.Second
 
 // founder is a master with a cluster token and no certificate. Exactly one of them creates the authority; the others get it from that one.
 //
-// Until then each answers Waiting on its journal port. In a new cluster the first by address creates the authority when a majority
-// waits. A cluster that is moving to TLS has to serve meanwhile, so there any master creates it, but only if all others answer that they
-// have none. A master that may create it does not answer while it asks, so two that ask at once cannot both succeed.
+// Until then each answers Waiting on its journal port. The first by address creates the authority when a majority waits. It does not
+// answer while it asks, so two that take themselves for the first cannot both succeed.
 type founder struct {
 	clusterpb.UnimplementedCertificatesServer
-	first, moving bool
-	temporary     *pki.Credentials // of an authority that only secures the answer Waiting
-	asking        atomic.Bool
-	since         time.Time // when a majority began to wait; zero: it does not
+	first     bool
+	temporary *pki.Credentials // of an authority that only secures the answer Waiting
+	asking    atomic.Bool
+	since     time.Time // when a majority began to wait; zero: it does not
 }
 
 // listen answers other masters until stop is called.
@@ -79,8 +78,6 @@ func (f *founder) decide(others Answers, now time.Time) (create bool, waitsFor s
 	case others.Count(Untimely) > 0:
 		f.since = time.Time{}
 		return false, "the clocks of the masters to agree"
-	case f.moving:
-		return others.Count(Waiting, Plain) == len(others), "all masters, which must answer before the cluster moves to TLS"
 	case waiting <= all/2:
 		f.since = time.Time{}
 		return false, fmt.Sprintf("more masters with this token: %d of %d are running, %d are needed", waiting, all, all/2+1)
@@ -94,7 +91,7 @@ func (f *founder) decide(others Answers, now time.Time) (create bool, waitsFor s
 
 // ask is [Host.Ask] for a master, which may create the files itself.
 func (f *founder) ask(ctx context.Context, h Host, log *slog.Logger) (files pki.Files, answers Answers, waitsFor string, err error) {
-	f.asking.Store(f.first || f.moving)
+	f.asking.Store(f.first)
 	if files, answers, err = h.Ask(ctx); files != nil || err != nil {
 		return files, answers, "", err
 	}

@@ -76,7 +76,7 @@ func Commands(d Deps) []*cli.Command {
 		UsageText: "goosefs join --masters HOSTS [--token-file FILE] [--tier MEDIUM:DIR:QUOTA]... [--mount DIR [-o OPTIONS]] [--restore BACKUP] [--dry-run] [-Dkey=value]...",
 		Description: "The host is a master if it is in the list, a worker with --tier, and mounts with --mount. Hosts join in any order. The command stores\n" +
 			"the setup in " + sitePath + ", creates the user goosefs and the folders, takes over from\n" +
-			"foreground processes, and starts the units. If the cluster needs more masters, it says so and ends.\n\n" +
+			"foreground processes, and starts the units. If the cluster needs more masters, it says so and ends. A host that is no master needs a token.\n\n" +
 			"Run it again to change the setup or to upgrade: it restarts only what has changed. Without flags it keeps the stored setup.\n" +
 			"On a new master it removes a dead one that the list leaves out.\n\n" +
 			"Examples:\n" +

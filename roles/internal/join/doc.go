@@ -5,7 +5,7 @@
 //	ports.go       the check of ports
 //	site.go        the block of the properties file that belongs to join
 //	files.go       the units, and which of them a change concerns
-//	tls.go         the host's certificate, and how a running cluster moves to TLS
+//	tls.go         the host's certificate, and its mode of TLS
 //	mend.go        certificates that a wrong token or list has left
 //	clock.go       clocks that differ
 //	restore.go     starting the masters from a backup

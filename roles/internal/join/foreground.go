@@ -65,26 +65,16 @@ func mountsAt(pid int, point string) bool {
 	})
 }
 
-// currentMode returns the mode of TLS that the host has had so far, or "" if it has never run goosefs.
+// currentMode returns the mode of TLS that the host has, or "" if it has not joined, runs nothing and sets none.
 func (s *setup) currentMode(before *record, running []predecessor) string {
 	mode := cmp.Or(s.site.stored[modeProperty], byName(s.site.pairs)[modeProperty])
 	for _, p := range running {
 		mode = cmp.Or(mode, p.Properties[modeProperty])
 	}
-	if mode != "" {
-		return strings.ToUpper(mode)
+	if before != nil || len(running) > 0 {
+		mode = cmp.Or(mode, modeOff)
 	}
-	hasRun := before != nil || len(running) > 0
-	for _, role := range s.roles() {
-		if c, err := s.conf(role); err == nil {
-			entries, _ := os.ReadDir(stateFolder(c, role))
-			hasRun = hasRun || len(entries) > 0
-		}
-	}
-	if hasRun {
-		return modeOff
-	}
-	return ""
+	return strings.ToUpper(mode)
 }
 
 // stopForeground ends the processes that were started by hand, as Ctrl-C does.

@@ -66,8 +66,6 @@ func (h *host) join(ctx context.Context, r request, dry bool) error {
 	if has, _ := enroll.Installed(p.security.folder); enroll.Suffices(has, p.security.role) {
 		err = remove(tokenPath)
 	}
-	h.advise(p)
-	h.advisePermissions(ctx, p)
 	return err
 }
 
@@ -99,8 +97,8 @@ func (h *host) plan(ctx context.Context, r request, dry bool) (p plan, err error
 	if p.security, err = h.secure(ctx, p.setup, p.currentMode(p.before, p.running), p.restored, dry); err != nil {
 		return p, err
 	}
-	if r.key != "" && !p.security.credential && p.typedMode == "" {
-		return p, errors.New("no certificate authority comes from this backup, so the cluster would have no TLS: give a token as --token-file, or -D" + modeProperty + "=OFF")
+	if r.key != "" && !p.security.encrypts && p.typedMode == "" {
+		return p, errors.New("no certificate authority comes from this backup, so the cluster would no longer encrypt files: give a token as --token-file, or -D" + modeProperty + "=OFF")
 	}
 	p.security.sealed = p.security.sealed || p.restored.key != nil
 	p.configure(p.security)
@@ -246,8 +244,10 @@ func (sec *security) install(owner units.Owner) (newToken bool, err error) {
 	if sec.certified { // a stored token may be a wrong one, with which no process would start
 		err = remove(tokenPath)
 	}
-	if err == nil && len(sec.mended) > 0 {
-		err = sec.mended.Write(sec.folder)
+	for _, files := range []pki.Files{sec.mended, sec.adopted} {
+		if err == nil && len(files) > 0 {
+			err = files.Write(sec.folder)
+		}
 	}
 	switch {
 	case err != nil:
@@ -261,19 +261,6 @@ func (sec *security) install(owner units.Owner) (newToken bool, err error) {
 		return false, err
 	}
 	return put(tokenPath, sec.token, 0o600, owner)
-}
-
-// advise says what is left to do about security.
-func (h *host) advise(p plan) {
-	switch mode := p.properties[modeProperty]; {
-	case p.typedMode != "":
-	case mode == "":
-		h.say("This host has no TLS, so whoever reaches its ports has full control. To change that, run goosefs token once, and join each host again with --token-file.")
-	case mode == modeOptional && p.security.current == modeOptional:
-		h.say("TLS stays optional, because of %s. Run goosefs join with the token there, and then here again.", strings.Join(p.security.lacking, ", "))
-	case mode == modeOptional:
-		h.say("The cluster is moving to TLS, and still accepts plain text. When all hosts have joined, also those that only mount, run goosefs join on each again.")
-	}
 }
 
 // removeUnit stops a unit, and removes it.

@@ -5,9 +5,11 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/pki"
 )
 
 func TestSiteKeepsTheUsersLines(t *testing.T) {
@@ -106,23 +108,37 @@ func TestChangesConcernOnlyTheirUnits(t *testing.T) {
 	}
 }
 
-func TestMode(t *testing.T) {
+func TestWhoEncrypts(t *testing.T) {
+	byHand := must(must(pki.Token{}.Found("m", time.Now())).Parse())
+	met, adopted := *byHand, must(must(newToken().Found("m", time.Now())).Parse())
+	met.Masters, adopted.Masters = []string{"m:9200"}, []string{"m:9200"}
 	for name, c := range map[string]struct {
 		situation
-		want string
+		want bool
 	}{
-		"no token":                           {situation{current: modeOff}, modeOff},
-		"a new host":                         {situation{credential: true}, modeRequired},
-		"a new host and a false master":      {situation{credential: true, plain: true}, modeRequired},
-		"a secured host and a false master":  {situation{credential: true, current: modeRequired, plain: true}, modeRequired},
-		"a cluster that is stopped":          {situation{credential: true, current: modeOff}, modeRequired},
-		"the first pass":                     {situation{credential: true, current: modeOff, plain: true}, modeOptional},
-		"a new host during the first pass":   {situation{credential: true, optional: true}, modeOptional},
-		"the second pass":                    {situation{credential: true, current: modeOptional, optional: true}, modeRequired},
-		"the second pass, before it is time": {situation{credential: true, current: modeOptional, lacking: []string{"w"}}, modeOptional},
+		"a new master without a token":         {situation{master: true}, false},
+		"a token takes over":                   {situation{master: true, token: true, current: modeOff, has: &met}, true},
+		"no token takes over":                  {situation{master: true, current: modeOff, has: &met}, false},
+		"the same after its processes ended":   {situation{master: true, has: &met}, false},
+		"a master in the middle of an upgrade": {situation{master: true, current: modeOff, has: byHand}, false},
+		"a master with a certificate by hand":  {situation{master: true, has: byHand}, true},
+		"a master that has adopted a token":    {situation{master: true, has: adopted}, true},
+		"a further host with a certificate":    {situation{current: modeOff, has: &pki.Credentials{}}, true},
+		"a host that has lost its certificate": {situation{master: true, current: modeRequired}, true},
+		"a host that 0.7 has left at OPTIONAL": {situation{master: true, current: modeOptional, has: byHand}, true},
 	} {
-		if got := c.mode(); got != c.want {
-			t.Errorf("%s: %s, want %s", name, got, c.want)
+		if got := c.encrypts(); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+func TestFurtherHostsNeedAToken(t *testing.T) {
+	const off = " -D" + modeProperty + "=OFF"
+	for line, want := range map[string]bool{"--tier=HDD:/none/d:1G": true, "--tier=HDD:/none/d:1G" + off: true, "--mount=/none/m": true, "--mount=/none/m" + off: false} {
+		s, _ := newTestSetup("--masters=m "+line, nil) // its check may miss /dev/fuse
+		if got := s.needsToken(t.Context(), must(s.conf(conf.RoleUser))); got != want {
+			t.Errorf("%s: %v", line, got)
 		}
 	}
 }
@@ -132,7 +148,7 @@ func TestDecideMissing(t *testing.T) {
 		return []bool{strings.Contains(hosts, "a"), strings.Contains(hosts, "b"), strings.Contains(hosts, "c")}
 	}
 	for _, c := range [][3]string{{"", "", "a and 1 more of the masters"}, {"a", "", "1 of the masters b, c"}, {"bc", "", "a, the first master"}, {"ab", "", ""}, {"", "bc", ""}} {
-		if got := decideMissing([]string{"a:1", "b:1", "c:1"}, open(c[0]), open(c[1]), false); got != c[2] {
+		if got := decideMissing([]string{"a:1", "b:1", "c:1"}, open(c[0]), open(c[1])); got != c[2] {
 			t.Errorf("%q: %q", c, got)
 		}
 	}

@@ -307,7 +307,7 @@ func removeCertificate(dir string) (err error) {
 	if filepath.Base(dir) != "tls" || units.Protected(dir) { // somebody else fills it
 		return nil
 	}
-	for _, name := range []string{pki.TokenKeyFile, pki.AuthorityKeyFile, pki.KeyFile, pki.CertificateFile, pki.AuthorityFile, pki.RevokedFile, pki.StatementFile} {
+	for _, name := range []string{pki.MastersFile, pki.TokenKeyFile, pki.AuthorityKeyFile, pki.KeyFile, pki.CertificateFile, pki.AuthorityFile, pki.RevokedFile, pki.StatementFile} {
 		err = errors.Join(err, remove(filepath.Join(dir, name)))
 	}
 	return err

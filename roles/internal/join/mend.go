@@ -82,8 +82,7 @@ func askJournals(ctx context.Context, c *conf.Conf, token pki.Token, role pki.Ro
 	if role == pki.Master {
 		name = c.String(masterProperty)
 	}
-	others := slices.DeleteFunc(slices.Clone(c.JournalAddresses()), func(addr string) bool { return addr == ownJournal(c) })
-	_, answers, _ := enroll.Host{Network: wire.TCP{Hosts: c.HostTable()}, Masters: others, Token: token, Name: name, Role: role}.Ask(ctx)
+	_, answers, _ := enroll.Host{Network: wire.TCP{Hosts: c.HostTable()}, Masters: otherJournals(c), Token: token, Name: name, Role: role}.Ask(ctx)
 	return answers
 }
 
@@ -105,7 +104,7 @@ func isOurs(folder string) bool { return filepath.Base(folder) == "tls" && !unit
 
 // allCertificates are the files of a folder. That of the authority is last, so a folder that has lost only some still belongs to its cluster.
 func allCertificates() []string {
-	return []string{pki.CertificateFile, pki.KeyFile, pki.TokenKeyFile, pki.AuthorityKeyFile, pki.SecretsKeyFile, pki.RevokedFile, pki.StatementFile, pki.AuthorityFile}
+	return []string{pki.MastersFile, pki.CertificateFile, pki.KeyFile, pki.TokenKeyFile, pki.AuthorityKeyFile, pki.SecretsKeyFile, pki.RevokedFile, pki.StatementFile, pki.AuthorityFile}
 }
 
 // moveAside moves files of a folder into a new one inside it, and returns that. With keep they also stay where they are.

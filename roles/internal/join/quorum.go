@@ -23,6 +23,11 @@ func ownJournal(c *conf.Conf) string {
 	return ""
 }
 
+// otherJournals are the journal addresses of all masters but this host's.
+func otherJournals(c *conf.Conf) []string {
+	return slices.DeleteFunc(slices.Clone(c.JournalAddresses()), func(addr string) bool { return addr == ownJournal(c) })
+}
+
 // leaderView returns the cluster as its leader sees it. Only the leader knows which masters answer.
 func leaderView(ctx context.Context, f *client.FS) (client.Cluster, error) {
 	leader, err := f.Leader(ctx)

@@ -141,7 +141,7 @@ func (r restoration) certify(s *setup, sec *security, name string, has *pki.Cred
 	if sec.granted[pki.RevokedFile] = shared.Revoked.Encode(); has != nil && sec.remedy != enrollAgain {
 		delete(sec.granted, pki.StatementFile) // the host's own may be newer
 	}
-	sec.credential, sec.certified = true, true
+	sec.encrypts, sec.certified = true, true
 	return nil
 }
 
@@ -184,7 +184,7 @@ func (h *host) restore(p plan, owner units.Owner) error {
 	} else {
 		h.say("This master gets the namespace from %s, the first master, which needs the same --restore.", hostOf(slices.Min(c.JournalAddresses())))
 	}
-	if sec := p.security; sec.credential && !sec.certified {
+	if sec := p.security; sec.encrypts && !sec.certified {
 		h.say("No certificate authority comes from this backup, so the cluster gets a new one. On each surviving host, move %s away and join again.", sec.folder)
 	}
 	return nil

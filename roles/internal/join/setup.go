@@ -98,7 +98,7 @@ type setup struct {
 	site       site
 	properties map[string]string // for join's block of the file
 	tokenFile  string
-	typedMode  string          // of TLS, if -D has chosen one
+	typedMode  string          // of TLS, if -D has chosen one or the stored setup is kept
 	backup     string          // to restore, which is never stored
 	journal    offline.Journal // of its master, once that is checked
 }
@@ -156,6 +156,9 @@ func (h *host) newSetup(r request, file site, before *record) (*setup, error) {
 		s.record = *before
 		maps.Copy(s.properties, file.stored)
 		delete(s.properties, restoreProperty) // stored by release 0.6
+		if s.tokenFile == "" {
+			s.typedMode = strings.ToUpper(s.properties[modeProperty])
+		}
 		return s, nil
 	}
 	if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--masters=") }) {

@@ -17,7 +17,6 @@ import (
 	"goosefs/fuse/servers"
 	"goosefs/internal/glob"
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/enroll"
 	"goosefs/wire"
 )
 
@@ -158,14 +157,12 @@ func missingMasters(ctx context.Context, c *conf.Conf, role pki.Role) (missing s
 			}
 		}
 	}
-	has, _ := enroll.Installed(c.String(folderProperty))
-	needsAll := has == nil && strings.EqualFold(c.String(modeProperty), modeOptional)
-	return decideMissing(journals, open[:len(journals)], open[len(journals):], needsAll), causes
+	return decideMissing(journals, open[:len(journals)], open[len(journals):]), causes
 }
 
 // decideMissing is missingMasters, given which ports are open. A master opens that for clients only as a member of a cluster, and a host that is no
 // master may be shut out of the journal's. A new cluster needs a majority with the first master in it.
-func decideMissing(journals []string, journalOpen, clientOpen []bool, needsAll bool) string {
+func decideMissing(journals []string, journalOpen, clientOpen []bool) string {
 	var absent []string
 	firstAbsent := ""
 	for i, addr := range journals {
@@ -180,7 +177,7 @@ func decideMissing(journals []string, journalOpen, clientOpen []bool, needsAll b
 	switch more := len(journals)/2 + 1 - (len(journals) - len(absent)); {
 	case len(absent) == 0:
 		return ""
-	case needsAll || more == len(absent):
+	case more == len(absent):
 		return strings.Join(absent, " and ")
 	case firstAbsent != "" && more <= 1:
 		return firstAbsent + ", the first master"

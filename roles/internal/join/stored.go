@@ -143,7 +143,7 @@ func hostOf(address string) string {
 // sighting is a master that serves clients.
 type sighting struct {
 	address   string
-	authority string // empty without TLS
+	authority string // empty if it has no certificate
 	cluster   string // empty if it does not tell this host; so is the rest then
 	members   int
 	names     int64 // in its namespace, besides the root

@@ -9,9 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
-	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/internal/pki"
 	"goosefs/roles/internal/enroll"
@@ -27,32 +25,26 @@ const (
 
 // situation is what the mode of a host depends on.
 type situation struct {
-	credential bool     // the host has a token or a certificate
-	current    string   // the mode with which its processes run or are configured; empty: it is new
-	plain      bool     // a master answers without TLS. Anybody can fake that
-	optional   bool     // a verified master has the mode OPTIONAL
-	lacking    []string // the masters and workers that are not known to have TLS
+	master  bool
+	token   bool             // it was given one
+	current string           // the mode with which its processes run or are configured; empty: they do not, and it is not set
+	has     *pki.Credentials // nil: it has no certificate
 }
 
-// mode decides the mode of TLS. A running cluster without TLS moves in two passes over its hosts: the first gives each a certificate and the mode
-// OPTIONAL, and the second requires TLS. Only a host that has run without TLS believes a plain answer, so a false master cannot lower the mode.
-func (s situation) mode() string {
+// encrypts reports whether a host gets the mode REQUIRED. All do but the masters of a cluster without a token, which certify each other.
+func (s situation) encrypts() bool {
 	switch {
-	case !s.credential:
-		return modeOff
-	case s.current == modeRequired:
-		return modeRequired
-	case s.current == modeOptional && len(s.lacking) > 0:
-		return modeOptional
-	case s.current != modeOptional && (s.optional || s.current == modeOff && s.plain):
-		return modeOptional
+	case s.token, s.current == modeRequired, s.current == modeOptional:
+		return true
+	case s.has == nil:
+		return false
 	}
-	return modeRequired
+	return !s.master || s.has.KnowsClusterToken() || s.current == "" && len(s.has.Masters) == 0
 }
 
 // security is how a host comes by TLS.
 type security struct {
-	situation
+	encrypts  bool // see [situation.encrypts]
 	folder    string
 	role      pki.Role
 	token     []byte    // the contents of its file; nil: none was given
@@ -61,6 +53,7 @@ type security struct {
 	sealed    bool      // its master has the cluster's key for secrets, or will get it
 	remedy    remedy    // for certificates that do not fit
 	mended    pki.Files // that replace some of the host's own
+	adopted   pki.Files // with which its master admits the first cluster token that it is given
 	waited    bool      // its processes may be waiting for a certificate that is valid
 }
 
@@ -80,7 +73,7 @@ func (h *host) secure(ctx context.Context, s *setup, current string, restored re
 	if err != nil {
 		return nil, err
 	}
-	sec := &security{situation: situation{current: current}, folder: c.String(folderProperty), role: s.certificateRole()}
+	sec := &security{folder: c.String(folderProperty), role: s.certificateRole()}
 	has, err := enroll.Installed(sec.folder)
 	if err != nil {
 		return nil, err
@@ -107,12 +100,15 @@ func (h *host) secure(ctx context.Context, s *setup, current string, restored re
 	answers := enroll.Survey(ctx, network, masters)
 	others := slices.DeleteFunc(slices.Clone(answers), func(a enroll.Answer) bool { return !slices.Contains(s.otherMasters(c), a.Address) })
 	secured := showAuthority(answers)
-	sec.plain, sec.credential = answers.Count(enroll.Plain) > 0, has != nil || file != ""
+	sec.encrypts = situation{master: s.Master, token: file != "", current: current, has: has}.encrypts()
 	switch {
-	case !sec.credential && (secured || current == modeRequired || current == modeOptional):
-		return nil, errors.New("this cluster has TLS, and this host has no certificate: give its token as --token-file; goosefs token --valid 1h on a master prints one")
-	case !sec.credential:
+	case has == nil && file == "" && (sec.encrypts || s.needsToken(ctx, c)):
+		return nil, errNoToken
+	case !sec.encrypts:
 		return sec, nil
+	case others.Count(enroll.Plain) > 0 && (has == nil || current != modeRequired && s.typedMode != modeOptional):
+		return nil, fmt.Errorf("some masters have no certificate, so this host could not reach them (%s). If they run 0.7, give the cluster its token with that release, "+
+			"or after the upgrade: see docs/operate/upgrade.md", others)
 	}
 	if err := h.compareClocks(ctx, s, c, has); err != nil {
 		return nil, err
@@ -132,11 +128,17 @@ func (h *host) secure(ctx context.Context, s *setup, current string, restored re
 	if err := sec.planMending(has, token); err != nil {
 		return nil, err
 	}
+	if file != "" && has != nil && has.Adopt(token) != nil {
+		if otherToken(askJournals(ctx, c, token, pki.Master)) {
+			return nil, errors.New("another master of this cluster has another token: give that one")
+		}
+		sec.adopted = has.Adopt(token)
+	}
 	if sec.certified = enroll.Suffices(has, sec.role); sec.mended[pki.CertificateFile] != nil {
 		h.say("This master's certificate is not valid at this time, so it gets a new one.")
-		sec.waited, sec.lacking = true, []string{"this host"}
+		sec.waited = true
 	} else if sec.certified {
-		sec.certified = h.askCluster(ctx, s, sec, nil, answers)
+		sec.certified = h.accepted(ctx, s, sec.folder, answers)
 	}
 	files, _ := pki.Read(sec.folder) // Installed has read it
 	sec.sealed = files[pki.SecretsKeyFile] != nil
@@ -163,19 +165,32 @@ func (h *host) secure(ctx context.Context, s *setup, current string, restored re
 	switch {
 	case sec.granted != nil:
 		sec.certified, sec.sealed = true, sec.granted[pki.SecretsKeyFile] != nil
-		h.askCluster(ctx, s, sec, sec.granted, answers)
 	case answers.Count(enroll.Refused) > 0:
 		return nil, fmt.Errorf("the token is refused: %s", answers)
 	case answers.Count(enroll.Untimely) > 0:
 		return nil, fmt.Errorf("the clocks differ, so a new certificate is not valid here: %s", answers)
 	case sec.remedy == enrollAgain:
 		return nil, fmt.Errorf("no master issues a certificate, so this host keeps those that it has: %s", answers)
-	case sec.plain && (!s.Master || sec.mode() == modeRequired):
-		return nil, fmt.Errorf("the cluster has no TLS yet: run goosefs join with the token on its masters first (%s)", answers)
 	case s.Master && !token.IsCluster():
 		return nil, fmt.Errorf("no master answers, so this token cannot be used: %s", answers)
 	}
 	return sec, nil
+}
+
+var errNoToken = errors.New("this host has no certificate of the cluster: give its token as --token-file. " +
+	"On a master, goosefs token --valid 1h prints one, and goosefs tls token master one for a master. If the cluster runs 0.7, see docs/operate/upgrade.md")
+
+// needsToken reports whether a host without a certificate would be refused. One that only mounts may be in a named network, and says so by the mode OFF.
+func (s *setup) needsToken(ctx context.Context, c *conf.Conf) bool {
+	if !s.Master {
+		return s.Worker || s.typedMode != modeOff
+	}
+	return enroll.RequireToken(ctx, wire.TCP{Hosts: c.HostTable()}, otherJournals(c))
+}
+
+// otherToken reports whether a master has refused a cluster token because it has another one.
+func otherToken(answers enroll.Answers) bool {
+	return slices.ContainsFunc(answers, func(a enroll.Answer) bool { return a.State == enroll.Refused && a.Reason == pki.ErrWrongToken.Error() })
 }
 
 func showAuthority(answers enroll.Answers) bool {
@@ -188,73 +203,31 @@ func trustsAny(has *pki.Credentials, answers enroll.Answers) bool {
 	})
 }
 
-// askCluster completes the situation over verified connections. It reports whether the masters accept the host's certificate, which is in
-// files or, if those are nil, in its folder.
-func (h *host) askCluster(ctx context.Context, s *setup, sec *security, files pki.Files, answers enroll.Answers) (accepted bool) {
-	sec.lacking = []string{"the masters"}
-	folder, err := pki.Open(sec.folder, nil)
-	if files != nil {
-		folder, err = pki.Fixed(files)
-	}
+// accepted reports whether the masters that answer take the certificate in a folder.
+func (h *host) accepted(ctx context.Context, s *setup, dir string, answers enroll.Answers) bool {
+	folder, err := pki.Open(dir, nil)
 	c, bad := s.conf(conf.RoleUser, modeProperty+"="+modeOff)
 	if err != nil || bad != nil {
 		return false
 	}
-	network := wire.TCP{Hosts: c.HostTable()}
-	f, err := h.Open(c, wire.NewTLS(network, folder, wire.Required, nil))
+	f, err := h.Open(c, wire.NewTLS(wire.TCP{Hosts: c.HostTable()}, folder, wire.Required, nil))
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	for _, a := range answers {
+	return !slices.ContainsFunc(answers, func(a enroll.Answer) bool {
 		if a.Authority == "" {
-			continue
-		}
-		p, err := f.Process(ctx, a.Address)
-		if wire.CertificateRefused(err) {
 			return false
 		}
-		sec.optional = sec.optional || slices.ContainsFunc(p.Properties, func(p client.Property) bool {
-			return p.Name == modeProperty && strings.EqualFold(p.Value, modeOptional)
-		})
-	}
-	if sec.current == modeOptional {
-		sec.lacking = withoutTLS(ctx, f, network, answers)
-	}
-	return true
-}
-
-// withoutTLS returns the masters and live workers that answer in plain text.
-func withoutTLS(ctx context.Context, f *client.FS, network wire.Network, masters enroll.Answers) (lacking []string) {
-	if masters.Count(enroll.Plain) == 0 {
-		workers, err := f.Workers(ctx)
-		if err != nil {
-			return []string{"a leading master"}
-		}
-		var addresses []string
-		for _, w := range workers {
-			if w.Live {
-				addresses = append(addresses, wire.HostPort(w.Host, w.Port))
-			}
-		}
-		masters = enroll.Survey(ctx, network, addresses)
-	}
-	for _, a := range masters {
-		if a.State == enroll.Plain {
-			lacking = append(lacking, a.Address)
-		}
-	}
-	return lacking
+		_, err := f.Process(ctx, a.Address)
+		return wire.CertificateRefused(err)
+	})
 }
 
 // configure adds the properties that follow from a host's security.
 func (s *setup) configure(sec *security) {
-	if sec.current == modeOptional && !sec.certified { // the first pass is not over
-		sec.lacking = []string{"this host"}
-	}
-	s.properties[modeProperty] = cmp.Or(s.typedMode, sec.mode())
-	if s.properties[modeProperty] == modeOff && s.typedMode == "" {
-		delete(s.properties, modeProperty)
+	if sec.encrypts && s.typedMode == "" {
+		s.properties[modeProperty] = modeRequired
 	}
 	own := byName(s.site.pairs)
 	maps.Copy(own, s.properties)

@@ -64,8 +64,8 @@ func Folders(c *conf.Conf, role conf.Role) (folders []Folder, err error) {
 		}
 	}
 	// Only a folder with this name: any other is filled by somebody else.
-	if tls := c.String("goosefs.security.tls.folder"); filepath.Base(tls) == "tls" && !strings.EqualFold(c.String("goosefs.security.tls.mode"), "OFF") && !Protected(tls) {
-		folders = append(folders, Folder{Path: tls, markers: []string{"ca.crt", "secrets.key"}})
+	if tls := c.String("goosefs.security.tls.folder"); filepath.Base(tls) == "tls" && !Protected(tls) {
+		folders = append(folders, Folder{Path: tls, markers: []string{"ca.crt", "secrets.key", "masters"}})
 	}
 	return slices.DeleteFunc(folders, func(f Folder) bool { return !filepath.IsAbs(f.Path) }), err
 }

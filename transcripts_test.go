@@ -243,6 +243,7 @@ func (s *scene) same(out string) string {
 		{`\b\d\d-\d\d-20\d\d \d\d:\d\d:\d\d:\d{3}`, "DATE AND TIME          "},
 		{`\b20\d\d-\d\d-\d\d[ T]\d\d:\d\d(:\d\d)?`, "DATE"},
 		{`\bGFS[A-Z2-7]{17}\b`, "GFSxxxxxxxxxxxxxxxxx"},
+		{`(valid until )20[\d-]+\.`, "$1…"},
 		{`(SECRET_ACCESS_KEY=).*`, "$1…"},
 		{`time: \d+ms`, "time: Tms"},
 		{`(?m)(Uptime: ).*`, "$1…"},

@@ -37,7 +37,7 @@ func bucket(t *testing.T, n node) {
 	mountsAre("n1")
 	runtime := n.kubectl("get", "pv", "lake", "-o", `jsonpath={.metadata.annotations.goosefs\.io/runtime}`)
 	strangers.wantRefused("goosefs-system", "release="+runtime, "fs cat /old", "fs rm /old", "fs copyFromLocal /etc/passwd /added")
-	n.kubectl("delete", "namespace", "strangers", "--wait=false")
+	n.kubectl("delete", "namespace", strangers.namespace, "--wait=false")
 	n.kubectl("exec", "lake-writer", "--", "sh", "-c", "mkdir /data/out && seq 300000 >/data/out/numbers")
 	start("lake-reader", "n2")
 	n.kubectl("delete", "pod", "lake-writer")

@@ -2,6 +2,7 @@ package test
 
 import (
 	"fmt"
+	"path"
 	"strings"
 )
 
@@ -9,7 +10,7 @@ import (
 // The nodes enforce no NetworkPolicy.
 func (n node) strangers() node {
 	n.t.Helper()
-	n = n.in("strangers")
+	n = n.in("strangers-" + strings.ToLower(path.Base(n.t.Name())))
 	for name, spec := range map[string]string{"user": "securityContext: {runAsUser: 4321}", "root": "securityContext: {runAsUser: 0}, hostNetwork: true"} {
 		n.apply(fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %s}, spec: {%s, terminationGracePeriodSeconds: 0, automountServiceAccountToken: false,
   containers: [{name: c, image: "localhost/goosefs:first", command: [sleep, "100000"]}]}}`, name, spec))

@@ -43,12 +43,12 @@ func TestUpgrade(t *testing.T) {
 		return len(regexp.MustCompile(`(?m)GET /\S*[^/\s]$`).FindAllString(n.kubectl("logs", "source"), -1))
 	}
 	places := func() string {
-		return n.kubectl("get", "pods", "-A", certified, "-l", "role=goosefs-worker", "-o", "jsonpath={.items[*].spec.nodeName} ") +
-			n.kubectl("get", "pods", "-A", certified, "-l", "role=goosefs-fuse", "-o", "jsonpath={.items[*].metadata.uid}")
+		return n.kubectl("get", "pods", "-A", certified, "-l", "release=hbase,role=goosefs-worker", "-o", "jsonpath={.items[*].spec.nodeName} ") +
+			n.kubectl("get", "pods", "-A", certified, "-l", "release=hbase,role=goosefs-fuse", "-o", "jsonpath={.items[*].metadata.uid}")
 	}
 	upgraded := func(role string) {
 		n.await(time.Minute, "the new image of the "+role, func() (string, bool) {
-			said := n.says("get", "pods", "-A", certified, "-l", "role=goosefs-"+role, "-o", "jsonpath={range .items[*]}{.spec.containers[0].image} {.status.containerStatuses[0].ready},{end}")
+			said := n.says("get", "pods", "-A", certified, "-l", "release=hbase,role=goosefs-"+role, "-o", "jsonpath={range .items[*]}{.spec.containers[0].image} {.status.containerStatuses[0].ready},{end}")
 			return said, said == strings.Repeat("localhost/goosefs:first true,", 4)
 		})
 	}
@@ -82,7 +82,7 @@ func TestUpgrade(t *testing.T) {
 		t.Errorf("the workers' nodes and the mounts were %s, and are %s", before, now)
 	}
 	const spared = `jsonpath={.items[*].metadata.annotations.cluster-autoscaler\.kubernetes\.io/enable-ds-eviction}`
-	if said := n.kubectl("get", "pods", "-A", certified, "-l", "role=goosefs-fuse", "-o", spared); said != "false false false" { // one is on demand
+	if said := n.kubectl("get", "pods", "-A", certified, "-l", "release=hbase,role=goosefs-fuse", "-o", spared); said != "false false false" { // one is on demand
 		t.Errorf("the autoscaler may evict the running mounts: %q", said)
 	}
 

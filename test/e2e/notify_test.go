@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"os/exec"
@@ -27,7 +28,7 @@ func newServiceManager(t testing.TB) serviceManager {
 	var err error
 	m.conn, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: m.path, Net: "unixgram"})
 	must(t, err)
-	t.Cleanup(func() { m.conn.Close() })
+	context.AfterFunc(t.Context(), func() { m.conn.Close() }) // before the processes are stopped: they wait while its queue of ten is full
 	return m
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"goosefs/accounts"
 	"goosefs/conf"
+	"goosefs/internal/owneronly"
 	"goosefs/roles/certs"
 	"goosefs/wire"
 )
@@ -16,7 +17,7 @@ import (
 // vouch has a process that was given a token vouch for the users of its host, until ctx ends. Where certificates are handed out otherwise, as
 // on Kubernetes, the host's users need not be the cluster's.
 func vouch(ctx context.Context, c *conf.Conf, network wire.Network, log *slog.Logger) {
-	if c.String(tokenFileProperty) != "" && c.Bool("goosefs.security.authentication.kernel.enabled") {
+	if c.String(tokenFileProperty) != "" && c.Bool("goosefs.security.authentication.kernel.enabled") && !c.Bool(owneronly.Property) {
 		certs.Vouch(ctx, network, vouchedName, log)
 	}
 }

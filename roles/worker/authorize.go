@@ -87,8 +87,8 @@ func (g *guard) checkCaller(ctx context.Context, method string) (more bool, err 
 	ok, role := true, auth.Client
 	switch needOf(method) {
 	case needFile:
-		if method == pb.BlockWorker_WriteBlock_FullMethodName && id.By == "" {
-			return false, nil // its session is lost, and the gate takes such writes
+		if method == pb.BlockWorker_WriteBlock_FullMethodName && id.By == "" && !id.Limited {
+			return false, nil // its session is lost, and it could name any user
 		}
 		return id.Neighbor() || g.permissions && !g.supers.Include(id), nil
 	case needWorker:
@@ -128,6 +128,9 @@ func (g *guard) checkFile(ctx context.Context, first any) error {
 				return unknownPlace(o.GetUfsPath(), err)
 			}
 			file = to.GetFileId()
+		}
+		if id.By == "" { // its session is lost, so the masters choose the user
+			id.User = ""
 		}
 		return g.grants.allow(ctx, id, file, true, nil)
 	}

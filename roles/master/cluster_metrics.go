@@ -54,7 +54,7 @@ func (m *Master) clusterMetrics(p *metrics.Page) {
 	p.Gauge("Master_FilesPinned", "Paths that are pinned; a directory counts as one.", float64(pinned))
 	for _, mount := range m.core.Store.Mounts() {
 		p.Gauge("goosefs_mount_info", "1, with the number and the path of a mount: goosefs_ufs_ metrics have the number.", 1,
-			"mount", strconv.FormatInt(mount.ID, 10), "path", mount.Path)
+			"mount", strconv.FormatInt(mount.ID, 10), "path", pathLabel(m.core, mount))
 	}
 	for alias, t := range tiers {
 		p.Gauge("goosefs_cluster_cache_capacity_bytes", "Bytes that live workers may cache, by tier.", float64(t.GetQuota()), "tier", alias)

@@ -2,7 +2,9 @@ package master
 
 import (
 	"context"
+	"strconv"
 
+	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/writeback"
@@ -84,6 +86,14 @@ func namespaceMetrics(co *core.Core, p *metrics.Page) {
 	p.Gauge("goosefs_namespace_unwritten_records", "Changed records that are not in the database yet; the journal has them.", float64(stats.Pending))
 }
 
+// pathLabel is the path of a mount, or its number if some users may not know the path: metrics need no login.
+func pathLabel(co *core.Core, mount metastore.Mount) string {
+	if co.Rights.Public(mount.Path) {
+		return mount.Path
+	}
+	return "#" + strconv.FormatInt(mount.ID, 10)
+}
+
 // writebackMetrics tells the pending changes of every mount, also where there are none. If they cannot be counted it tells nothing.
 func writebackMetrics(co *core.Core, p *metrics.Page) {
 	var report *clusterpb.BacklogReport
@@ -98,7 +108,7 @@ func writebackMetrics(co *core.Core, p *metrics.Page) {
 		byPath[b.GetPath()] = b
 	}
 	for _, mount := range co.Store.Mounts() {
-		b, p := byPath[mount.Path], p.With("path", mount.Path)
+		b, p := byPath[mount.Path], p.With("path", pathLabel(co, mount))
 		p.Gauge("goosefs_writeback_changes", "Changes that the under file system of a mount has yet to follow.", float64(b.GetChanges()))
 		p.Gauge("goosefs_writeback_bytes", "Bytes of files that the under file system of a mount has not got.", float64(b.GetBytes()))
 		p.Gauge("goosefs_writeback_oldest_age_seconds", "How long the oldest pending change of a mount has waited.", float64(b.GetOldestAgeMs())/1000)

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
@@ -65,6 +66,11 @@ func (k *Checker) Conceal(ctx context.Context, err error) error {
 // reaches reports whether the caller may search all directories above a mount point. Clients need the mounts that they can use.
 func (k *Checker) reaches(c caller, mount string) bool {
 	return k.Off() || k.checkPath(c, requirement{path: mount, action: toStat}) == nil
+}
+
+// Public reports whether the list of sources shows a mount point to every user.
+func (k *Checker) Public(mount string) bool {
+	return k.reaches(k.callerWith(auth.Identity{User: auth.Nobody, Limited: true}), mount)
 }
 
 // hideOmitted removes [OmittedXattr] from the directories that the caller may not list.

@@ -64,9 +64,20 @@ func TestMetadataOfOthers(t *testing.T) {
 		_, err := u.ReplaceAttributes(ctx, o, ufs.Attributes{Mode: 0o750, HasMode: true})
 		must(t, err)
 	}
-	_, err = u.PutFile(ctx, ufstest.Draft("small", objectAt(t, u, "small").Version), []byte("new"))
+	small, large := ufstest.Draft("small", objectAt(t, u, "small").Version), ufstest.Draft("large", objectAt(t, u, "large").Version)
+	small.Edit, large.Edit = true, true
+	_, err = u.PutFile(ctx, small, []byte("new"))
 	must(t, err)
-	ufstest.BeginSplicing(t, u, "large", objectAt(t, u, "large").Version).Write([]byte("new")).Land()
+	upload, err := u.Begin(ctx, large)
+	must(t, err)
+	parts, err := u.Fill(ctx, large.Name, upload)
+	must(t, err)
+	_, err = parts.Write([]byte("new"))
+	must(t, err)
+	receipt, err := parts.Finish(ctx)
+	must(t, err)
+	_, err = u.Complete(ctx, large, upload, receipt)
+	must(t, err)
 	_, err = u.PutFile(ctx, ufs.Draft{Name: "proxied", Token: "t", Headers: &ufs.Headers{Fields: map[string]string{"x-amz-meta-mtime": "1580601600.5"}}}, nil)
 	must(t, err)
 

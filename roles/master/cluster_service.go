@@ -28,10 +28,7 @@ func (s *clusterService) Status(ctx context.Context, _ *clusterpb.StatusRequest)
 	}
 	reply.ClusterId, reply.Problems, reply.JournalFull = membership.ClusterName(s.core.Identity.ClusterID), append(s.core.Quorum.Problems(), secretProblems(s.core)...), st.Full || s.core.Store.Full() || s.core.Quorum.DisksFull()
 	reply.Epoch, reply.Release, reply.Console = s.core.Identity.Recovery.Epoch, s.options.Release, s.visitors.URL()
-	reply.Hints = restoreHints(s.core.Store, s.options.hasTLS(), s.core.Now())
-	if s.admission.upgrading.Load() {
-		reply.Hints = append(reply.Hints, upgradeHint(s.admission.open(), s.awaited()))
-	}
+	reply.Hints = append(restoreHints(s.core.Store, s.options.hasTLS(), s.core.Now()), s.upgradeHints()...)
 	for _, member := range s.inConfigOrder(st.Members) {
 		addr := s.core.Quorum.ClientAddress(member.Member)
 		reply.Masters = append(reply.Masters, &clusterpb.Master{

@@ -4,29 +4,30 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/raftlog"
 	"goosefs/wire/clusterpb"
 )
 
-// awaited returns the masters for which the end of an upgrade waits, as far as this one knows.
-func (m *Master) awaited() (addrs []string) {
-	known := m.core.Quorum.Known()
-	for _, member := range m.core.Raft.Members() {
-		ready := slices.ContainsFunc(known, func(p *clusterpb.Peer) bool { return allowsFormat(p, member) })
-		if member.ID == m.core.Identity.ID {
-			ready = !m.admission.holdsUpgrade()
-		}
-		if !ready {
-			addrs = append(addrs, member.Address)
-		}
+// upgradeHints tell of an upgrade that is not complete.
+func (m *Master) upgradeHints() []string {
+	if !m.admission.upgrading.Load() {
+		return nil
 	}
-	slices.Sort(addrs)
-	return addrs
+	self := &clusterpb.Peer{MemberId: m.core.Identity.ID, Format: Format, HoldsUpgrade: m.admission.holdsUpgrade()}
+	return []string{upgradeHint(m.admission.open(), m.core.Raft.Members(), append(m.core.Quorum.Known(), self))}
 }
 
-// upgradeHint is what doctor says of a cluster that has not closed yet.
-func upgradeHint(open bool, awaited []string) string {
+// upgradeHint names the members for which the end of an upgrade waits. open says that this master admits everybody, as each does that holds it back.
+func upgradeHint(open bool, members []raftlog.Member, known []*clusterpb.Peer) string {
+	var awaited []string
+	for _, m := range members {
+		if !slices.ContainsFunc(known, func(p *clusterpb.Peer) bool { return allowsFormat(p, m) }) {
+			awaited = append(awaited, m.Address)
+		}
+	}
+	slices.Sort(awaited)
 	hint := "The upgrade from " + previousRelease + " is not complete"
-	if open {
+	if open || slices.ContainsFunc(known, (*clusterpb.Peer).GetHoldsUpgrade) {
 		hint = "The cluster is still open to every host, because its upgrade from " + previousRelease + " is not complete"
 	}
 	if len(awaited) > 0 {

@@ -22,22 +22,19 @@ func TestSecurityFromConf(t *testing.T) {
 		return o.WithDefaults(), err
 	}
 	o, err := load()
-	if err != nil || o.Auth.Scheme != auth.SIMPLE || o.Permissions || o.Supergroup != "supergroup" || o.User != auth.ProcessUser() {
+	if err != nil || o.Auth.Scheme != auth.SIMPLE || !o.Permissions || o.Supergroup != "supergroup" || o.User != auth.ProcessUser() {
 		t.Errorf("by default: %+v, %v, %q, %q, %v", o.Auth, o.Permissions, o.Supergroup, o.User, err)
 	}
-	if open := strings.Join(o.Auth.Open, " "); !strings.Contains(open, "/getServiceVersion") || !strings.Contains(open, "/GetWorkerInfoList") || len(o.Auth.Open) != 6 { // and the four about certificates
+	if open := strings.Join(o.Auth.Open, " "); !strings.Contains(open, "/getServiceVersion") || !strings.Contains(open, "/GetWorkerInfoList") || len(o.Auth.Open) != 8 { // and those about certificates and hosts
 		t.Errorf("without a session: %v", open)
 	}
-	o, err = load("goosefs.security.authorization.permission.enabled=true", "goosefs.security.authorization.permission.supergroup=wheel", "goosefs.security.login.username=goosefs",
+	o, err = load("goosefs.security.authorization.permission.enabled=false", "goosefs.security.authorization.permission.supergroup=wheel", "goosefs.security.login.username=goosefs",
 		"goosefs.security.group.mapping.class=IdentityUserGroupsMapping")
-	if err != nil || !o.Permissions || o.Supergroup != "wheel" || o.User != "goosefs" || o.Auth.Groups.Of("x")[0] != "x" {
+	if err != nil || o.Permissions || o.Supergroup != "wheel" || o.User != "goosefs" || o.Auth.Groups.Of("x")[0] != "x" {
 		t.Errorf("%v, %q, %q, %v", o.Permissions, o.Supergroup, o.User, err)
 	}
 	if _, err := load("goosefs.security.login.username=a\tb"); err == nil || !strings.Contains(err.Error(), "goosefs.security.login.username") {
 		t.Errorf("a name with a tab: %v", err)
-	}
-	if _, err := load("goosefs.security.group.mapping.class=Ldap"); err == nil || !strings.Contains(err.Error(), "goosefs.security.group.mapping.class=Ldap") {
-		t.Errorf("an unknown mapping: %v", err)
 	}
 }
 

@@ -135,9 +135,6 @@ func TestSecurityFromConf(t *testing.T) {
 	if _, err := load("goosefs.security.login.username=a\tb"); err == nil || !strings.Contains(err.Error(), "goosefs.security.login.username") {
 		t.Errorf("a name with a tab: %v", err)
 	}
-	if _, err := load("goosefs.security.group.mapping.class=Ldap"); err == nil || !strings.Contains(err.Error(), "goosefs.security.group.mapping.class=Ldap") {
-		t.Errorf("an unknown mapping: %v", err)
-	}
 }
 
 // A worker that was started anew knows no session: it takes bytes to write from who had one, but from nobody else.

@@ -57,7 +57,9 @@ func main() {
 	}
 	if flag.Arg(0) == podtask.Command { // in an init container, or a cleaner
 		if err := podtask.Run(context.Background(), flag.Args()[1:]); err != nil {
-			fmt.Fprintln(os.Stderr, "goosefs-operator task:", err)
+			if !errors.As(err, new(*exec.ExitError)) { // otherwise the command has said why
+				fmt.Fprintln(os.Stderr, "goosefs-operator task:", err)
+			}
 			os.Exit(1)
 		}
 		return

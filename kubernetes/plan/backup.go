@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"goosefs/kubernetes/internal/backupfile"
+	"goosefs/kubernetes/internal/podtask"
 	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
@@ -64,7 +65,8 @@ func (c Cluster) BackupPod(name string, to backupfile.Location, runAs *corev1.Se
 		Command: []string{"goosefs", "fsadmin", "backup", "--output", to.Path()}, VolumeMounts: []corev1.VolumeMount{mount},
 		SecurityContext: runAs, TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
 	}
-	if runAs == nil {
+	if runAs == nil { // only the file's owner can read it, and masters are to restore it
+		container.Command = podtask.Task{Write: &podtask.Write{Command: container.Command, File: to.Path(), User: user}}.CommandLine()
 		container.SecurityContext = &corev1.SecurityContext{RunAsUser: new(int64(0)), RunAsGroup: new(int64(0))}
 	}
 	spec := c.template(roleFuse, of, manifest.Process{}, "", container).Spec // the mounts' certificate is a superuser's

@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
 )
@@ -23,6 +25,7 @@ const ReadyPort = 26008
 type Task struct {
 	Own   *Own   `json:"own,omitempty"`
 	Clean *Clean `json:"clean,omitempty"`
+	Write *Write `json:"write,omitempty"`
 	Stay  bool   `json:"stay,omitempty"` // for a DaemonSet, whose pods must not end
 }
 
@@ -31,6 +34,13 @@ type Own struct {
 	Folder  string `json:"folder"`
 	User    int    `json:"user"`
 	Private bool   `json:"private,omitempty"` // nobody else may enter it
+}
+
+// Write runs a command that writes a private file, and gives that file to a user.
+type Write struct {
+	Command []string `json:"command"`
+	File    string   `json:"file"`
+	User    int      `json:"user"`
 }
 
 // CommandLine returns the command of a container that runs the task.
@@ -53,6 +63,9 @@ func Run(ctx context.Context, args []string) error {
 	if t.Clean != nil {
 		err = errors.Join(err, t.Clean.run(ctx))
 	}
+	if t.Write != nil {
+		err = errors.Join(err, t.Write.run(ctx))
+	}
 	if !t.Stay {
 		return err
 	}
@@ -65,6 +78,20 @@ func Run(ctx context.Context, args []string) error {
 		if probe, err = ready.Accept(); err == nil {
 			probe.Close()
 		}
+	}
+	return err
+}
+
+func (w Write) run(ctx context.Context) error {
+	c := exec.CommandContext(ctx, w.Command[0], w.Command[1:]...)
+	c.Stdout, c.Stderr = os.Stdout, os.Stderr
+	if err := c.Run(); err != nil {
+		return err
+	}
+	err := os.Lchown(w.File, w.User, w.User)
+	if errors.Is(err, fs.ErrPermission) { // the file system chooses the owners, as NFS does that squashes root
+		slog.Warn("the file keeps its owner", "err", err)
+		return nil
 	}
 	return err
 }

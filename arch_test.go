@@ -127,6 +127,7 @@ var mayImport = map[string][]string{
 	"conf":                            {"secrets"},
 	"secrets":                         {},
 	"kubernetes":                      {"internal/hits", "client", "manifest", "conf", "wire", "roles/apply", "internal/pki", "secrets", "internal/ports", "internal/bucketvolume", "internal/dropped", "ufs/frozen"},
+	"test/calls":                      {"test/wait", "wire"},
 	"test":                            {"internal/kernel"},
 }
 
@@ -138,7 +139,7 @@ const masterBasics = "internal/link internal/listing internal/outage internal/pa
 
 // Which folders may use a library that is one folder's business.
 var mayUse = map[string][]string{
-	"google.golang.org/grpc":           {"wire", "internal/pki", "client", "roles", "test/write", "test/e2e", "kubernetes/test/sanity", "internal/blockcodec", "internal/lane", "internal/limits", "internal/history", "internal/namesonly", "internal/grant", "internal/linkscope"},
+	"google.golang.org/grpc":           {"wire", "internal/pki", "client", "roles", "test/calls", "test/hosts", "test/write", "test/e2e", "kubernetes/test/sanity", "internal/blockcodec", "internal/lane", "internal/limits", "internal/history", "internal/namesonly", "internal/grant", "internal/linkscope"},
 	"go.etcd.io/bbolt":                 {"metastore", "blockcache"},
 	"go.etcd.io/raft":                  {"raftlog", "roles/master", "test/sim"},
 	"go.etcd.io/etcd":                  {"raftlog", "kubernetes/test/node"},

@@ -1,7 +1,6 @@
 package wiretest
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/netip"
@@ -14,6 +13,7 @@ import (
 	"goosefs/internal/pki"
 	"goosefs/internal/pki/pkitest"
 	"goosefs/roles/rolestest"
+	"goosefs/test/calls"
 	"goosefs/ufs/frozen"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -22,11 +22,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
-	"google.golang.org/protobuf/types/dynamicpb"
 )
 
 // The callers, by one letter each:
@@ -37,134 +34,19 @@ import (
 //	o  unverified, from another network     s  the superuser's
 //	e, r, f  a master's that is expired,    m  a master's
 //	         revoked, of another authority
-//
-// And which of them a call admits.
-const (
-	everyCaller = "nuvobawsmerf"
+const everyCaller = "nuvobawsmerf"
 
-	anybody    = "nuvbawsm"
-	users      = "uvbawsm"
-	certified  = "bawsm"
-	owners     = "vawsm" // without permissions: users
-	creators   = "vasm"  // without permissions: superusers
-	trusted    = "wsm"
-	superusers = "sm"
-	workers    = "wm"
-	masters    = "m"
-	notServed  = "-"
-)
-
-// admitted has an entry for each call of each service.
-func admitted() map[string]string {
-	all := make(map[string]string)
-	for _, row := range [][3]string{
-		{"SaslAuthenticationService", anybody, "authenticate"},
-		{"ServiceVersionClientService", anybody, "getServiceVersion"},
-		{"FileSystemMasterClientService", users, `GetMountPoint GetMountTable GetSyncPathList GetStateLockHolders ListNamespace StatNamespace
-			checkPersistenceDone countFailedPersistence`},
-		{"FileSystemMasterClientService", owners, `CheckAccess CheckConsistency CommitLocation CompleteFile CreateDirectory CreateFile Free GetStatus
-			GetStatusBatch ListStatus Remove Rename ScheduleAsyncPersistence SetAcl SetAttribute RemoveBlocks CreateSymlink GetLinkTarget`},
-		{"FileSystemMasterClientService", superusers, `GetFilePath Mount ReverseResolve StartSync StopSync Unmount UpdateMount UpdateUfsMode CreateNamespace
-			UpdateNamespace DeleteNamespace SetNamespaceAttribute GetDelegationToken RenewDelegationToken CancelDelegationToken
-			retryFailedPersistence listFailedPersistence`},
-		{"FileSystemMasterWorkerService", notServed, "FileSystemHeartbeat GetFileInfo GetPersistenceStateBatch GetUfsInfo"},
-		{"FileSystemMasterJobService", notServed, "GetFileInfo GetUfsInfo"},
-		{"WorkerManagerMasterWorkerService", notServed, "BlockHeartbeat GetWorkerId RegisterWorker BlockApplyRate"},
-		{"MetricsMasterClientService", users, "MetricsHeartbeat GetMetrics"},
-		{"MetricsMasterClientService", superusers, "ClearMetrics"},
-		{"WorkerManagerMasterClientService", anybody, "GetWorkerInfoList"},
-		{"WorkerManagerMasterClientService", users, `GetWorkerManagerMasterInfo GetCapacityBytes GetUsedBytes GetWorkerReport GetWorkerLostStorage
-			GetClusterRateLimit GetMigrationProgress`},
-		{"WorkerManagerMasterClientService", superusers, `ManageWorker UpdateClusterRateLimit BlockApplyRate StartMigration PauseMigration CancelMigration
-			ActivateWarmingUpWorkers`},
-		{"BlockWorker", users, "CheckBlocks CreateLocalBlock AvoidBlockDeadLock"},
-		{"BlockWorker", owners, "ReadBlock WriteBlock OpenLocalBlock AsyncCache SyncCache"},
-		{"BlockWorker", superusers, "RemoveBlock MoveBlock FreeWorker ClearMetrics MigrateBlock"},
-		{"Access", workers, "CheckFile"},
-		{"AccessKeys", superusers, "IssueAccessKey ListAccessKeys RevokeAccessKey"},
-		{"AccessKeys", workers, "FindAccessKey"},
-		{"Admin", superusers, "ChangeQuorum Checkpoint Backup SendBackup LostFiles Decommission Recover"},
-		{"Certificates", certified, "Join Renew ListRevoked"}, // a plain connection gets no certificate
-		{"Certificates", masters, "Revoke"},
-		{"Cluster", users, "Status ListWorkers Sources"},
-		{"Cluster", owners, "Persistence LoadTree"},
-		{"Console", certified, "Login"},
-		{"Console", owners, "ListPage"},
-		{"Console", superusers, "ListSessions"},
-		{"Feed", owners, "WatchChanges"},
-		{"FileSources", workers, "FindSources"},
-		{"Files", users, "Session"},
-		{"Files", owners, "Find Patch BeginEarly SendEarly AbortEarly Link Layout CopyStored"},
-		{"Jobs", users, "GetJob ListJobs CancelJob"},
-		{"Jobs", owners, "StartLoad StartCopy StartPersist"},
-		{"Locks", users, "KeepLocks"},
-		{"Locks", owners, "SetLock"},
-		{"Membership", superusers, "Rejoin"},
-		{"Objects", owners, `CheckObject PutObject MarkDirectory DeleteObject ListObjects StartMultipart PlacePart AddPart ListParts AbortMultipart
-			ListMultiparts`},
-		{"Descriptions", owners, "DescribeObject TagObject"},
-		{"Paths", users, "ListSettings"},
-		{"Paths", owners, "ChangeSettings GetQuota"},
-		{"Peers", workers, "ChoosePeer TakeBlock"},
-		{"Prefetch", users, "PrefetchFiles NoteUses"},
-		{"Hosts", certified, "Identify"},
-		{"Hosts", masters, "Owner"},
-		{"Meeting", notServed, "Ask Confirm"}, // in a cluster with a token
-		{"Hints", owners, "Hint"},
-		{"Probe", users, "Ping"},
-		{"Failovers", users, "NoteFailover"},
-		{"Failovers", owners, "CheckSource"},
-		{"Health", users, "CheckHealth"},
-		{"Health", workers, "ReportProxy"},
-		{"Process", users, "Describe HotFiles CheckPorts"},
-		{"Process", superusers, "SetLogLevel"},
-		{"Queues", users, "Submit"}, // each of its changes is checked
-		{"Raft", masters, "Messages Snapshot Meet"},
-		{"SnapshotChecks", owners, "FindOmitted"},
-		{"Snapshots", creators, "CreateSnapshot"},
-		{"Snapshots", superusers, "ExportSnapshot VerifySnapshot RestoreFile"},
-		{"Standby", masters, "Vouch ForwardEvents"},
-		{"Workers", workers, "Report Source Destination Persisted ConfirmPut Loaded Whereabouts"},
-		{"Writeback", trusted, "Backlog"},
-		{"Writeback", owners, "CheckWrites"},
-		{"Writeback", superusers, "Resolve DiscardMount"},
-		{"Writes", users, "Reserve"},
-		{"Writes", owners, "Publish PublishContent MakeDirectory RenameFile"},
-	} {
-		for _, name := range strings.Fields(row[2]) {
-			all[row[0]+"."+name] = row[1]
-		}
+// admittedBy returns those of them that a call admits.
+func admittedBy(who calls.Who, permissions bool) string {
+	if who == calls.Owners && !permissions {
+		who = calls.Users
+	} else if who == calls.Creators && !permissions {
+		who = calls.Superusers
 	}
-	return all
-}
-
-// serversOf are the addresses of a pair that have a service.
-func serversOf(service protoreflect.Name) []int {
-	switch service {
-	case "Raft", "Standby", "Meeting":
-		return []int{1}
-	case "BlockWorker", "Peers", "Prefetch", "Hints", "Probe", "Failovers":
-		return []int{2}
-	case "Process", "SaslAuthenticationService":
-		return []int{0, 2}
-	}
-	return []int{0}
-}
-
-// everyCall is all that the protos of GooseFS and of the cluster have.
-func everyCall() (all []protoreflect.MethodDescriptor) {
-	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
-		for i := range f.Services().Len() {
-			for j, methods := 0, f.Services().Get(i).Methods(); j < methods.Len() && strings.Contains(string(f.Package()), "goosefs"); j++ {
-				all = append(all, methods.Get(j))
-			}
-		}
-		return true
-	})
-	slices.SortFunc(all, func(a, b protoreflect.MethodDescriptor) int {
-		return strings.Compare(string(a.FullName()), string(b.FullName()))
-	})
-	return all
+	return map[calls.Who]string{
+		calls.Anybody: "nuvbawsm", calls.Users: "uvbawsm", calls.Verified: "bawsm", calls.Certified: "bawsm", calls.Invited: "bawsm", // a plain connection gets no certificate
+		calls.Owners: "vawsm", calls.Creators: "vasm", calls.Trusted: "wsm", calls.Superusers: "sm", calls.Workers: "wm", calls.Masters: "m",
+	}[who]
 }
 
 // secured is a pair that requires certificates, and takes unverified callers from 10.1.0.0/16. /alice is alice's alone.
@@ -189,7 +71,7 @@ func newSecured(t *testing.T, permissions bool) *secured {
 	s.pair = &pair{
 		masterNet: s.with("server", s.authority.Folder(pki.Master, "server")), workerNet: s.with("server", s.authority.Folder(pki.Worker, "server")),
 		host: "server", ports: [3]int{9200, 9202, 9203}, permissions: permissions,
-		auth: auth.Options{Networks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}},
+		auth: auth.Options{Networks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, Lost: []string{pb.BlockWorker_WriteBlock_FullMethodName}},
 	}
 	s.start(t)
 	s.admin, s.alice = s.client(t, s.as(pki.Client, superuser), superuser), s.client(t, s.as(pki.Client, "alice"), "alice")
@@ -248,74 +130,6 @@ func (s *secured) callers(t *testing.T) map[rune][3]*grpc.ClientConn {
 	return all
 }
 
-// request is a message for a call that names something of alice's, if it can name anything.
-func (s *secured) request(m protoreflect.MethodDescriptor) proto.Message {
-	block := wire.BlockID(s.file.ID, 0)
-	switch m.Name() {
-	case "authenticate":
-		return &pb.SaslMessage{
-			MessageType: pb.SaslMessageType_CHALLENGE.Enum(), AuthenticationScheme: pb.ChannelAuthenticationScheme_SIMPLE.Enum(),
-			Message: []byte("\x00alice\x00"), ClientId: new(fmt.Sprint(auth.NewKey().ID)),
-		}
-	case "WriteBlock":
-		return begin(&pb.WriteRequestCommand{Id: &block})
-	case "GetStatusBatch":
-		return &pb.GetStatusBatchPRequest{Paths: []string{s.file.Path}}
-	case "RemoveBlocks":
-		return &pb.RemoveBlocksPRequest{BlockIds: []int64{wire.BlockID(s.file.ID, 5)}}
-	case "CheckFile":
-		return &clusterpb.CheckFileRequest{FileId: s.file.ID, User: "alice"}
-	case "Backlog":
-		return &clusterpb.BacklogRequest{Most: 1}
-	}
-	req := dynamicpb.NewMessage(m.Input())
-	for name, value := range map[protoreflect.Name]any{
-		"path": "/alice/x", "link": "/alice/x", "dstPath": "/alice/y", "target": "/alice/y", "ufsPath": "/no/such/folder",
-		"block_id": block, "file_id": s.file.ID, "number": s.file.FileNumber(),
-	} {
-		if f := m.Input().Fields().ByName(name); f != nil && !f.IsList() && fmt.Sprintf("%T", value) == f.Kind().String() {
-			req.Set(f, protoreflect.ValueOf(value))
-		}
-	}
-	fillRequired(req)
-	return req
-}
-
-func fillRequired(m protoreflect.Message) {
-	for i, fields := 0, m.Descriptor().Fields(); i < fields.Len(); i++ {
-		switch f := fields.Get(i); {
-		case f.Cardinality() != protoreflect.Required || m.Has(f):
-		case f.Message() != nil:
-			fillRequired(m.Mutable(f).Message())
-		default:
-			m.Set(f, m.NewField(f))
-		}
-	}
-}
-
-// try makes a call, and returns with its first answer.
-func try(ctx context.Context, conn *grpc.ClientConn, m protoreflect.MethodDescriptor, req proto.Message) error {
-	ctx, cancel := context.WithTimeout(ctx, rolestest.Patience)
-	defer cancel()
-	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name()), grpc.ForceCodecV2(raw{}))
-	if err != nil {
-		return err
-	}
-	b, err := proto.Marshal(req)
-	if err != nil {
-		return status.Error(codes.DataLoss, err.Error())
-	}
-	stream.SendMsg(&b) // if it fails, RecvMsg says why
-	stream.CloseSend()
-	if err = stream.RecvMsg(&b); err == io.EOF {
-		return nil
-	}
-	if batch := new(pb.GetStatusBatchPResponse); err == nil && m.Name() == "GetStatusBatch" && proto.Unmarshal(b, batch) == nil && len(batch.GetFileInfos()) == 0 {
-		return status.Error(codes.PermissionDenied, "Permission denied: the path is left out")
-	}
-	return err
-}
-
 // refusal says whether a call ended because of who made it.
 func refusal(caller rune, err error) bool {
 	s := status.Convert(err)
@@ -333,35 +147,23 @@ func refusal(caller rune, err error) bool {
 func TestEveryCallAsEveryCaller(t *testing.T) {
 	for _, permissions := range []bool{true, false} {
 		t.Run(fmt.Sprint("permissions=", permissions), func(t *testing.T) {
-			s, entries := newSecured(t, permissions), admitted()
+			s := newSecured(t, permissions)
 			callers := s.callers(t)
-			for _, m := range everyCall() {
-				name := fmt.Sprint(m.Parent().Name(), ".", m.Name())
-				want, has := entries[name]
-				if delete(entries, name); !has {
-					t.Errorf("%s has no entry: say in admitted who may call it", name)
-					continue
-				}
-				if want == owners && !permissions {
-					want = users
-				} else if want == creators && !permissions {
-					want = superusers
-				}
-				for _, server := range serversOf(m.Parent().Name()) {
+			target := calls.Target{Dir: "/alice", File: s.file.Path, ID: s.file.ID, Number: s.file.FileNumber()}
+			for _, call := range calls.All(t) {
+				want := admittedBy(call.For, permissions)
+				for _, server := range call.Ports() {
 					for _, caller := range everyCaller {
-						err := try(t.Context(), callers[caller][server], m, s.request(m))
+						_, err := call.Try(t.Context(), callers[caller][server], target)
 						switch code := status.Code(err); {
 						case code == codes.DataLoss || code == codes.DeadlineExceeded || code == codes.Internal:
-							t.Errorf("%s by %c decides nothing: %v", name, caller, err)
-						case want == notServed && code == codes.Unimplemented:
+							t.Errorf("%s by %c decides nothing: %v", call, caller, err)
+						case want == "" && code == codes.Unimplemented:
 						case refusal(caller, err) == strings.ContainsRune(want, caller):
-							t.Errorf("%s at %s is for %q, and %c gets: %v", name, s.address(server), want, caller, err)
+							t.Errorf("%s at %s is for %s, and %c gets: %v", call, s.address(int(server)), call.For, caller, err)
 						}
 					}
 				}
-			}
-			if len(entries) > 0 {
-				t.Errorf("entries without a call: %v", entries)
 			}
 		})
 	}
@@ -450,6 +252,30 @@ func TestFilesThatAreWrittenAreTheirWriters(t *testing.T) {
 	must(t, s.alice.Discard(ctx, dropped))
 	denied(t, "bob publishes her bytes", second(bob.Publish(ctx, client.Publication{Path: "/bobs", Written: reserved})))
 	must(t, second(s.alice.Publish(ctx, client.Publication{Path: "/alice/new", Written: reserved})))
+}
+
+// Official clients do not authenticate again when they write after a worker's restart. Such a caller gets no more than it would by naming a user.
+func TestWriteWithALostSession(t *testing.T) {
+	s := newSecured(t, true)
+	conn, err := wire.Dial(s.memory.Host("10.1.0.9"), s.address(2))
+	must(t, err)
+	defer conn.Close()
+	write := func(owner *client.FS, path string) error {
+		info, err := owner.Create(t.Context(), path, client.CreateOptions{Type: client.MustCache})
+		must(t, err)
+		stream, err := pb.NewBlockWorkerClient(conn).WriteBlock(metadata.AppendToOutgoingContext(t.Context(), "channel-id", "lost"))
+		must(t, err)
+		stream.Send(begin(&pb.WriteRequestCommand{Id: new(wire.BlockID(info.ID, 0))})) // if it fails, Recv says why
+		stream.CloseSend()
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		return err
+	}
+	if err := write(s.alice, "/alice/open"); err != io.EOF {
+		t.Errorf("an ordinary user's file: %v", err)
+	}
+	want(t, "a superuser's file", write(s.admin, "/open"), codes.PermissionDenied, "user=nobody")
 }
 
 // A frozen state has the bytes of files of any owner in one file.

@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -79,7 +78,6 @@ func TestLocalServesOnlyItsUserAndRoot(t *testing.T) {
 
 func TestUpOfRootServesNoOtherUser(t *testing.T) {
 	need.Root(t)
-	need.Installed(t, "curl")
 	const other = 4322
 	source := publicDir(t)
 	must(t, os.WriteFile(source+"/report", []byte("salaries"), 0o644))
@@ -91,18 +89,12 @@ func TestUpOfRootServesNoOtherUser(t *testing.T) {
 		return cmd
 	}
 
-	c.start("--read", "0", "--proxy", "-Dgoosefs.fuse.mount.options=ro,allow_other")
+	c.start("--read", "0", "-Dgoosefs.fuse.mount.options=ro,allow_other")
 	expectOutput(t, commandOf(0, "cat", file), "salaries")
 	expectOutput(t, commandOf(other, "cat", file), "Permission denied")
 	expectOutput(t, commandOf(other, "ls", c.dir), "Permission denied")
 	if out, err := find().CombinedOutput(); err == nil || strings.Contains(string(out), c.dir) {
 		t.Errorf("another user finds the cluster: %s", out)
-	}
-	text, err := os.ReadFile(c.dir + "/conf/goosefs-site.properties")
-	must(t, err)
-	subnet := regexp.MustCompile(`127\.\d+\.\d+\.`).FindString(string(text))
-	for _, at := range []string{"11:26000", "11:26001", "11:26002", "51:26003", "51:26004", "3:26005", "4:26006"} {
-		expectOutput(t, commandOf(other, "curl", "-s", subnet+at+"/metrics"), "this cluster belongs to root")
 	}
 	c.stop()
 

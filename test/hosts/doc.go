@@ -1,3 +1,3 @@
 // Package hosts runs clusters on hosts of their own, by goosefs join and by the packages, as the README and the manual say. Each host is a
-// systemd in new namespaces, over this machine's files and a layer that is thrown away. make systemd runs it.
+// systemd, or an idle process, in new namespaces, over this machine's files and a layer that is thrown away. make systemd runs it.
 package hosts

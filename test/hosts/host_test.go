@@ -23,14 +23,22 @@ type site struct {
 	t       testing.TB
 	network string // namespace of the switch
 	files   string // what every host finds at /in
+	init    string // the first process of each host
 	inits   map[string]int
 	powers  map[string]*os.Process // that boot a host, and boot it again
 }
 
+// The first processes that a host can have.
+const (
+	withSystemd = "systemd"
+	bare        = "sleep" // nothing runs there, so it boots at once; all hosts share /in
+)
+
 // newSite boots hosts. They end with the test.
-func newSite(t testing.TB, files string, names ...string) *site {
+func newSite(t testing.TB, files, init string, names ...string) *site {
 	t.Helper()
-	s := &site{t: t, network: fmt.Sprintf("goosefs-%s-%d", t.Name(), os.Getpid()), files: files, inits: map[string]int{}, powers: map[string]*os.Process{}}
+	network := fmt.Sprintf("goosefs-%s-%d", filepath.Base(t.Name()), os.Getpid())
+	s := &site{t: t, network: network, files: files, init: init, inits: map[string]int{}, powers: map[string]*os.Process{}}
 	for _, args := range []string{"netns add " + s.network, "-n " + s.network + " link add switch type bridge", "-n " + s.network + " link set switch up"} {
 		program.Need(t, command("ip", strings.Fields(args)...))
 	}
@@ -46,6 +54,9 @@ func newSite(t testing.TB, files string, names ...string) *site {
 
 func (s *site) awaitRunning(name string) {
 	s.t.Helper()
+	if s.init == bare {
+		return
+	}
 	if state := s.try(name, "systemctl is-system-running --wait"); state != "running" {
 		s.t.Fatalf("%s is %s\n%s", name, state, s.try(name, "systemctl --failed; journalctl -p 4 --no-pager"))
 	}
@@ -95,7 +106,7 @@ func (s *site) controlGroup(name string) string {
 	return ""
 }
 
-// boot starts systemd in new namespaces and connects the host.
+// boot starts the first process in new namespaces and connects the host.
 func (s *site) boot(name string) {
 	t := s.t
 	t.Helper()
@@ -112,7 +123,7 @@ func (s *site) boot(name string) {
 	if err := errors.Join(os.Mkdir(dir, 0o755), os.Symlink(s.files, dir+".files")); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("unshare", "--mount", "--net", script, name, dir)
+	cmd := exec.Command("unshare", "--mount", "--net", script, name, dir, s.init)
 	var out program.Output
 	cmd.Stdout, cmd.Stderr = &out, &out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, UseCgroupFD: true, CgroupFD: int(group.Fd())}
@@ -122,7 +133,7 @@ func (s *site) boot(name string) {
 	t.Cleanup(func() { // with it the kernel ends all others of its namespace
 		cmd.Process.Kill()
 		cmd.Wait()
-		if said := out.String(); t.Failed() {
+		if said := out.String(); t.Failed() && said != "" {
 			t.Logf("the console of %s: %s", name, said[:min(len(said), 1000)])
 		}
 	})
@@ -137,7 +148,7 @@ func (s *site) boot(name string) {
 	s.run(name, "ip addr add "+addresses[name]+"/24 dev eth0 && ip link set eth0 up")
 }
 
-// awaitInit returns when a host has a new systemd that answers.
+// awaitInit returns when a host has a new first process, which answers if it is systemd.
 func (s *site) awaitInit(name string) {
 	s.t.Helper()
 	child := func(pid int) int {
@@ -149,7 +160,7 @@ func (s *site) awaitInit(name string) {
 	wait.Until(s.t, name+" boots", func() bool {
 		s.inits[name] = child(child(s.powers[name].Pid))
 		program, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", s.inits[name]))
-		return s.inits[name] != old && string(program) == "systemd\n" && s.try(name, "test -S /run/systemd/private && echo up") == "up"
+		return s.inits[name] != old && string(program) == s.init+"\n" && (s.init == bare || s.try(name, "test -S /run/systemd/private && echo up") == "up")
 	})
 }
 

@@ -20,7 +20,7 @@ metadata: {name: shared}
 spec: {mounts: [{mountPoint: "http://10.213.8.14:8000/", name: data}]}
 `
 
-const runtime = `apiVersion: data.fluid.io/v1alpha1
+const runtimeManifest = `apiVersion: data.fluid.io/v1alpha1
 kind: GooseFSRuntime
 metadata: {name: shared}
 spec:
@@ -79,14 +79,14 @@ func bootWithPackage(t *testing.T, more map[string]string, hosts ...string) *sit
 	}
 	_, err = os.Stat("/lib/systemd/systemd")
 	program.Need(t, err)
-	return newSite(t, files, hosts...)
+	return newSite(t, files, withSystemd, hosts...)
 }
 
 // TestHosts installs the package and what goosefs systemd render writes on four hosts. The dataset is there for programs; a
 // second installation disturbs nothing; what is killed or stuck comes back; what docs/operate/operations.md says works;
 // programs read and write while each host goes away, comes back and is upgraded; and purging the package leaves the data.
 func TestHosts(t *testing.T) {
-	s := bootWithPackage(t, map[string]string{"dataset.yaml": dataset, "runtime.yaml": runtime, "load": load}, "m1", "m2", "m3", "h1")
+	s := bootWithPackage(t, map[string]string{"dataset.yaml": dataset, "runtime.yaml": runtimeManifest, "load": load}, "m1", "m2", "m3", "h1")
 	s.run("h1", "mkdir /srv/web; head -c 20000000 /dev/urandom > /srv/web/file; systemd-run --working-directory=/srv/web python3 -m http.server 8000")
 	for host := range s.inits {
 		s.run(host, "rm -f /var/lib/man-db/auto-update; dpkg -i /in/goosefs.deb") // or each host indexes all manual pages

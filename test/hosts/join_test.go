@@ -38,6 +38,19 @@ wait
 const bytesOfFile = `bytes() { seq "$1" $(($1 + $1 % 5 * 20000)); }
 `
 
+// programUnderTest is that of -program, or that in the packages, or a new build.
+func programUnderTest(t *testing.T) string {
+	switch {
+	case *binary != "":
+		return *binary
+	case *packages == "":
+		return program.Path(t, "")
+	}
+	unpacked := t.TempDir()
+	program.Need(t, command("sh", "-c", `tar -xzf "$0"/goosefs-*-linux-amd64.tar.gz -C "$1" --strip-components=1`, *packages, unpacked))
+	return filepath.Join(unpacked, "goosefs")
+}
+
 // bootWithProgram boots hosts that have only the program, and h1 with a bucket.
 func bootWithProgram(t *testing.T, hosts ...string) *site {
 	t.Helper()
@@ -45,12 +58,7 @@ func bootWithProgram(t *testing.T, hosts ...string) *site {
 		t.Skip("it boots several hosts: make systemd")
 	}
 	t.Parallel()
-	files, goosefs := t.TempDir(), *binary
-	if goosefs == "" {
-		unpacked := t.TempDir()
-		program.Need(t, command("sh", "-c", `tar -xzf "$0"/goosefs-*-linux-amd64.tar.gz -C "$1" --strip-components=1`, *packages, unpacked))
-		goosefs = filepath.Join(unpacked, "goosefs")
-	}
+	files, goosefs := t.TempDir(), programUnderTest(t)
 	gateway, _ := filepath.Abs("../../bin/versitygw")
 	if _, err := os.Stat(gateway); err != nil {
 		gateway, err = exec.LookPath("versitygw")
@@ -60,7 +68,7 @@ func bootWithProgram(t *testing.T, hosts ...string) *site {
 	for name, text := range map[string]string{"load": joinLoad, "bytes": bytesOfFile, "plug": plugLoad} {
 		program.Need(t, os.WriteFile(filepath.Join(files, name), []byte(text), 0o644))
 	}
-	s := newSite(t, files, append(hosts, "h1")...)
+	s := newSite(t, files, withSystemd, append(hosts, "h1")...)
 	for host := range s.inits {
 		s.run(host, install)
 	}
@@ -86,7 +94,7 @@ func (s *site) reinstall(host string) {
 }
 
 // fromReadme returns the groups of a pattern in the README.
-func fromReadme(t *testing.T, pattern string) []string {
+func fromReadme(t testing.TB, pattern string) []string {
 	t.Helper()
 	page, err := os.ReadFile("../../README.md")
 	program.Need(t, err)

@@ -119,7 +119,7 @@ func (n *TLS) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	case n.Mode == Optional:
 		return n.Network.Dial(ctx, addr)
 	case n.Mode == Required:
-		return nil, errors.New("the server has no TLS, and goosefs.security.tls.mode is REQUIRED here: use OPTIONAL until all hosts have certificates")
+		return nil, errors.New("the server has no TLS, and goosefs.security.tls.mode is REQUIRED here: upgrade that server, or give it a token")
 	case want == pki.Master || n.CheckWorker == nil:
 		return nil, err
 	}

@@ -100,14 +100,21 @@ func (a *admission) journalOptions() []grpc.ServerOption {
 func (a *admission) requiresTLS() bool { return a.network != nil && a.network.Mode == wire.Required }
 
 // open reports whether unverified callers are believed.
-func (a *admission) open() bool { return a.upgrading.Load() && !a.requiresTLS() }
+func (a *admission) open() bool {
+	return a.upgrading.Load() && !a.requiresTLS() || !a.core.Quorum.Joined() && a.joinsUpgrade()
+}
+
+// joinsUpgrade reports whether a master with an empty folder takes part in its cluster's move to TLS, as each new pod of a read-only runtime does.
+func (a *admission) joinsUpgrade() bool {
+	return a.network != nil && a.network.Mode == wire.Optional && a.core.Quorum.FoundUpgrade()
+}
 
 // holdsUpgrade reports whether the cluster must not close yet. TLS that is optional says that hosts are still getting their certificates.
 func (a *admission) holdsUpgrade() bool {
 	return a.upgrading.Load() && a.network != nil && (a.network.Mode == wire.Optional || a.network.Folder.Load().Own == nil)
 }
 
-// begin is called when the store is open, and the master has a journal from before. It returns whether the cluster is being upgraded.
+// begin is called when the store is open, and the master has a journal from before or [admission.joinsUpgrade]. It returns whether the cluster is being upgraded.
 func (a *admission) begin() (upgrading bool) {
 	if a.core.Store.Format() >= Format || a.meeting != nil && len(a.network.Folder.Load().Masters) > 0 {
 		return false

@@ -123,7 +123,7 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 		return adviseOnDamage(o, err)
 	}
 	m.core.Quorum.Join(m.core.Raft)
-	if mode == membership.Resume && m.admission.begin() {
+	if (mode == membership.Resume || m.admission.joinsUpgrade()) && m.admission.begin() {
 		m.wg.Go(func() { m.admission.awaitUpgrade(m.ctx) })
 	} else if err := m.admission.close(); err != nil {
 		return err

@@ -93,6 +93,7 @@ type Quorum struct {
 	removed      atomic.Bool  // from its cluster, as another master said
 	standing     atomic.Int32 // a [clusterpb.Peer_Standing]
 	noCluster    atomic.Bool  // see [Quorum.FoundNoCluster]
+	upgrade      atomic.Bool  // see [Quorum.FoundUpgrade]
 	leaving      atomic.Bool  // [Quorum.Watch] is to leave the cluster
 	leave        func()       // calls [Config.Leave] once
 }

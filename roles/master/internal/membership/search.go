@@ -40,6 +40,9 @@ func (q *Quorum) Find(ctx context.Context) (Mode, raftlog.Identity) {
 	for {
 		answered := q.peerConns.exchangeAll(ctx, others, q.peer())
 		q.noCluster.Store(!slices.ContainsFunc(answered, func(p *clusterpb.Peer) bool { return p.GetClusterId() != 0 }))
+		q.upgrade.Store(slices.ContainsFunc(answered, func(p *clusterpb.Peer) bool {
+			return p.GetClusterId() != 0 && (p.GetHoldsUpgrade() || p.GetFormat() < q.peer().GetFormat())
+		}))
 		b := q.search.restrain(decideBootstrap(q.peer(), q.cfg.Configured, answered), others, answered, time.Now(), cmp.Or(q.search.grace, silentElections*q.cfg.Election))
 		switch {
 		case ctx.Err() != nil:
@@ -66,6 +69,9 @@ func (q *Quorum) Find(ctx context.Context) (Mode, raftlog.Identity) {
 
 // FoundNoCluster reports whether [Quorum.Find] has asked the other masters, and none that answered last time belongs to a cluster.
 func (q *Quorum) FoundNoCluster() bool { return q.noCluster.Load() }
+
+// FoundUpgrade reports whether a master that last answered [Quorum.Find] belongs to a cluster, and keeps its journal from being raised.
+func (q *Quorum) FoundUpgrade() bool { return q.upgrade.Load() }
 
 // bootstrapStep is what to do next; if nothing, what is waited for.
 type bootstrapStep struct {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 
@@ -51,9 +52,11 @@ func (e Env) runProxy(ctx context.Context) error {
 		if err != nil {
 			return service{}, errors.Join(err, p.Close())
 		}
+		await := sync.OnceValue(func() error { return awaitProxy(ctx, p, log) })
+		go await() // it logs why the masters refuse the proxy, also without a service manager
 		return service{
 			ready: e.logReady(log, "proxy", "address", address.String(), "masters", cfg.MasterAddresses()),
-			does:  duty{needs: "a leading master", await: func(ctx context.Context) error { return awaitProxy(ctx, p, log) }},
+			does:  duty{needs: "a leading master", await: func(context.Context) error { return await() }},
 			pages: web.Service{Ready: p.Ready, Metrics: p.Metrics},
 			stop: func() error {
 				defer stopReports()

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"strings"
 
 	"goosefs/conf"
 	"goosefs/internal/pki"
@@ -28,7 +29,11 @@ func awaitCertificate(ctx context.Context, c *conf.Conf, role pki.Role, log *slo
 		Waiting: func(what string) { manager.tell(manager.Waiting(what)) },
 	}
 	if role != pki.Master {
-		return p.Run(ctx)
+		err := p.Run(ctx)
+		if err == nil && strings.EqualFold(c.String(tlsModeProperty), "REQUIRED") {
+			_ = enroll.NoteMasters(p.Folder, p.Masters) // without it, commands that name the masters need the mode too
+		}
+		return err
 	}
 	p.Name, p.Masters = c.String(masterHostname), c.JournalAddresses()
 	for _, addr := range p.Masters {

@@ -21,7 +21,7 @@ const (
 	TokenKeyFile     = "token.key"      // on masters: the secret of the cluster token
 	SecretsKeyFile   = "secrets.key"    // on masters that have made their authority themselves: a key for the credentials of sources
 	StatementFile    = "revoked.signed" // see [Statement]
-	MastersFile      = "masters"        // on a master's host in a closed cluster without a token: the masters' addresses, one in a line
+	MastersFile      = "masters"        // the masters' addresses, one in a line: processes that call these use the folder without a setting
 )
 
 // Files are the contents of a folder, by name.

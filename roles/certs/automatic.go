@@ -26,7 +26,7 @@ func NeedsAuthority(c *conf.Conf) bool {
 }
 
 // automatic is the network of a process in a cluster without a token. A master fills its own folder, when it meets the others. Any other process
-// uses the folder of a master of its cluster on this host, once there is one.
+// uses the folder that a master of its cluster, or a process with a token, has filled on this host, once there is one.
 func automatic(c *conf.Conf, below wire.TCP, role pki.Role, log *slog.Logger) wire.Network {
 	n := wire.NewTLS(below, pki.Empty(log), wire.Automatic, log)
 	n.CheckWorker = ident.Asker{Network: n, Masters: c.MasterAddresses}.CheckWorker
@@ -34,15 +34,15 @@ func automatic(c *conf.Conf, below wire.TCP, role pki.Role, log *slog.Logger) wi
 	case role == pki.Master && NeedsAuthority(c), role != pki.Master && isOfCluster(dir, c):
 		n.Folder.Follow(dir)
 	case NeedsAuthority(c):
-		n.Folder.Search(func() string { return mastersFolder(c) })
+		n.Folder.Search(func() string { return hostsFolder(c) })
 	default:
 		return below
 	}
 	return n
 }
 
-// mastersFolder returns the folder of a closed master of the cluster on this host; empty if there is none.
-func mastersFolder(c *conf.Conf) string {
+// hostsFolder returns this host's folder for the cluster; empty if there is none.
+func hostsFolder(c *conf.Conf) string {
 	if dir := c.String(folderProperty); isOfCluster(dir, c) {
 		return dir
 	}
@@ -55,7 +55,7 @@ func mastersFolder(c *conf.Conf) string {
 	return ""
 }
 
-// isOfCluster reports whether a folder is that of a closed master of the cluster that c names.
+// isOfCluster reports whether a folder lists a master that c names.
 func isOfCluster(dir string, c *conf.Conf) bool {
 	files, _ := pki.Read(dir) // one that cannot be read is of no use
 	listed := strings.Fields(string(files[pki.MastersFile]))
@@ -67,7 +67,7 @@ func isOfCluster(dir string, c *conf.Conf) bool {
 		discovery.SameCluster(discovery.Record{Masters: listed, Hosts: c.HostTable()}, discovery.Record{Masters: c.MasterAddresses(), Hosts: c.HostTable()}, lookup)
 }
 
-// searchEvery is how often a process looks for the folder of its host's master.
+// searchEvery is how often a process looks for its host's folder.
 const searchEvery = time.Second
 
 // awaitFolder returns when a network has a folder, or false when ctx ends.

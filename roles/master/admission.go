@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -60,7 +60,10 @@ func newAdmission(co *core.Core, o Options, self Member) *admission {
 func (a *admission) gateOptions() auth.Options {
 	o := a.options.Auth
 	o.Superuser, o.Supergroup = a.options.User, a.options.Supergroup
-	o.Public = []string{clusterpb.Certificates_Join_FullMethodName, clusterpb.Meeting_Ask_FullMethodName, clusterpb.Meeting_Confirm_FullMethodName}
+	o.Public = []string{
+		clusterpb.Certificates_Join_FullMethodName, clusterpb.Meeting_Ask_FullMethodName, clusterpb.Meeting_Confirm_FullMethodName,
+		pb.ServiceVersionClientService_GetServiceVersion_FullMethodName, // official clients report no error while they look for the leader
+	}
 	if a.network != nil {
 		o.Remote = a.hosts.Remote
 	}
@@ -146,27 +149,23 @@ func (a *admission) close() error {
 	if a.meeting == nil {
 		return nil
 	}
-	known := a.network.Folder.Load().Masters // other masters of this host may share the folder
-	all := slices.Clone(known)
-	for _, m := range a.options.Masters {
-		if !slices.Contains(all, m.Address) {
-			all = append(all, m.Address)
-		}
-	}
-	if len(all) == len(known) {
-		return nil
-	}
-	if err := (pki.Files{pki.MastersFile: []byte(strings.Join(all, "\n") + "\n")}).Write(a.network.Folder.Dir()); err != nil {
+	if err := enroll.NoteMasters(a.network.Folder.Dir(), a.configured()); err != nil {
 		return fmt.Errorf("this master cannot keep its certificate: %w; give it another folder with --dir, or set goosefs.security.tls.folder", err)
 	}
 	return nil
 }
 
-// servers are the addresses at which the cluster's hosts answer for their users.
-func (a *admission) servers() (addrs []string) {
+// configured are the masters' addresses for clients.
+func (a *admission) configured() (addrs []string) {
 	for _, m := range a.options.Masters {
 		addrs = append(addrs, m.Address)
 	}
+	return addrs
+}
+
+// servers are the addresses at which the cluster's hosts answer for their users.
+func (a *admission) servers() []string {
+	addrs := a.configured()
 	if !a.core.Quorum.Joined() {
 		return addrs
 	}

@@ -45,7 +45,7 @@ func admittedBy(who calls.Who, permissions bool) string {
 	}
 	return map[calls.Who]string{
 		calls.Anybody: "nuvbawsm", calls.Users: "uvbawsm", calls.Verified: "bawsm", calls.Certified: "bawsm", calls.Invited: "bawsm", // a plain connection gets no certificate
-		calls.Owners: "vawsm", calls.Creators: "vasm", calls.Trusted: "wsm", calls.Superusers: "sm", calls.Workers: "wm", calls.Masters: "m",
+		calls.Public: "nuvobawsm", calls.Owners: "vawsm", calls.Creators: "vasm", calls.Trusted: "wsm", calls.Superusers: "sm", calls.Workers: "wm", calls.Masters: "m",
 	}[who]
 }
 
@@ -177,7 +177,7 @@ func TestJoinIsForAnyNetwork(t *testing.T) {
 	defer conn.Close()
 	_, err = clusterpb.NewCertificatesClient(conn).Join(t.Context(), &clusterpb.JoinWithTokenRequest{Token: "none"})
 	want(t, "Join", err, codes.PermissionDenied, "token")
-	_, err = pb.NewServiceVersionClientServiceClient(conn).GetServiceVersion(t.Context(), &pb.GetServiceVersionPRequest{})
+	_, err = pb.NewWorkerManagerMasterClientServiceClient(conn).GetWorkerInfoList(t.Context(), &pb.GetWorkerInfoListPOptions{})
 	want(t, "another call", err, codes.Unauthenticated, "admits only its own hosts")
 }
 

@@ -7,6 +7,7 @@ type Who string
 
 // Each includes those who run the cluster, unless it says otherwise.
 const (
+	Public     Who = "all who connect"
 	Anybody    Who = "admitted callers" // also without a session
 	Users      Who = "users"
 	Verified   Who = "verified users"
@@ -32,7 +33,7 @@ type row struct {
 func table() []row {
 	return []row{
 		{"SaslAuthenticationService", Anybody, "authenticate"},
-		{"ServiceVersionClientService", Anybody, "getServiceVersion"},
+		{"ServiceVersionClientService", Public, "getServiceVersion"},
 		{"FileSystemMasterClientService", Users, `GetMountPoint GetMountTable GetSyncPathList GetStateLockHolders ListNamespace StatNamespace
 			checkPersistenceDone countFailedPersistence`},
 		{"FileSystemMasterClientService", Owners, `CheckAccess CheckConsistency CommitLocation CompleteFile CreateDirectory CreateFile Free GetStatus

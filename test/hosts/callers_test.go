@@ -28,14 +28,14 @@ const (
 type rank int
 
 const (
-	stranger    rank = iota // nothing
-	sessionless             // find the leader and the workers
+	stranger    rank = iota // ask whether a master leads
+	sessionless             // and list the workers
 	guest                   // and use files
 	user                    // and what needs a verified name
 )
 
 func (r rank) admits(who calls.Who) bool {
-	return slices.Contains([]calls.Who{calls.Anybody, calls.Users, calls.Verified}[:r], who)
+	return slices.Contains([]calls.Who{calls.Public, calls.Anybody, calls.Users, calls.Verified}[:r+1], who)
 }
 
 // caller is a program of a user on a host.

@@ -128,7 +128,7 @@ func asListed(may rank, call calls.Call, at service, err error) bool {
 	case code == codes.Unimplemented:
 		return true
 	case may == stranger:
-		return refused || code == codes.Unavailable // it gets no connection
+		return refused || code == codes.Unavailable || call.For == calls.Public // Unavailable: it gets no connection
 	case may.admits(call.For): // a port that does not do the work may refuse
 		return !slices.Contains(call.Ports(), calls.Port(at)) || !refused && code != codes.DeadlineExceeded && (code != codes.Unavailable || !strings.Contains(text, "connection"))
 	}

@@ -41,7 +41,7 @@ type Options struct {
 	// Remote says who has the other end of a connection from another host. It may be nil.
 	Remote func(context.Context, net.Conn) (Owner, error)
 
-	Public []string // full names of methods that check a proof of their own, and so are for callers from any network
+	Public []string // full names of methods for callers from any network: they check a proof of their own, or tell nothing
 	Open   []string // full names of methods that need no session
 	Lost   []string // of methods that a client may call whose id is not known, as after a restart: nobody's, then
 

@@ -65,7 +65,7 @@ func refuseStranger(from origin) error {
 	if from.from.IsValid() {
 		network = from.from.String()
 	}
-	remedy := "To admit its host, run goosefs token --valid 1h > token as root on a master, and give that file to goosefs worker, fuse or join there as --token-file. " +
+	remedy := "To admit its host, run goosefs token --valid 1h > token as root on a master, and give that file to goosefs worker, fuse, proxy or join there as --token-file. " +
 		"To admit only its clients, without verifying their users, start the masters with --unverified-networks " + network
 	if from.doubt != nil {
 		return status.Errorf(codes.Unavailable, "cannot verify the caller: no master or worker of its host answers for it (%s). %s", status.Convert(from.doubt).Message(), remedy)

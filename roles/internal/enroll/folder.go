@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -116,4 +118,15 @@ func keepSecretsKeys(dir string, files pki.Files) {
 			}
 		}
 	}
+}
+
+// NoteMasters adds addresses to the [pki.MastersFile] of a folder. Other processes of this host may have listed theirs.
+func NoteMasters(dir string, addresses []string) error {
+	text, _ := os.ReadFile(filepath.Join(dir, pki.MastersFile)) // one that cannot be read is replaced
+	known := strings.Fields(string(text))
+	added := slices.DeleteFunc(slices.Clone(addresses), func(addr string) bool { return slices.Contains(known, addr) })
+	if len(added) == 0 {
+		return nil
+	}
+	return pki.Files{pki.MastersFile: []byte(strings.Join(append(known, added...), "\n") + "\n")}.Write(dir)
 }

@@ -38,6 +38,7 @@ const (
 	KeepsAttributes                       // modes and times
 	KeepsLinks
 	KeepsMetadata // it gets all attributes with each change of any, and shows them and links to whoever lists it
+	KeepsOwners
 )
 
 // Result is what a command did.

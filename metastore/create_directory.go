@@ -41,8 +41,9 @@ func (c CreateDirectory) plan(t *tree) (*Record, error) {
 		if err != nil {
 			return nil, err
 		}
-		n = &Inode{Dir: true, Mode: modeOr(c.Mode, defaultDirMode)}
+		n = &Inode{Dir: true, Mode: modeOr(c.Mode, defaultDirMode), Owner: t.header.User, Group: t.header.Group}
 		n.inherit(v.dir)
+		t.inheritGroup(n, v.dir)
 	}
 	if m := t.s.mu.mounts.nearest(clean); !c.Persisted || n.Persistence != NotPersisted || m.ID == 0 || m.ReadOnly || m.Path == clean {
 		return nil, nil

@@ -80,6 +80,7 @@ func (c CreateFile) apply(t *tree) (*Result, error) {
 		n.Persistence = ToBePersisted
 	}
 	n.inherit(t.inode(parent))
+	t.inheritGroup(n, t.inode(parent))
 	t.insert(n)
 	t.touchDir(parent, 1)
 	return &Result{Inode: *n, Path: v.path}, nil
@@ -144,6 +145,7 @@ func (t *tree) makeDir(parent int64, name string, mode uint32, persisted bool) *
 	}
 	dir := t.inode(parent)
 	n.inherit(dir)
+	t.inheritGroup(n, dir)
 	n.inheritWriteType(dir)
 	t.insert(n)
 	t.touchDir(parent, 1)

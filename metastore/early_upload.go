@@ -109,7 +109,7 @@ func (c PatchFile) plan(t *tree) (*Record, error) {
 	if v.length != c.Size || c.Writes.Bytes() != c.Size || len(c.Writes) != 1 || len(c.Content) > 0 || v.inode.Withheld && t.log().putOf(v.inode.ID) != nil {
 		return nil, nil
 	}
-	r := t.putRecord(v.path, &Inode{ID: c.ID, Mode: v.inode.Mode, Length: c.Size, BlockSize: c.BlockSize, ModTime: c.ModTime, Edit: t.editOf(v.inode)}, t.stored(v.inode))
+	r := t.putRecord(v.path, &Inode{ID: c.ID, Mode: v.inode.Mode, Owner: v.inode.Owner, Group: v.inode.Group, Length: c.Size, BlockSize: c.BlockSize, ModTime: c.ModTime, Edit: t.editOf(v.inode)}, t.stored(v.inode))
 	if r.Name != u.Name {
 		r.Name, r.Over = u.Name, Stored{}
 	}

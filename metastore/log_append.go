@@ -33,6 +33,7 @@ func (t *tree) putRecord(p string, n *Inode, over Stored) *Record {
 	r := t.recordAt(Put, p)
 	r.File, r.Over, r.Length, r.BlockSize, r.Link = n.ID, over, n.Length, n.BlockSize, n.Symlink
 	r.Mode, r.HasMode, r.ModTime = n.UFSMode(), true, n.ufsModTime()
+	r.Owner, r.Group = t.ownersOf(n)
 	if over.Exists() {
 		r.Edit = n.Edit
 	}
@@ -45,6 +46,7 @@ func (t *tree) putRecord(p string, n *Inode, over Stored) *Record {
 func (t *tree) mkdirRecord(p string, n *Inode) *Record {
 	r := t.recordAt(Mkdir, p)
 	r.File, r.Dir, r.Mode, r.HasMode = n.ID, true, n.UFSMode(), true
+	r.Owner, r.Group = t.ownersOf(n)
 	return r
 }
 

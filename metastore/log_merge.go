@@ -135,6 +135,7 @@ func (t *tree) putNewer(p, r *Record) {
 	one := *r
 	one.Seq, one.Time, one.Over, one.From, one.Source, one.Placed = p.Seq, p.Time, p.Over, p.From, p.Source, p.Placed
 	one.Edit = p.Edit.then(r.Edit)
+	one.AfterRemoval = p.AfterRemoval || p.Kind == Remove && t.s.mu.state.format >= ownersFormat
 	if p.Kind == Put && p.Park != BytesLost {
 		one.Park, one.Reason, one.Restored = p.Park, p.Reason, p.Restored
 	}
@@ -170,13 +171,16 @@ func (t *tree) skipOlder(p, r *Record) {
 		return
 	}
 	one := *r
-	one.Time, one.Over, one.Edit = p.Time, p.Over, p.Edit.then(r.Edit)
+	one.Time, one.Over, one.Edit, one.AfterRemoval = p.Time, p.Over, p.Edit.then(r.Edit), p.AfterRemoval
 	t.setMerged(&one, p, r)
 }
 
 func (t *tree) putAttributes(p, r *Record) {
+	if p.Edit != NoEdit && r.setsOwner() { // an edit keeps the owner
+		return
+	}
 	one := *p
-	one.ModTime = cmp.Or(r.ModTime, p.ModTime)
+	one.ModTime, one.Owner, one.Group = cmp.Or(r.ModTime, p.ModTime), cmp.Or(r.Owner, p.Owner), cmp.Or(r.Group, p.Group)
 	if r.HasMode {
 		one.Mode, one.HasMode, one.Edit = r.Mode, true, p.Edit.then(EditMode)
 	}
@@ -187,7 +191,7 @@ func (t *tree) putAttributes(p, r *Record) {
 func (t *tree) putElsewhere(p, r *Record) {
 	one := *p
 	one.Seq, one.Client, one.Name, one.Over, one.Placed, one.Renamed = r.Seq, r.Client, r.Name, r.Over, "", true
-	if p.Edit.ofFile() {
+	if one.AfterRemoval = false; p.Edit.ofFile() {
 		one.Edit = NoEdit
 	}
 	switch {

@@ -17,7 +17,7 @@ const (
 	Move                             // rename From to Name
 	Remove                           // remove a file or an empty directory
 	RemoveTree                       // remove what the deleted directory File has, and the directories that are empty then
-	Attributes                       // set the mode or the time
+	Attributes                       // set the mode, the time or the owner
 	Upload                           // none yet: File is being written through. The upload is canceled if that never ends
 	Look                             // none: a backup had a held change, which may have happened. The names are read again
 )
@@ -67,6 +67,8 @@ type Record struct {
 	Mode              uint32
 	HasMode           bool
 	Edit              Edit   // of Over, by a put
+	Owner, Group      string // of a new file or directory, or what a chown has changed; "": none
+	AfterRemoval      bool   // the put stands for the removal of Over too, so its file has nothing to do with that
 	ModTime           int64  // 0: none
 	Link              string // the target, if File is a symbolic link
 	Patched           int64  // the number of the file, if this version is a list of extents
@@ -168,7 +170,7 @@ func encodeRecord(r *Record) []byte {
 		Older: r.Older, Newest: r.Newest, Placed: r.Placed, Token: r.Token, Tried: r.Tried, Upload: r.Upload, Receipt: r.Receipt,
 		Held: []byte(r.Held), Park: uint32(r.Park), Reason: r.Reason, Restored: r.Restored, Renamed: r.Renamed, Doubted: r.Doubted,
 		Patched: r.Patched, Multipart: r.Multipart, Early: r.Early, KeepsName: r.KeepsName, Binding: uint32(r.Binding),
-		First: r.First, Conditional: r.Conditional, HeldSum: r.HeldSum, Edit: uint32(r.Edit),
+		First: r.First, Conditional: r.Conditional, HeldSum: r.HeldSum, Edit: uint32(r.Edit), Owner: r.Owner, Group: r.Group, AfterRemoval: r.AfterRemoval,
 	}
 	if r.OpID != (OpID{}) {
 		m.OpId = r.OpID[:]
@@ -187,7 +189,7 @@ func decodeRecord(seq uint64, raw []byte) *Record {
 		Older: m.Older, Newest: m.Newest, Placed: m.Placed, Token: m.Token, Tried: m.Tried, Upload: m.Upload, Receipt: m.Receipt,
 		Held: string(m.Held), Park: Park(m.Park), Reason: m.Reason, Restored: m.Restored, Renamed: m.Renamed, Doubted: m.Doubted,
 		Patched: m.Patched, Multipart: m.Multipart, Early: m.Early, KeepsName: m.KeepsName, Binding: Binding(m.Binding),
-		First: m.First, Conditional: m.Conditional, HeldSum: m.HeldSum, Edit: Edit(m.Edit),
+		First: m.First, Conditional: m.Conditional, HeldSum: m.HeldSum, Edit: Edit(m.Edit), Owner: m.Owner, Group: m.Group, AfterRemoval: m.AfterRemoval,
 	}
 	copy(r.OpID[:], m.OpId)
 	return r

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+	"syscall"
 )
 
 // ImpliedXattr marks a directory that only exists for the keys below it. A bucket gets no marker for it.
@@ -49,6 +50,9 @@ func (n *Inode) describe(description []byte) {
 func (n *Inode) Implied(parent *Inode, user, group string) bool {
 	made := Inode{Dir: true, Mode: defaultDirMode}
 	made.inherit(parent)
+	if parent.Mode&n.Mode&syscall.S_ISGID != 0 {
+		made.Mode, group = made.Mode|syscall.S_ISGID, parent.Group
+	}
 	made.inheritWriteType(parent)
 	own := maps.Clone(n.Xattr)
 	delete(own, ImpliedXattr)

@@ -39,5 +39,6 @@ const (
 	lockLeasesFormat   = 17 // see [SetLockLeases]
 	contentSumFormat   = 17 // see content.go
 	editFormat         = 17 // see [Edit]
+	ownersFormat       = 17 // records have owners, and a directory with the set-group-ID bit hands on its group
 	pointerFormat      = 17 // every small file waits for large ones, see old_order.go
 )

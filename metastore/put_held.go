@@ -19,7 +19,9 @@ func (c PutObject) plan(t *tree) (*Record, error) {
 	if old := f.inode; old != nil {
 		n.Mode, n.ACL, n.Edit, over = old.Mode, old.ACL, t.editOf(old), t.stored(old)
 	} else {
+		n.Owner, n.Group = t.header.User, t.header.Group
 		n.inherit(f.deepest)
+		t.inheritGroup(&n, f.deepest)
 	}
 	if c.Upload != 0 {
 		n.ID, n.Length = c.Upload, lengthOf(parts)

@@ -174,6 +174,7 @@ func (c PutObject) takeName(t *tree, f found) (*Inode, Stored) {
 		n := t.newInodeOf(0, c.makeParents(t, f), path.Base(f.path))
 		n.Mode = modeOr(c.Mode, defaultFileMode)
 		n.inherit(t.inode(n.ParentID))
+		t.inheritGroup(n, t.inode(n.ParentID))
 		return n, Stored{}
 	}
 	n, over := t.newInodeOf(0, old.ParentID, path.Base(f.path)), t.stored(old)

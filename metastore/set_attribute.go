@@ -126,7 +126,7 @@ func (c SetAttribute) mirror(t *tree, n *Inode) {
 	}
 }
 
-// log has a UFS that keeps modes and times follow a change of them.
+// log has a UFS that keeps modes, times or owners follow a change of them.
 func (c SetAttribute) log(t *tree, old, n *Inode) {
 	whole := c.Store&KeepsMetadata != 0
 	switch {
@@ -146,8 +146,17 @@ func (c SetAttribute) log(t *tree, old, n *Inode) {
 	if c.ModTime != nil {
 		r.ModTime = n.ufsModTime()
 	}
+	if c.Store&KeepsOwners != 0 {
+		owner, group := t.ownersOf(n)
+		if owner != old.Owner {
+			r.Owner = owner
+		}
+		if group != old.Group {
+			r.Group = group
+		}
+	}
 	xattr := whole && !maps.EqualFunc(old.UserXattr(), n.UserXattr(), bytes.Equal)
-	if (r.HasMode || r.ModTime != 0 || xattr) && r.Mount != 0 && r.Mount == t.s.mu.mounts.nearest(path.Clean(c.Path)).ID {
+	if (r.HasMode || r.ModTime != 0 || r.setsOwner() || xattr) && r.Mount != 0 && r.Mount == t.s.mu.mounts.nearest(path.Clean(c.Path)).ID {
 		t.appendRecord(r)
 	}
 }
@@ -180,7 +189,7 @@ func (c SetAttribute) allowed(t *tree, f found) error {
 	if c.FromSource {
 		return nil
 	}
-	if c.Mode != nil || c.ModTime != nil { // only those reach a folder
+	if c.Mode != nil || c.ModTime != nil || c.Store&KeepsOwners != 0 && (c.Owner != nil || c.Group != nil) { // only those reach a folder
 		if err := c.checkPassedLink(t, c.name(), f.inode.ID); err != nil {
 			return err
 		}

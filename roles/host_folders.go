@@ -46,7 +46,7 @@ func asOnHost(info client.Info) client.Info {
 		return info
 	}
 	of := found.Sys().(*syscall.Stat_t)
-	info.Mode, info.Owner, info.Group = uint32(mode.Perm()), "0", strconv.Itoa(int(of.Gid))
+	info.Mode, info.Owner, info.Group = info.Mode&^0o777|uint32(mode.Perm()), "0", strconv.Itoa(int(of.Gid))
 	if owner {
 		info.Owner = strconv.Itoa(int(of.Uid))
 	}

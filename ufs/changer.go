@@ -27,6 +27,10 @@ type Draft struct {
 	Size    int64       // -1: not known yet
 	Mode    fs.FileMode // permission bits
 	ModTime time.Time   // zero: now
+	Owner   Owner       // of a new file, for a [Chowner]
+
+	// AfterRemoval says that a program has removed Over, and then made this file. Any other new file has been renamed over it.
+	AfterRemoval bool
 
 	// Edit says that the file is a later version of Over, not another file under its name. A kind whose files have owners then keeps the
 	// owner, group, mode, access control list, extended attributes and other names, or refuses. A bucket keeps tags and metadata.
@@ -177,6 +181,21 @@ type Attributer interface {
 	// SetAttributes changes a file of that version, or a directory if the version is empty, and says what it is then. A nil mode and a
 	// zero time stay as they are. ESTALE says that something else has the name.
 	SetAttributes(ctx context.Context, o Object, mode *fs.FileMode, modified time.Time) (Info, error)
+}
+
+// Owner names a user and a group. A name that is empty, or that the store does not know, changes nothing.
+type Owner struct{ User, Group string }
+
+// Chowner is an ability of an [Attributer] that gives files to users. Where the store forbids that, they keep their owner, without an error.
+type Chowner interface {
+	// KeepsOwners reports whether this process may give files away.
+	KeepsOwners() bool
+
+	// PutDirFor is [Changer.PutDir]. Only a directory that the call makes gets the owner.
+	PutDirFor(ctx context.Context, name string, mode fs.FileMode, owner Owner) error
+
+	// Chown changes a file of that version, or a directory if the version is empty. ESTALE says that something else has the name.
+	Chown(ctx context.Context, o Object, owner Owner) error
 }
 
 // EditChecker is an ability of a [Changer] that refuses some edits.

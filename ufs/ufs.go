@@ -56,7 +56,7 @@ type Info struct {
 	Dir          bool        // a directory; Size and Version say nothing then
 	Size         int64       // bytes in this version
 	ModTime      time.Time   // zero: unknown
-	Mode         fs.FileMode // permission bits, and perhaps the sticky bit of a folder; 0: unknown
+	Mode         fs.FileMode // permission bits, and perhaps the sticky and set-group-ID bits of a folder; 0: unknown
 	Owner, Group string      // "": unknown
 	Version      Version
 	Weak         bool // the source offers no good validator: a change that keeps the length may go unseen

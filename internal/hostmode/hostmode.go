@@ -15,33 +15,63 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Of is the permissions of the file at a path, and the sticky bit of a directory. It is never 0, which sources use for an unknown mode.
+// Of is the permissions of the file at a path, and the sticky and set-group-ID bits of a directory.
+// It is never 0, which sources use for an unknown mode.
 func Of(path string, info fs.FileInfo) fs.FileMode {
 	mode := info.Mode().Perm()
 	if mode&0o070 != 0 { // else Linux does not look at the list
-		mode = withList(mode, listOf(path))
+		mode = withList(mode, ListOf(path))
 	}
 	if mode == 0 {
 		mode = 0o400 // the owner could take that
 	}
 	if info.IsDir() {
-		mode |= info.Mode() & fs.ModeSticky
+		mode |= info.Mode() & (fs.ModeSticky | fs.ModeSetgid)
 	}
 	return mode
 }
 
-// listOf is an access control list as linux/posix_acl_xattr.h has it, or nil.
-func listOf(path string) []byte {
-	const name = "system.posix_acl_access"
+// ListXattr is the extended attribute that has the access control list of a file.
+const ListXattr = "system.posix_acl_access"
+
+// ListOf is an access control list as linux/posix_acl_xattr.h has it, or nil.
+func ListOf(path string) []byte {
+	list, _ := xattr(path, ListXattr)
+	return list
+}
+
+func xattr(path, name string) ([]byte, error) {
 	n, err := unix.Getxattr(path, name, nil)
 	if err != nil {
-		return nil
+		return nil, err
 	}
-	list := make([]byte, n+256) // it may have grown
-	if n, err = unix.Getxattr(path, name, list); err != nil {
-		return nil
+	value := make([]byte, n+256) // it may have grown
+	if n, err = unix.Getxattr(path, name, value); err != nil {
+		return nil, err
 	}
-	return list[:n]
+	return value[:n], nil
+}
+
+// Allowed is the permissions that the default access control list of a directory leaves to new files: all, if it has none.
+func Allowed(dir string) (fs.FileMode, error) {
+	list, err := xattr(dir, "system.posix_acl_default")
+	if err == unix.ENODATA || err == unix.EOPNOTSUPP || err == unix.ENOSYS || err == nil && len(list) <= 4 {
+		return fs.ModePerm, nil
+	} else if err != nil {
+		return 0, err
+	}
+	var owner, group, others fs.FileMode
+	for b := list[4:]; len(b) >= 8; b = b[8:] {
+		switch rights := fs.FileMode(binary.LittleEndian.Uint16(b[2:])); binary.LittleEndian.Uint16(b) {
+		case 0x01:
+			owner = rights
+		case 0x04, 0x10: // the mask comes later, and counts in place of the group
+			group = rights
+		case 0x20:
+			others = rights
+		}
+	}
+	return owner<<6 | group<<3 | others, nil
 }
 
 // withList takes from the group and from others what the list denies to anybody who may be among them.
@@ -50,7 +80,7 @@ func withList(mode fs.FileMode, list []byte) fs.FileMode {
 }
 
 // ACL is the access control list of the file at a path, with numbers for names. It is nil if the mode says all.
-func ACL(path string) []rights.Entry { return parse(listOf(path)) }
+func ACL(path string) []rights.Entry { return parse(ListOf(path)) }
 
 func parse(list []byte) (entries []rights.Entry) {
 	for b := list[min(4, len(list)):]; len(b) >= 8; b = b[8:] {

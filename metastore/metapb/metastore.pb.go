@@ -3134,6 +3134,9 @@ type LogRecord struct {
 	Conditional   bool                   `protobuf:"varint,81,opt,name=conditional" json:"conditional,omitempty"`
 	HeldSum       uint32                 `protobuf:"fixed32,82,opt,name=held_sum,json=heldSum" json:"held_sum,omitempty"`
 	Edit          uint32                 `protobuf:"varint,90,opt,name=edit" json:"edit,omitempty"`
+	Owner         string                 `protobuf:"bytes,91,opt,name=owner" json:"owner,omitempty"`
+	Group         string                 `protobuf:"bytes,92,opt,name=group" json:"group,omitempty"`
+	AfterRemoval  bool                   `protobuf:"varint,93,opt,name=after_removal,json=afterRemoval" json:"after_removal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3474,6 +3477,27 @@ func (x *LogRecord) GetEdit() uint32 {
 		return x.Edit
 	}
 	return 0
+}
+
+func (x *LogRecord) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *LogRecord) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *LogRecord) GetAfterRemoval() bool {
+	if x != nil {
+		return x.AfterRemoval
+	}
+	return false
 }
 
 type ReserveIDs struct {
@@ -8332,7 +8356,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04mode\x18\b \x01(\rR\x04mode\x12\x18\n" +
 	"\afollows\x18\t \x01(\bR\afollows\x12\x14\n" +
 	"\x05mount\x18\n" +
-	" \x01(\x03R\x05mount\"\xd1\b\n" +
+	" \x01(\x03R\x05mount\"\xa2\t\n" +
 	"\tLogRecord\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
@@ -8381,7 +8405,10 @@ const file_metastore_proto_rawDesc = "" +
 	"\x05first\x18P \x01(\x04R\x05first\x12 \n" +
 	"\vconditional\x18Q \x01(\bR\vconditional\x12\x19\n" +
 	"\bheld_sum\x18R \x01(\aR\aheldSum\x12\x12\n" +
-	"\x04edit\x18Z \x01(\rR\x04edit\"\f\n" +
+	"\x04edit\x18Z \x01(\rR\x04edit\x12\x14\n" +
+	"\x05owner\x18[ \x01(\tR\x05owner\x12\x14\n" +
+	"\x05group\x18\\ \x01(\tR\x05group\x12#\n" +
+	"\rafter_removal\x18] \x01(\bR\fafterRemoval\"\f\n" +
 	"\n" +
 	"ReserveIDs\"\xc7\x02\n" +
 	"\vPublishFile\x12\x12\n" +

@@ -63,6 +63,7 @@ func (m *Master) runLeader(t *core.Term) {
 			return
 		}
 	}
+	m.followFolders(t.Ctx)
 	m.core.MarkReady(t)
 	m.wg.Go(func() { upgrade.finish(t.Ctx) })
 	m.wg.Go(func() { repeatOrders(t.Ctx, m.core, &m.orphans) })

@@ -72,7 +72,10 @@ func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error
 			return err
 		}
 	}
-	return s.core.AddMount(ctx, mount)
+	if err := s.core.AddMount(ctx, mount); err != nil {
+		return err
+	}
+	return s.core.Metadata.FollowTop(ctx, s.core.Store.MountAt(path.Clean(mount.Path)))
 }
 
 // refuseState refuses a new mount of a folder of the servers. One that is shared still opens, for the mounts that exist.

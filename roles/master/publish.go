@@ -131,6 +131,11 @@ func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishReq
 	copy(c.OpID[:], req.GetOperation())
 	c.Withholding = core.Withholding(req.GetWithholding(), kind)
 	c.ModNanos, c.StatusTime = nanosOf(req.GetModifiedNanos()), s.core.StatusTime(req.GetStatusTime())
+	if c.Replaces == 0 {
+		if dir, _ := s.core.Store.Resolve(path.Dir(p)); dir.Inode != nil && dir.Inode.Mode&syscall.S_ISGID != 0 {
+			c.Group = dir.Inode.Group
+		}
+	}
 	if req.GetOwner()+req.GetGroup() != "" && s.core.Rights.IsSuperuser(ctx) {
 		c.User, c.Group = cmp.Or(req.GetOwner(), c.User), cmp.Or(req.GetGroup(), c.Group)
 	}

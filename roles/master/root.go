@@ -3,6 +3,8 @@ package master
 import (
 	"context"
 	"os"
+	"sync"
+	"time"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
@@ -73,6 +75,24 @@ func (m *Master) mountRoot(ctx context.Context) error {
 		logUnused(m.core, "/", unused)
 	}
 	return err
+}
+
+// followFolders gives the mount points of local folders the rights of those, before anybody is served. It waits only briefly for a folder
+// that hangs.
+func (m *Master) followFolders(ctx context.Context) {
+	done := make(chan struct{})
+	m.wg.Go(func() {
+		defer close(done)
+		var all sync.WaitGroup
+		for _, mount := range m.core.Store.Mounts() {
+			all.Go(func() { _ = m.core.Metadata.FollowTop(ctx, mount) }) // or its next listing does
+		}
+		all.Wait()
+	})
+	select {
+	case <-done:
+	case <-time.After(2 * time.Second):
+	}
 }
 
 // checkLocalFolders logs which mounts show a local folder that this host has not got: while this master leads, they fail.

@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"os"
 	"path"
 	"syscall"
 
@@ -17,7 +18,7 @@ import (
 )
 
 // SetAttribute changes mode, owner and group, and the write type of a directory. An under file system that keeps modes,
-// times or extended attributes gets those too.
+// times, owners or extended attributes gets those too.
 func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePRequest) (*pb.SetAttributePResponse, error) {
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
@@ -62,9 +63,11 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 	if err != nil {
 		return nil, err
 	}
+	_, folder := LocalFolder(r.Mount.UFS)
+	chowns := (set.Owner != nil || set.Group != nil) && folder && os.Geteuid() == 0
 	_, err = s.core.Change(ctx, writeback.Change{
 		Path: set.Path, Header: set.Header, Wait: s.core.WaitsForStore(ctx, set.Path), Touched: []string{path.Clean(set.Path)},
-		CacheOnly: set.Mode == nil && set.ModTime == nil && len(o.GetSetXattr())+len(o.GetRemoveXattr()) == 0,
+		CacheOnly: set.Mode == nil && set.ModTime == nil && !chowns && len(o.GetSetXattr())+len(o.GetRemoveXattr()) == 0,
 		Command:   func(h metastore.Header) writeback.Command { set.Header = h; return set },
 	})
 	reply := &pb.SetAttributePResponse{}

@@ -17,6 +17,7 @@ import (
 var (
 	_ ufs.Changer     = (*UFS)(nil)
 	_ ufs.Attributer  = (*UFS)(nil)
+	_ ufs.Chowner     = (*UFS)(nil)
 	_ ufs.HardLinker  = (*UFS)(nil)
 	_ ufs.Linker      = (*UFS)(nil)
 	_ ufs.EditChecker = (*UFS)(nil)
@@ -130,13 +131,18 @@ func (u *UFS) describeMoved(root *tree, name string, before fs.FileInfo) ufs.Inf
 
 // PutDir implements [ufs.Changer].
 func (u *UFS) PutDir(ctx context.Context, name string, mode fs.FileMode) error {
+	return u.PutDirFor(ctx, name, mode, ufs.Owner{})
+}
+
+// PutDirFor implements [ufs.Chowner].
+func (u *UFS) PutDirFor(ctx context.Context, name string, mode fs.FileMode, owner ufs.Owner) error {
 	return u.change(ctx, "mkdir", name, func(root *tree, name string) error {
 		found, err := look(root, name)
 		if err != nil {
 			return err
 		}
 		if found == nil {
-			return makeDirs(root, name, mode.Perm())
+			return makeDir(root, name, mode.Perm(), func(made fs.FileInfo) error { return u.giveNew(root, name, made, owner) })
 		}
 		if _, found = u.follow(root, name, found); !found.IsDir() {
 			return syscall.EEXIST
@@ -147,6 +153,11 @@ func (u *UFS) PutDir(ctx context.Context, name string, mode fs.FileMode) error {
 
 // makeDirs makes a folder, and those above it with permissions 0755, where they are missing.
 func makeDirs(root *tree, name string, mode fs.FileMode) error {
+	return makeDir(root, name, mode, func(fs.FileInfo) error { return nil })
+}
+
+// makeDir is makeDirs, and calls finish if it has made the folder itself.
+func makeDir(root *tree, name string, mode fs.FileMode, finish func(made fs.FileInfo) error) error {
 	if name == "" {
 		return nil
 	}
@@ -156,7 +167,14 @@ func makeDirs(root *tree, name string, mode fs.FileMode) error {
 			return err
 		}
 		if err = root.Mkdir(name, mode); err == nil {
-			if err := setPermissions(root, name, mode); err != nil { // whatever the umask
+			made, err := root.Lstat(name)
+			if err == nil {
+				err = finish(made)
+			}
+			if err == nil {
+				err = undoUmask(root, name, made, mode)
+			}
+			if err != nil {
 				return err
 			}
 			return syncParent(root, name)

@@ -21,3 +21,15 @@ func setPermissions(root *tree, name string, mode fs.FileMode) error {
 	}
 	return err
 }
+
+// undoUmask gives a new folder the permissions that it was made with, except those that a default access control list withholds.
+func undoUmask(root *tree, name string, made fs.FileInfo, mode fs.FileMode) error {
+	if made.Mode().Perm() == mode {
+		return nil
+	}
+	allowed, err := allowedIn(root, name) // it has inherited that list
+	if err != nil {
+		return err
+	}
+	return setPermissions(root, name, mode&allowed)
+}

@@ -45,6 +45,7 @@ type UFS struct {
 	base   string // absolute path
 	log    *slog.Logger
 	owners owners
+	root   bool // the process runs as root
 
 	inventsInodes bool     // their numbers are no identity
 	overwriting   sync.Map // the inodes that are being edited in place: uint64 → struct{}
@@ -72,7 +73,7 @@ func New(path string, opt Options) (*UFS, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
-	u := &UFS{base: filepath.Clean(path), log: opt.Logger}
+	u := &UFS{base: filepath.Clean(path), log: opt.Logger, root: os.Geteuid() == 0}
 	root, info, err := openBase(u.base, opt.Hidden)
 	if err != nil {
 		return nil, &fs.PathError{Op: "mount", Path: u.base, Err: ufs.Errno(err)}

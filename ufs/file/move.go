@@ -57,7 +57,9 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 				err = syncParent(root, name)
 			}
 		default:
-			err = renameIn(root, name, fresh, 0)
+			if err = u.succeedMoved(root, name, source, fresh, to.Version); err == nil {
+				err = renameIn(root, name, fresh, 0)
+			}
 		}
 		if err == nil {
 			info = u.describeMoved(root, fresh, before)

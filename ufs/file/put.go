@@ -19,7 +19,7 @@ var errDisplaced = &ufs.Reason{Errno: syscall.EAGAIN, Text: "another try of this
 // PutFile implements [ufs.Changer].
 func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
 	same := func(root *tree, name string, found fs.FileInfo) bool { return holds(root, name, found, content) }
-	return u.put(ctx, d, same, func(root *tree, hidden string) (fs.FileInfo, error) {
+	return u.put(ctx, d, same, func(root *tree, hidden string, d ufs.Draft) (fs.FileInfo, error) {
 		f, err := root.OpenFile(hidden, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
 			return nil, err
@@ -28,15 +28,20 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Inf
 		if _, err := f.Write(content); err != nil {
 			return nil, err
 		}
-		if err := dress(root, hidden, d); err != nil {
-			return nil, err
-		}
-		if err := f.Sync(); err != nil {
+		if err := touch(root, hidden, d.ModTime); err != nil {
 			return nil, err
 		}
 		written, err := f.Stat()
 		if err != nil || names(written) == 0 {
 			return nil, errDisplaced
+		}
+		if !d.Edit {
+			if err := u.dress(root, f, hidden, written, d); err != nil {
+				return nil, err
+			}
+		}
+		if err := f.Sync(); err != nil {
+			return nil, err
 		}
 		return written, f.Close()
 	})
@@ -49,7 +54,7 @@ func (u *UFS) PutLink(ctx context.Context, d ufs.Draft, target string) (ufs.Vers
 		now, err := root.Readlink(name)
 		return err == nil && now == target
 	}
-	info, err := u.put(ctx, d, same, func(root *tree, hidden string) (fs.FileInfo, error) {
+	info, err := u.put(ctx, d, same, func(root *tree, hidden string, d ufs.Draft) (fs.FileInfo, error) {
 		if err := root.Symlink(target, hidden); err != nil {
 			return nil, err
 		}
@@ -59,7 +64,7 @@ func (u *UFS) PutLink(ctx context.Context, d ufs.Draft, target string) (ufs.Vers
 }
 
 // put has write make a hidden file, which it describes unless it is a link, and gives that the draft's name. same tells the result of an earlier try.
-func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*tree, string, fs.FileInfo) bool, write func(*tree, string) (fs.FileInfo, error)) (info ufs.Info, err error) {
+func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*tree, string, fs.FileInfo) bool, write func(*tree, string, ufs.Draft) (fs.FileInfo, error)) (info ufs.Info, err error) {
 	err = u.change(ctx, "put", d.Name, func(root *tree, name string) (err error) {
 		d.Name = name
 		hidden, err := ufs.StagedFor(d)
@@ -81,7 +86,7 @@ func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*tree, string, fs.
 		if err = makeRoom(root, hidden); err != nil {
 			return err
 		}
-		written, err := write(root, hidden)
+		written, err := write(root, hidden, d)
 		if err == nil {
 			info, err = u.place(ctx, root, hidden, written, d)
 		}
@@ -126,16 +131,6 @@ func discard(root *tree, hidden string) error {
 	return syncParent(root, hidden)
 }
 
-// dress gives a file the permissions and the time of a draft. That of an edit stays private.
-func dress(root *tree, name string, d ufs.Draft) error {
-	if !d.Edit {
-		if err := root.Chmod(name, d.Mode.Perm()); err != nil {
-			return err
-		}
-	}
-	return touch(root, name, d.ModTime)
-}
-
 // proceed is [ufs.Proceed] right before a change of a name.
 func (u *UFS) proceed(ctx context.Context, name string) error {
 	if ufs.Proceed(ctx) != nil {
@@ -153,6 +148,11 @@ func (u *UFS) place(ctx context.Context, root *tree, hidden string, written fs.F
 	if written != nil && !u.sameFile(before, written) {
 		return ufs.Info{}, errDisplaced
 	}
+	if written == nil {
+		if err := u.giveNew(root, hidden, before, d.Owner); err != nil {
+			return ufs.Info{}, err
+		}
+	}
 	found, err := look(root, d.Name)
 	if err == nil {
 		err = u.proceed(ctx, d.Name) // then the next try, which begins by removing the hidden file, has not begun
@@ -165,7 +165,7 @@ func (u *UFS) place(ctx context.Context, root *tree, hidden string, written fs.F
 		return u.edit(ctx, root, hidden, before, found, d)
 	case d.Edit && (found == nil || u.is(root, d.Name, found, d.Over)): // there is no file to keep anything of
 		d.Edit = false
-		if err = dress(root, hidden, d); err == nil {
+		if err = u.dressNamed(root, hidden, before, d); err == nil {
 			return u.place(ctx, root, hidden, written, d)
 		}
 	case found == nil:

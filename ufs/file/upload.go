@@ -194,8 +194,12 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string)
 			return err
 		}
 		hidden, found, err := u.locate(root, name, up)
+		var f *os.File
 		if err == nil {
-			found, err = reopen(root, hidden, found)
+			f, found, err = reopen(root, hidden, found)
+		}
+		if f != nil {
+			defer f.Close()
 		}
 		if err != nil && ufs.Errno(err) != syscall.ENOENT {
 			return err
@@ -211,7 +215,12 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string)
 		if there, err := look(root, name); err == nil && there != nil && !u.is(root, name, there, d.Over) {
 			return syscall.EEXIST // before its time is set back, which would make it look abandoned
 		}
-		if err := dress(root, hidden, d); err != nil {
+		if f != nil && !d.Edit {
+			if err := u.dress(root, f, hidden, found, d); err != nil {
+				return err
+			}
+		}
+		if err := touch(root, hidden, d.ModTime); err != nil {
 			return err
 		}
 		info, err = u.place(ctx, root, hidden, found, d)
@@ -220,16 +229,16 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string)
 	return info, err
 }
 
-// reopen describes a file that another host may have written: opening it makes NFS ask its server.
-func reopen(root *tree, name string, found fs.FileInfo) (fs.FileInfo, error) {
+// reopen opens and describes a file that another host may have written: opening it makes NFS ask its server.
+func reopen(root *tree, name string, found fs.FileInfo) (*os.File, fs.FileInfo, error) {
 	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if ufs.Errno(err) == syscall.EACCES {
-		return found, nil // an earlier try has set its permissions
+		return nil, found, nil // an earlier try has set its permissions
 	} else if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	defer f.Close()
-	return f.Stat()
+	found, err = f.Stat()
+	return f, found, err
 }
 
 // removeReplaced removes the version that an exchange has put under a hidden name, if its process died then.

@@ -16,7 +16,7 @@ const InnerReadType = "innerReadType"
 // itself. They are not to be modified.
 func shownXattr(n *metastore.Inode, mount metastore.Mount) map[string][]byte {
 	own := withChecksum(n)
-	for _, name := range [...]string{SettingsXattr, claimsXattr, RevokedXattr, RevokedKeysXattr, RestoredXattr, PermissionsXattr, diff.OwnModeXattr, metastore.DescriptionXattr, metastore.ImpliedXattr} { // nobody's but the masters'
+	for _, name := range [...]string{SettingsXattr, claimsXattr, RevokedXattr, RevokedKeysXattr, RestoredXattr, PermissionsXattr, diff.OwnModeXattr, diff.TopXattr, metastore.DescriptionXattr, metastore.ImpliedXattr} { // nobody's but the masters'
 		if _, has := own[name]; has {
 			own = maps.Clone(own)
 			delete(own, name)

@@ -63,14 +63,20 @@ const OwnModeXattr = "goosefs.mode"
 
 // modeBitsOf is the mode of an entry, as the namespace has modes.
 func modeBitsOf(i ufs.Info) uint32 {
+	mode := uint32(i.Mode.Perm())
 	if i.Mode&fs.ModeSticky != 0 {
-		return uint32(i.Mode.Perm()) | syscall.S_ISVTX
+		mode |= syscall.S_ISVTX
 	}
-	return uint32(i.Mode.Perm())
+	if i.Dir && i.Mode&fs.ModeSetgid != 0 {
+		mode |= syscall.S_ISGID
+	}
+	return mode
 }
 
 // narrowed is the mode of a directory, less what its folder denies to the group and to others.
-func narrowed(own, folder uint32) uint32 { return own&^(0o077&^folder) | folder&syscall.S_ISVTX }
+func narrowed(own, folder uint32) uint32 {
+	return own&^(0o077&^folder) | folder&(syscall.S_ISVTX|syscall.S_ISGID)
+}
 
 // FollowedMode returns the mode that a directory gets by its entry in a source, and the mode that it would have without that.
 func FollowedMode(m metastore.Mount, n *metastore.Inode, now ufs.Info) (mode, own uint32) {

@@ -39,3 +39,41 @@ func (l *Syncer) followMode(ctx context.Context, look *writeback.Look, dir metas
 		return err
 	})
 }
+
+// FollowTop gives the mount point of a local folder the rights of that folder, see [diff.TopRights].
+func (l *Syncer) FollowTop(ctx context.Context, m metastore.Mount) error {
+	if scheme.Folder(m.UFS) == "" {
+		return nil
+	}
+	src, err := l.sources.Get(m)
+	if err != nil {
+		return err
+	}
+	var folder ufs.Info
+	err = src.Call(ctx, func(ctx context.Context, u ufs.UFS) (err error) {
+		folder, err = u.Stat(ctx, "")
+		return err
+	})
+	if err != nil || folder.Owner == "" {
+		return err
+	}
+	r, err := l.store.Resolve(m.Path)
+	n := r.Inode
+	if err != nil || n == nil || n.MountID != m.ID {
+		return err
+	}
+	head, has := l.leader.Header(), diff.RightsOfTop(n)
+	gets, taken := diff.FollowedTop(has, diff.UnchangedTop(n, head.User, head.Group), folder)
+	if gets == has {
+		return nil
+	}
+	set := metastore.SetAttribute{Header: head, Path: m.Path, IfID: n.ID, FromSource: true, SetXattr: map[string][]byte{diff.TopXattr: []byte(taken.String())}}
+	if gets.Mode != has.Mode {
+		set.Mode = &gets.Mode
+	}
+	if gets.Owner != has.Owner || gets.Group != has.Group {
+		set.Owner, set.Group = &gets.Owner, &gets.Group
+	}
+	_, err = l.leader.Propose(ctx, set, m.Path)
+	return err
+}

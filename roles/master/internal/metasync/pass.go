@@ -80,6 +80,9 @@ func (l *Syncer) runPass(ctx context.Context, s scope, run func(*pass) error) er
 	if !inSource(r) {
 		return errNoDirectory
 	}
+	if r.Inode.MountID != 0 && s.after == "" {
+		_ = l.FollowTop(ctx, r.Mount) // the listing says what is wrong with the folder
+	}
 	p := &pass{Syncer: l, scope: s, root: r, look: look, header: l.headAfter(r.Inode), began: time.Now(), record: l.store.LastRecord()}
 	if p.source, err = l.sources.Get(r.Mount); err != nil {
 		return err

@@ -123,6 +123,11 @@ func (t *try) attributesRequest(s store, k *task) func() (ufs.Info, error) {
 		if err := t.checkLinks(s, k); err != nil {
 			return ufs.Info{}, err
 		}
+		if c, owner := s.chowner(), ownerOf(k.Record); c != nil && owner != (ufs.Owner{}) {
+			if err := c.Chown(t.ctx, file, owner); err != nil && !(k.repeated && ufs.Errno(err) == syscall.ESTALE) { // an earlier try may have set the time
+				return ufs.Info{}, err
+			}
+		}
 		return attributer.SetAttributes(t.ctx, file, mode, timeOf(k.ModTime))
 	}
 }

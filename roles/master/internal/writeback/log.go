@@ -213,6 +213,14 @@ type store struct {
 // keeper returns the store as one that keeps attributes, or nil.
 func (s store) keeper() ufs.AttributeKeeper { return ufs.KeeperOf(s.plain) }
 
+// chowner returns the store as one that keeps owners, or nil.
+func (s store) chowner() ufs.Chowner {
+	if c, able := s.plain.(ufs.Chowner); able && c.KeepsOwners() {
+		return c
+	}
+	return nil
+}
+
 // Abilities says what the store of a mount can do; nothing if it cannot be opened.
 func (l *Log) Abilities(m metastore.Mount) (a metastore.Abilities) {
 	_ = l.use(m, func(s store) error { // the record will fail, and say why
@@ -221,6 +229,9 @@ func (l *Log) Abilities(m metastore.Mount) (a metastore.Abilities) {
 		}
 		if _, able := s.plain.(ufs.Attributer); able {
 			a |= metastore.KeepsAttributes
+		}
+		if s.chowner() != nil {
+			a |= metastore.KeepsOwners
 		}
 		if _, able := s.plain.(ufs.Linker); able {
 			a |= metastore.KeepsLinks

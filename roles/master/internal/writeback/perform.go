@@ -48,6 +48,8 @@ func modeOf(r *metastore.Record) fs.FileMode {
 	return mode | 0o400
 }
 
+func ownerOf(r *metastore.Record) ufs.Owner { return ufs.Owner{User: r.Owner, Group: r.Group} }
+
 func timeOf(ms int64) time.Time {
 	if ms == 0 {
 		return time.Time{}
@@ -73,6 +75,9 @@ func (t *try) mkdir(s store, k *task) error {
 	}
 	if t.implied(s, k) {
 		return nil
+	}
+	if c := s.chowner(); c != nil {
+		return c.PutDirFor(t.ctx, k.Name, modeOf(k.Record), ownerOf(k.Record))
 	}
 	a := t.attributes(s, k)
 	if a == nil {

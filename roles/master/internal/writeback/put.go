@@ -13,7 +13,7 @@ import (
 func draftOf(r *metastore.Record) ufs.Draft {
 	return ufs.Draft{
 		Name: r.Name, Over: ufs.Version(r.Over.Version), Strict: r.Conditional, Token: r.Token, Size: r.Length, Mode: modeOf(r), ModTime: timeOf(r.ModTime),
-		Edit: r.Edit != metastore.NoEdit, Chmod: r.Edit.SetsMode(),
+		Edit: r.Edit != metastore.NoEdit, Chmod: r.Edit.SetsMode(), Owner: ownerOf(r), AfterRemoval: r.AfterRemoval,
 	}
 }
 

@@ -142,12 +142,13 @@ func (n *TLS) DialVerified(ctx context.Context, addr string) (net.Conn, pki.Name
 
 // dial makes a handshake. It offers to continue in the clear if inClear is set.
 func (n *TLS) dial(ctx context.Context, addr string, c *pki.Credentials, want pki.Role, inClear bool) (net.Conn, pki.Name, error) {
-	if len(c.Authorities) == 0 {
-		return nil, pki.Name{}, errors.New("this host has no certificate yet: its master waits for the other masters")
-	}
 	raw, err := n.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, pki.Name{}, err
+	}
+	if len(c.Authorities) == 0 {
+		raw.Close()
+		return nil, pki.Name{}, errors.New("this host has no certificate yet: its master waits for the other masters")
 	}
 	var voucher *tls.Certificate
 	if c.Own == nil && n.Voucher != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/pki"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 )
@@ -25,13 +26,17 @@ type cluster struct {
 	dir     string
 	masters [3]*master
 	control *client.FS
+	clients wire.Network // of the clients' host, with the certificate
 }
 
 // newCluster makes the folders of three masters on disks of the given kind, below dir, and starts them. links, if not
 // nil, is by which address a master reaches another.
 func newCluster(n *network, program, dir string, kind diskKind, properties []string, links func(from, to *host) string) (*cluster, error) {
 	c := &cluster{network: n, dir: dir}
-	var err error
+	err := c.certify()
+	if err != nil {
+		return nil, err
+	}
 	if c.control, err = c.client(); err != nil {
 		return nil, err
 	}
@@ -50,6 +55,22 @@ func newCluster(n *network, program, dir string, kind diskKind, properties []str
 	return c, nil
 }
 
+// certify makes one certificate for all hosts, apart from their disks. Masters could not meet through a relay, and the other hosts would need tokens.
+func (c *cluster) certify() error {
+	files, err := pki.Token{}.Found("all", time.Now())
+	if err != nil {
+		return err
+	}
+	files[pki.MastersFile] = []byte(c.address(c.network.masters[0]) + "\n")
+	folder, err := pki.Fixed(files)
+	c.clients = wire.NewTLS(c.network.clients, folder, wire.Automatic, nil)
+	return errors.Join(err, files.Write(filepath.Join(c.dir, "tls")))
+}
+
+func (c *cluster) certificateArgument() string {
+	return "-Dgoosefs.security.tls.folder=" + filepath.Join(c.dir, "tls")
+}
+
 // arguments are what the program is started with.
 func (c *cluster) arguments(h *host, d *disk, properties []string, links func(from, to *host) string) []string {
 	names := make(map[string]string)
@@ -64,7 +85,7 @@ func (c *cluster) arguments(h *host, d *disk, properties []string, links func(fr
 		}
 		journal += other.name + ":" + raftPort
 	}
-	args := []string{"master",
+	args := []string{"master", c.certificateArgument(),
 		"-Dgoosefs.work.dir=" + d.dir,
 		"-Dgoosefs.master.hostname=" + h.name,
 		"-Dgoosefs.network.hosts=" + wire.FormatHosts(names),
@@ -83,7 +104,7 @@ func (c *cluster) client() (*client.FS, error) {
 	for _, h := range c.network.masters {
 		addresses = append(addresses, c.address(h))
 	}
-	return client.New(client.Config{Masters: addresses, Network: c.network.clients, Login: auth.Self()})
+	return client.New(client.Config{Masters: addresses, Network: c.clients, Login: auth.Self()})
 }
 
 func (c *cluster) address(h *host) string { return h.name + ":" + clientPort }

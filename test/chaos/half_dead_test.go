@@ -61,7 +61,7 @@ func newFarm(t *testing.T, properties ...string) *farm {
 		}
 		os.RemoveAll(dir)
 	})
-	f.site = []string{"-Dgoosefs.network.hosts=" + wire.FormatHosts(n.clients.names), "-Dgoosefs.master.rpc.addresses=" + strings.Join(f.control.Masters(), ","),
+	f.site = []string{f.certificateArgument(), "-Dgoosefs.network.hosts=" + wire.FormatHosts(n.clients.names), "-Dgoosefs.master.rpc.addresses=" + strings.Join(f.control.Masters(), ","),
 		"-Dgoosefs.master.embedded.journal.addresses=m0:" + raftPort + ",m1:" + raftPort + ",m2:" + raftPort}
 	for i, h := range hosts {
 		d, err := newDisk([]diskKind{device, folder, folder}[i], filepath.Join(dir, h.name))
@@ -88,7 +88,7 @@ func (f *farm) awaitWorkers(t *testing.T, n int) {
 // reader is a client with the defaults of the program. Its host shares no socket with a worker.
 func (f *farm) reader(t *testing.T) *client.FS {
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
-	fs, err := client.New(client.Config{Masters: f.control.Masters(), Network: f.network.clients, Login: auth.Self(), Log: log, SlowFactor: 10, NoShortCircuit: true})
+	fs, err := client.New(client.Config{Masters: f.control.Masters(), Network: f.clients, Login: auth.Self(), Log: log, SlowFactor: 10, NoShortCircuit: true})
 	must(t, err)
 	t.Cleanup(func() { fs.Close() })
 	return fs

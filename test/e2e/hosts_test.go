@@ -42,12 +42,15 @@ func (h *hosts) own(host string) []string {
 	p := []string{"goosefs.work.dir=" + dir}
 	switch host[0] {
 	case 'm':
-		p = append(p, "goosefs.master.hostname="+host)
+		return append(p, "goosefs.master.hostname="+host)
 	case 'w':
 		p = append(p, "goosefs.worker.hostname="+host, "goosefs.worker.tieredstore.level0.dirs.path="+filepath.Join(dir, "tier"))
 	}
-	return p
+	return append(p, "goosefs.security.token.file="+h.tokenOf(host))
 }
+
+// tokenOf is the file with the token of a host that has no master.
+func (h *hosts) tokenOf(host string) string { return filepath.Join(h.home, host[:1]+".token") }
 
 // defines are properties as -D options.
 func defines(properties []string) []string {
@@ -72,7 +75,7 @@ func (h *hosts) start(host, verb string, env, before, after []string, more ...st
 func (h *hosts) on(host string, args ...string) result {
 	h.t.Helper()
 	cmd := h.lan.on(host, executable(h.t), args...)
-	cmd.Env = environment("GOOSEFS_CONF_DIR=" + h.conf)
+	cmd.Env = environment("GOOSEFS_CONF_DIR="+h.conf, "GOOSEFS_TLS_FOLDER="+filepath.Join(h.home, host, "tls"))
 	return run(h.t, cmd)
 }
 
@@ -136,6 +139,14 @@ func newHosts(t *testing.T) *hosts {
 	h.start("m3", "master", []string{
 		variable("GOOSEFS_JAVA_OPTS", append(h.properties(), "goosefs.master.hostname=nobody")), variable("GOOSEFS_MASTER_JAVA_OPTS", h.own("m3")),
 	}, nil, nil)
+	for host, flags := range map[string][]string{"w1": nil, "c1": {"--admin"}} {
+		var r result
+		wait.Until(t, "m1 prints a token", func() bool {
+			r = h.on("m1", append([]string{"token", "--valid", "1h"}, flags...)...)
+			return r.code == 0
+		})
+		must(t, os.WriteFile(h.tokenOf(host), []byte(r.stdout), 0o600))
+	}
 	// A file for all, and the rest by -D, which goes before a variable.
 	h.start("w1", "worker", []string{common, "GOOSEFS_WORKER_JAVA_OPTS=-Dgoosefs.worker.hostname=nobody"}, nil, defines(h.own("w1")))
 	h.start("w2", "worker", []string{common, variable("GOOSEFS_WORKER_JAVA_OPTS", h.own("w2"))}, nil, nil)

@@ -19,7 +19,7 @@ func everyCommand() []command {
 		CreateDirectory{h, "/d", 0o700, true, true, true},
 		Delete{h, "/f", 9, true, true, true, true, 5, true, true, true, Retention{true, 4}},
 		Rename{h, "/f", "/g", 9, "v2", true, true, Retention{true, 4}},
-		SetAttribute{h, "/f", 9, new(uint32(0)), new(""), new("g"), new(int64(0)), new(int64(-1)), 3, 4, new(NotPersisted),
+		SetAttribute{h, "/f", 9, new(uint32(0)), 0o004, new(""), new("g"), new(int64(0)), new(int64(-1)), 3, 4, new(NotPersisted),
 			new("v"), true, map[string][]byte{"a": []byte("1"), "b": {0xff}}, []string{"c", "d"}, true},
 		AddMount{h, "/m", "mem://m", true, true, map[string]string{"k": "v", "l": ""}, []string{"k"}, WriteThrough, ReadConsistent, true},
 		RemoveMount{h, "/m", true},

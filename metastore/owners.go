@@ -22,3 +22,6 @@ func (t *tree) inheritGroup(n, dir *Inode) {
 }
 
 func (r *Record) setsOwner() bool { return r.Owner != "" || r.Group != "" }
+
+// TakesDenials reports whether commands may have a [SetAttribute.Deny].
+func (s *Store) TakesDenials() bool { return s.Format() >= ownersFormat }

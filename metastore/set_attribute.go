@@ -15,6 +15,7 @@ type SetAttribute struct {
 	Path       string
 	IfID       int64 // if not 0: ESTALE unless the path has this id
 	Mode       *uint32
+	Deny       uint32 // bits to take from the mode, whatever that is by then; see [Store.TakesDenials]
 	Owner      *string
 	Group      *string
 	ModTime    *int64
@@ -42,7 +43,7 @@ func (c SetAttribute) name() string { return "setattr" }
 
 func (c SetAttribute) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_SetAttribute{SetAttribute: &metapb.SetAttribute{
-		Path: c.Path, IfId: c.IfID, Mode: c.Mode, Owner: c.Owner, Group: c.Group,
+		Path: c.Path, IfId: c.IfID, Mode: c.Mode, Deny: c.Deny, Owner: c.Owner, Group: c.Group,
 		ModTime: c.ModTime, AccessTime: c.AccessTime, ModNanos: c.ModNanos, AccessNanos: c.AccessNanos,
 		Persistence: converted[metapb.Persistence](c.Persistence), ObjectVersion: c.Version,
 		Recursive: c.Recursive, SetXattr: pairs(c.SetXattr), RemoveXattr: c.RemoveXattr, FromSource: c.FromSource,
@@ -51,7 +52,7 @@ func (c SetAttribute) fill(m *metapb.Command) {
 
 func setAttributeOf(h Header, m *metapb.SetAttribute) SetAttribute {
 	c := SetAttribute{
-		Header: h, Path: m.Path, IfID: m.IfId, Mode: m.Mode, Owner: m.Owner, Group: m.Group,
+		Header: h, Path: m.Path, IfID: m.IfId, Mode: m.Mode, Deny: m.Deny, Owner: m.Owner, Group: m.Group,
 		ModTime: m.ModTime, AccessTime: m.AccessTime, ModNanos: m.ModNanos, AccessNanos: m.AccessNanos,
 		Persistence: converted[Persistence](m.Persistence), Version: m.ObjectVersion,
 		Recursive: m.Recursive, RemoveXattr: m.RemoveXattr, FromSource: m.FromSource,
@@ -237,7 +238,7 @@ func (c SetAttribute) changed(old *Inode) *Inode {
 	if c.Mode != nil {
 		n.Mode = *c.Mode & modeBits
 	}
-	if n.Mode != old.Mode && !c.FromSource {
+	if n.Mode &^= c.Deny; n.Mode != old.Mode && !c.FromSource {
 		n.Edit = n.Edit.then(EditMode)
 	}
 	setIf(&n.Owner, c.Owner)

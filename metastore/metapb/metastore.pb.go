@@ -1812,6 +1812,7 @@ type SetAttribute struct {
 	FromSource    bool                   `protobuf:"varint,13,opt,name=from_source,json=fromSource" json:"from_source,omitempty"` // it tells what the under file system has: allowed under read-only mounts
 	ModNanos      int64                  `protobuf:"varint,14,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
 	AccessNanos   int64                  `protobuf:"varint,15,opt,name=access_nanos,json=accessNanos" json:"access_nanos,omitempty"`
+	Deny          uint32                 `protobuf:"varint,16,opt,name=deny" json:"deny,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1947,6 +1948,13 @@ func (x *SetAttribute) GetModNanos() int64 {
 func (x *SetAttribute) GetAccessNanos() int64 {
 	if x != nil {
 		return x.AccessNanos
+	}
+	return 0
+}
+
+func (x *SetAttribute) GetDeny() uint32 {
+	if x != nil {
+		return x.Deny
 	}
 	return 0
 }
@@ -8247,7 +8255,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\bdeferred\x18\x05 \x01(\bR\bdeferred\x12\x18\n" +
 	"\areplace\x18\x06 \x01(\bR\areplace\x12\x16\n" +
 	"\x06retain\x18\a \x01(\bR\x06retain\x12\x16\n" +
-	"\x06unused\x18\b \x01(\x03R\x06unused\"\xa5\x04\n" +
+	"\x06unused\x18\b \x01(\x03R\x06unused\"\xb9\x04\n" +
 	"\fSetAttribute\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x13\n" +
 	"\x05if_id\x18\x02 \x01(\x03R\x04ifId\x12\x19\n" +
@@ -8266,7 +8274,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\vfrom_source\x18\r \x01(\bR\n" +
 	"fromSource\x12\x1b\n" +
 	"\tmod_nanos\x18\x0e \x01(\x03R\bmodNanos\x12!\n" +
-	"\faccess_nanos\x18\x0f \x01(\x03R\vaccessNanos\"\xd1\x02\n" +
+	"\faccess_nanos\x18\x0f \x01(\x03R\vaccessNanos\x12\x12\n" +
+	"\x04deny\x18\x10 \x01(\rR\x04deny\"\xd1\x02\n" +
 	"\bAddMount\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03ufs\x18\x02 \x01(\tR\x03ufs\x12\x1b\n" +

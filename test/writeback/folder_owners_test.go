@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"encoding/binary"
 	"fmt"
 	"os"
 	"syscall"
@@ -49,5 +50,24 @@ func TestFolderAndNamespaceAgreeOnOwners(t *testing.T) {
 		r.must(r.fs.Mkdir(r.ctx, "/new", client.MkdirOptions{}))
 		chown("/new", "4003")
 		r.wantOwners("/new", "4003:4002 2755")
+	})
+}
+
+func TestNamespaceFollowsADefaultList(t *testing.T) {
+	need.Root(t)
+	synctest.Test(t, func(t *testing.T) {
+		r := newFolderRunOver(t, func(u *file.UFS) ufs.UFS { return u })
+		list := binary.LittleEndian.AppendUint32(nil, 2)
+		for _, entry := range []uint64{0x01 | 7<<16, 0x04 | 5<<16, 0x20} { // u::rwx,g::r-x,o::-
+			list = binary.LittleEndian.AppendUint64(list, entry)
+		}
+		r.must(syscall.Setxattr(r.dir+"/d", "system.posix_acl_default", list, 0))
+		r.write("d/f", 0, []byte("one"))
+		r.must(r.fs.Drain(r.ctx, "/", time.Minute, nil))
+		time.Sleep(time.Second)
+		r.wantFile("d/f", []byte("one"), 0o640)
+		if info, err := r.fs.Stat(r.ctx, "/d/f", client.StatOptions{}); err != nil || info.Mode != 0o640 {
+			t.Errorf("the namespace has the mode %o: %v", info.Mode, err)
+		}
 	})
 }

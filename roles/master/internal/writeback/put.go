@@ -38,6 +38,7 @@ func (t *try) put(s store, k *task) error {
 	if err == nil {
 		k.upload, k.settled.Version, k.settled.Weak = "", string(info.Version), info.Weak
 		k.noteDescribed(info)
+		t.followDenials(s, k, info)
 		if linker, able := s.plain.(ufs.HardLinker); able && info.Aliased && t.SyncPath != nil {
 			t.refreshOtherNames(t.mount, linker, info.Version)
 		}

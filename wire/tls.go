@@ -146,7 +146,7 @@ func (n *TLS) dial(ctx context.Context, addr string, c *pki.Credentials, want pk
 	if err != nil {
 		return nil, pki.Name{}, err
 	}
-	if len(c.Authorities) == 0 {
+	if len(c.Authorities) == 0 || n.Mode == Automatic && c.Authority != nil && c.Own == nil { // a connection would stay without the one that is being written
 		raw.Close()
 		return nil, pki.Name{}, errors.New("this host has no certificate yet: its master waits for the other masters")
 	}

@@ -70,11 +70,14 @@ func TestClosedHostDialsNoServerWithoutProof(t *testing.T) {
 		n.CheckWorker = func(context.Context, net.Conn) error { return err }
 		return n
 	}
+	halfWritten := a.Files(pki.Master, "m", 0)
+	delete(halfWritten, pki.KeyFile)
 	for want, n := range map[string]wire.Network{
 		"is ":                                wire.NewTLS(wire.TCP{}, a.Folder(pki.Master, "m"), wire.Automatic, nil), // not closed yet
 		"is":                                 checked(nil),
 		"is not known otherwise: eve has it": checked(errors.New("eve has it")),
 		"has no certificate of the cluster":  wire.ToMasters(checked(nil)),
+		"has no certificate yet":             closed(t, halfWritten),
 		"this host has no certificate yet":   closed(t, pki.Files{}),
 	} {
 		if got := whoAmI(t, connectTo(t, n, addr)); !strings.Contains(got, want) || strings.HasPrefix(got, "error") != (len(want) > len("is ")) {

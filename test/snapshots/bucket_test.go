@@ -31,7 +31,7 @@ func TestVersionedBucket(t *testing.T) {
 			return
 		case r.Header.Get("X-Amz-Copy-Source") != "":
 			copies.Add(1)
-		case r.Method == http.MethodGet && r.URL.Query().Has("versionId"):
+		case r.Method == http.MethodGet && r.URL.Query().Has("versionId") && !r.URL.Query().Has("acl") && !r.URL.Query().Has("tagging"):
 			reads.Add(1)
 		}
 		forward.ServeHTTP(w, r)

@@ -52,6 +52,7 @@ func (c CreateSymlink) apply(t *tree) (*Result, error) {
 	}
 	parent := t.makeParents(v, false)
 	n := t.newInode(parent, v.name())
+	t.inheritGroup(n, t.inode(parent))
 	n.Symlink, n.Completed, n.Described = c.Target, true, t.describedOfNewLink()
 	n.Length, n.BlockSize = int64(len(c.Target)), t.s.options.BlockSize
 	n.Mode = modeOr(c.Mode, defaultLinkMode)

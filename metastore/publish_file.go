@@ -64,6 +64,7 @@ func (c PublishFile) apply(t *tree) (*Result, error) {
 		n = *t.newInodeOf(c.takeID(t), v.dir.ID, v.name())
 		n.Mode = modeOr(c.Mode, defaultFileMode)
 		n.inherit(v.dir)
+		t.inheritGroup(&n, v.dir)
 		n.StatusTime = cmp.Or(c.StatusTime, n.StatusTime)
 		c.setContent(t, &n)
 		n.Withheld = c.Persist && c.Withholding != NotWithheld && t.logging()

@@ -161,12 +161,12 @@ func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clust
 	}
 	ctx = t.asUser(t.term) // a command that is not waited for may still be applied, and a canceled job could not remove that file
 	info, err := t.CreateFile(ctx, metastore.CreateFile{
-		Header: head, Path: to, Mode: t.modeOf(rule, &n, dir, head), BlockSize: n.BlockSize, Recursive: true, Persisted: core.WritesThrough(kind), CopyOf: n.ID,
+		Header: head, Path: to, Mode: t.firstMode(rule, &n, dir, head), BlockSize: n.BlockSize, Recursive: true, Persisted: core.WritesThrough(kind), CopyOf: n.ID,
 	}, o)
 	if err != nil || info.GetCompleted() {
 		return nil, err
 	}
-	if err := t.moveACLs(ctx, rule, &n, to); err != nil {
+	if err := t.giveRights(ctx, rule, &n, dir, to, head.User); err != nil {
 		return nil, err
 	}
 	target := &clusterpb.CopyTarget{

@@ -61,16 +61,52 @@ func (t copyTask) keepsRights(rule rights.Copying, original *metastore.Inode, gr
 	return t.job.Kind == metastore.MoveJob && !rule.Exposed && group == original.Group
 }
 
-// modeOf is the mode with which a copy is made in a directory, by a header of [copyTask.ownersOf].
-func (t copyTask) modeOf(rule rights.Copying, original, dir *metastore.Inode, head metastore.Header) uint32 {
+// modeOf is the mode of a copy in a directory, with an owner and a group.
+func (t copyTask) modeOf(rule rights.Copying, original, dir *metastore.Inode, owner, group string) uint32 {
 	mode := rule.First(core.RightsOf(original))
 	if len(dir.DefaultACL) == 0 {
-		mode = rule.Mode(core.RightsOf(original), rights.File{Group: head.Group})
+		mode = rule.Mode(core.RightsOf(original), rights.File{Group: group})
 	}
-	if t.keepsRights(rule, original, head.Group) && head.User == original.Owner {
+	if t.keepsRights(rule, original, group) && owner == original.Owner {
 		mode |= original.Mode &^ 0o777
 	}
 	return mode
+}
+
+// firstMode is the mode with which a header makes a copy in a directory. It is safe with the header's group and with an inherited one.
+func (t copyTask) firstMode(rule rights.Copying, original, dir *metastore.Inode, head metastore.Header) uint32 {
+	mode := t.modeOf(rule, original, dir, head.User, head.Group)
+	if dir.Mode&syscall.S_ISGID != 0 {
+		mode &= t.modeOf(rule, original, dir, head.User, dir.Group)
+	}
+	return mode
+}
+
+// giveRights gives the copy that a user has just made at a path its final owner, group, mode and ACLs.
+func (t copyTask) giveRights(ctx context.Context, rule rights.Copying, original, dir *metastore.Inode, at, maker string) error {
+	r, err := t.Store.Resolve(at)
+	if err != nil || r.Inode == nil || r.Inode.Owner != maker { // another user was faster
+		return err
+	}
+	head := t.ownersOf(ctx, original)
+	if t.job.Kind != metastore.MoveJob || head.Group != original.Group {
+		head.Group = r.Inode.Group
+	}
+	mode := t.modeOf(rule, original, dir, head.User, head.Group)
+	if original.Dir {
+		mode |= r.Inode.Mode & syscall.S_ISGID
+	}
+	if head.User != maker || head.Group != r.Inode.Group || dir.Mode&syscall.S_ISGID != 0 && len(dir.DefaultACL) == 0 && mode != r.Inode.Mode {
+		set := metastore.SetAttribute{Path: at, IfID: r.Inode.ID, Owner: &head.User, Group: &head.Group, Mode: &mode}
+		_, err = t.Change(ctx, writeback.Change{
+			Path: at, Header: t.Header(), Touched: []string{at},
+			Command: func(h metastore.Header) writeback.Command { set.Header = h; return set },
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return t.moveACLs(ctx, rule, original, at)
 }
 
 // moveACLs gives what has just been made at a path the ACLs of its original, and with them its mode, if it is to keep them.
@@ -98,23 +134,9 @@ func (t copyTask) copyDirectory(ctx context.Context, f foundFile) error {
 	if err != nil {
 		return err
 	}
-	at, maker, head := t.target(f.path), t.HeaderOf(ctx, nil), t.ownersOf(ctx, &f.inode)
-	if err := t.makeDirectories(ctx, at, t.modeOf(rule, &f.inode, dir, maker), t.writeType(at)); err != nil {
+	at, maker := t.target(f.path), t.HeaderOf(ctx, nil)
+	if err := t.makeDirectories(ctx, at, t.firstMode(rule, &f.inode, dir, maker), t.writeType(at)); err != nil {
 		return err
 	}
-	r, err := t.Store.Resolve(at)
-	if err != nil || r.Inode == nil || r.Inode.Owner != maker.User { // another user was faster
-		return err
-	}
-	if head.User != maker.User || head.Group != maker.Group {
-		set := metastore.SetAttribute{Path: at, IfID: r.Inode.ID, Owner: &head.User, Group: &head.Group, Mode: new(t.modeOf(rule, &f.inode, dir, head))}
-		_, err = t.Change(ctx, writeback.Change{
-			Path: at, Header: t.Header(), Touched: []string{at},
-			Command: func(h metastore.Header) writeback.Command { set.Header = h; return set },
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return t.moveACLs(ctx, rule, &f.inode, at)
+	return t.giveRights(ctx, rule, &f.inode, dir, at, maker.User)
 }

@@ -1,10 +1,13 @@
 package fuse
 
 import (
+	"context"
 	"encoding/binary"
-	"strconv"
+	"math/bits"
+	"slices"
+	"syscall"
+	"time"
 
-	"goosefs/accounts"
 	"goosefs/client"
 )
 
@@ -29,35 +32,73 @@ const (
 	aclDefault = "system.posix_acl_default"
 )
 
-// encodeACL writes a list as linux/posix_acl_xattr.h has it. Names that this host does not know give nobody anything.
-func encodeACL(list []client.ACLEntry) string {
-	const version, nobody = 2, ^uint32(0)
-	tags := map[client.ACLKind]uint16{
-		client.ACLOwner: 0x01, client.ACLNamedUser: 0x02, client.ACLOwningGroup: 0x04, client.ACLNamedGroup: 0x08, client.ACLMask: 0x10, client.ACLOther: 0x20,
+func isACL(attr string) bool { return attr == aclAccess || attr == aclDefault }
+
+// listOf is the list that an attribute names.
+func listOf(info client.Info, attr string) []client.ACLEntry {
+	if attr == aclDefault {
+		return info.DefaultACL
 	}
-	b := binary.LittleEndian.AppendUint32(nil, version)
+	return info.ACL
+}
+
+// recent is what a node is, for a question about its lists. Programs ask that of each file that they copy or list, right after the kernel has
+// looked it up. So that answer serves even where the mount caches nothing.
+func (n node) recent(ctx context.Context, thread uint32) (client.Info, error) {
+	if last := n.last(); last != nil && last.Asked >= n.forgotten() && time.Since(last.Learned) < unconfirmed {
+		return last.Info, nil
+	}
+	info, _, err := n.attributes(ctx, false, thread)
+	return info, err
+}
+
+// The format of a list in an attribute is that of linux/posix_acl_xattr.h: a version, and for each entry a tag, rights and an id.
+const (
+	aclVersion               = 2
+	aclHeadSize, aclItemSize = 4, 8
+	noID                     = ^uint32(0)
+)
+
+// aclKinds has each kind at the position of its tag's bit.
+func aclKinds() []client.ACLKind {
+	return []client.ACLKind{client.ACLOwner, client.ACLNamedUser, client.ACLOwningGroup, client.ACLNamedGroup, client.ACLMask, client.ACLOther}
+}
+
+func (o *owners) encodeACL(list []client.ACLEntry) string {
+	b := binary.LittleEndian.AppendUint32(nil, aclVersion)
 	for _, e := range list {
-		id, known := nobody, true
-		switch e.Kind {
-		case client.ACLNamedUser:
-			id, known = number32(accounts.UserID(e.Name))
-		case client.ACLNamedGroup:
-			id, known = number32(accounts.GroupID(e.Name))
+		id := noID
+		if e.Kind == client.ACLNamedUser || e.Kind == client.ACLNamedGroup {
+			id = o.subject(e.Name, e.Kind == client.ACLNamedGroup)
 		}
-		if !known {
-			continue
-		}
-		b = binary.LittleEndian.AppendUint16(b, tags[e.Kind])
+		b = binary.LittleEndian.AppendUint16(b, 1<<slices.Index(aclKinds(), e.Kind))
 		b = binary.LittleEndian.AppendUint16(b, uint16(e.Rights))
 		b = binary.LittleEndian.AppendUint32(b, id)
 	}
 	return string(b)
 }
 
-func number32(text string, err error) (uint32, bool) {
-	if err != nil {
-		return 0, false
+// decodeACL returns nil for a value without entries. The masters check whether the entries make a list.
+func (o *owners) decodeACL(value []byte, isDefault bool) (list []client.ACLEntry, errno syscall.Errno) {
+	if len(value) == 0 {
+		return nil, 0
 	}
-	n, err := strconv.ParseUint(text, 10, 32)
-	return uint32(n), err == nil
+	if len(value)%aclItemSize != aclHeadSize || binary.LittleEndian.Uint32(value) != aclVersion {
+		return nil, syscall.EINVAL
+	}
+	for item := range slices.Chunk(value[aclHeadSize:], aclItemSize) {
+		tag, rights, id := binary.LittleEndian.Uint16(item), binary.LittleEndian.Uint16(item[2:]), binary.LittleEndian.Uint32(item[4:])
+		if bits.OnesCount16(tag) != 1 || bits.TrailingZeros16(tag) >= len(aclKinds()) || rights > 7 {
+			return nil, syscall.EINVAL
+		}
+		e := client.ACLEntry{Kind: aclKinds()[bits.TrailingZeros16(tag)], Rights: uint32(rights), Default: isDefault}
+		switch e.Kind {
+		case client.ACLNamedUser:
+			e.Name, _ = o.names(id, 0)
+		case client.ACLNamedGroup:
+			_, e.Name = o.names(0, id)
+		}
+		list = append(list, e)
+	}
+	return list, 0
 }

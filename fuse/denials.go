@@ -146,3 +146,11 @@ func rightsToSet(in *gofuse.SetAttrIn) uint32 {
 	}
 	return 0
 }
+
+// rightsToSetXattr is what a change of an extended attribute needs. A list is its owner's to change, whatever it says.
+func rightsToSetXattr(attr string) uint32 {
+	if isACL(attr) {
+		return 0
+	}
+	return unix.W_OK
+}

@@ -17,7 +17,7 @@
 //   - Requests of the kernel. router.go passes each to a view, whose fileSystem answers it in a file of its own, such as getattr.go.
 //     A node is a number: node_id.go says what that means, and node.go what is known of it.
 //   - Locks. file_locks.go asks the leader for them, under_lock.go publishes what was written under one, and lost_locks.go fails a lost one.
-//   - Permissions. The kernel checks the modes of attr.go. denials.go refuses those whom an access control list denies more.
+//   - Permissions. The kernel checks the modes of attr.go. denials.go refuses those whom an access control list denies more. set_acl.go changes lists.
 //   - Signals. interrupt.go gives each request its context, which internal/callers ends if the caller is killed.
 //   - Masters that are formatted, restored or recovered. views.go replaces all that the mount knows.
 //   - Names. lookup.go finds one name and readdir.go reads a directory. Both use the table of package names first, as far as known.go allows.

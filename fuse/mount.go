@@ -180,7 +180,6 @@ func (m *Mounted) serverOptions(locks bool) *gofuse.MountOptions {
 		MaxBackground: m.opts.MaxBackground,
 		MaxWrite:      m.opts.MaxRead, // of reads, too
 		MaxReadAhead:  max(m.opts.MaxReadAhead, 1),
-		DisableXAttrs: !m.opts.XAttrs && !m.opts.ACL,
 		EnableLocks:   locks,
 		EnableAcl:     m.opts.ACL,
 		Logger:        slog.NewLogLogger(m.log.Handler(), slog.LevelWarn),
@@ -192,6 +191,8 @@ func (m *Mounted) serverOptions(locks bool) *gofuse.MountOptions {
 	}
 	if !m.opts.ReadOnly {
 		o.ExtraCapabilities |= gofuse.CAP_ATOMIC_O_TRUNC // or it comes like truncate(2), which others see at once
+		// Or the kernel asks for security.capability before each write. See privileges.go.
+		o.ExtraCapabilities |= gofuse.CAP_HANDLE_KILLPRIV_V2
 	}
 	if m.opts.Passthrough < 0 {
 		o.DisabledCapabilities = gofuse.CAP_PASSTHROUGH // with it, the kernel would not build other file systems on this one

@@ -56,7 +56,7 @@ func (n node) hostPath() string {
 // learn takes note of what was found, by a question asked at the moment asked; the answer came at learned.
 func (n node) learn(info client.Info, asked moment, learned time.Time) {
 	info.UFSPath, info.Fingerprint, info.Persistence, info.Xattr = "", "", "", nil // asked for anew when wanted
-	info.DefaultACL, info.Description = nil, nil
+	info.Description = nil
 	info.ClusterID = "" // the tree is bound to it
 	e := &names.Entry{Info: info, Date: names.Date{Asked: asked, Learned: learned}}
 	if old := n.m.names.Entries.Add(n.id, e); old != nil && !info.Dir && info.Length < old.Info.Length {

@@ -36,7 +36,7 @@ type Options struct {
 	NonEmpty   bool // hide what the mount point holds
 	NoExec     bool // programs on the mount cannot be run
 	ACL        bool // the kernel obeys access control lists, also where they grant; costs a request for each file that not its owner uses
-	XAttrs     bool // show user.goosefs.* attributes; costs ls -l a request per file
+	XAttrs     bool // show user.goosefs.* attributes; costs ls -l a call to the masters per file
 
 	UID, GID int    // the shown owner and group; -1: those of this host with the same name, else root
 	Umask    uint32 // permission bits to hide

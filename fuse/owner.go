@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"hash/crc32"
 	"os"
 	"strconv"
 	"sync"
@@ -67,6 +68,27 @@ func pick(fixed int, unknown uint32, name string, known map[string]uint32, find 
 	id := accounts.NumberOr(name, unknown, find)
 	known[name] = id
 	return id
+}
+
+// subject is the id of a user or a group that an access control list names. A name that this host does not know gets an id from a range that
+// no account has, which [owners.names] turns back. So a program that copies the list loses no entry.
+func (o *owners) subject(name string, isGroup bool) uint32 {
+	const firstUnused, unused = 0x7000_0000, 1 << 27
+	find, names := accounts.UserID, o.mu.userNames
+	if isGroup {
+		find, names = accounts.GroupID, o.mu.groupNames
+	}
+	if id := accounts.NumberOr(name, noID, find); id != noID {
+		return id
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for hash := crc32.ChecksumIEEE([]byte(name)); ; hash++ {
+		if id := firstUnused + hash%unused; names[id] == "" || names[id] == name {
+			names[id] = name
+			return id
+		}
+	}
 }
 
 // hides reports whether a request sets an owner or a group that the mount would not show, because it shows another for all files.

@@ -92,12 +92,12 @@ func (r *router) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *gofu
 
 func (r *router) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, attr string, data []byte) gofuse.Status {
 	defer r.end(r.begin("setxattr", &in.InHeader, ""))
-	return r.admitting(cancel, &in.InHeader, unix.W_OK, func(s *fileSystem) gofuse.Status { return s.SetXAttr(cancel, in, attr, data) })
+	return r.admitting(cancel, &in.InHeader, rightsToSetXattr(attr), func(s *fileSystem) gofuse.Status { return s.SetXAttr(cancel, in, attr, data) })
 }
 
 func (r *router) RemoveXAttr(cancel <-chan struct{}, header *gofuse.InHeader, attr string) gofuse.Status {
 	defer r.end(r.begin("removexattr", header, ""))
-	return r.admitting(cancel, header, unix.W_OK, func(s *fileSystem) gofuse.Status { return s.RemoveXAttr(cancel, header, attr) })
+	return r.admitting(cancel, header, rightsToSetXattr(attr), func(s *fileSystem) gofuse.Status { return s.RemoveXAttr(cancel, header, attr) })
 }
 
 func (r *router) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) gofuse.Status {

@@ -13,6 +13,9 @@ import (
 
 // SetXAttr has the masters keep an attribute, by its name without "user.".
 func (s *fileSystem) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, attr string, data []byte) gofuse.Status {
+	if isACL(attr) {
+		return s.setACL(cancel, &in.InHeader, attr, data)
+	}
 	return status(s.changeXattr(cancel, &in.InHeader, attr, func(ctx context.Context, at, name string, info client.Info) error {
 		_, there := info.Xattr[name]
 		switch {
@@ -27,6 +30,9 @@ func (s *fileSystem) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, att
 
 // RemoveXAttr has them forget it.
 func (s *fileSystem) RemoveXAttr(cancel <-chan struct{}, header *gofuse.InHeader, attr string) gofuse.Status {
+	if isACL(attr) {
+		return s.setACL(cancel, header, attr, nil)
+	}
 	return status(s.changeXattr(cancel, header, attr, func(ctx context.Context, at, name string, info client.Info) error {
 		if _, there := info.Xattr[name]; !there && !repeated(header) {
 			return syscall.ENODATA

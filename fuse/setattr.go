@@ -105,31 +105,6 @@ func (n node) setAttributes(ctx context.Context, change client.Attributes) (afte
 	return after, err
 }
 
-// dropPrivileges clears the setuid and setgid bits of a file before an unprivileged write. The kernel leaves that to us for writes that bypass its cache.
-func (n node) dropPrivileges(header *gofuse.InHeader) error {
-	last := n.last()
-	if last == nil {
-		return nil
-	}
-	mode := last.Info.Mode &^ syscall.S_ISUID
-	if mode&syscall.S_IXGRP != 0 {
-		mode &^= syscall.S_ISGID
-	}
-	if mode == last.Info.Mode || n.path() == "" {
-		return nil
-	}
-	ctx, stop := n.m.change(nil, header)
-	defer stop()
-	if _, err := n.setAttributes(ctx, client.Attributes{Mode: &mode}); err != nil {
-		return err
-	}
-	now := last.Info
-	now.Mode = mode
-	n.learn(now, last.Asked, last.Learned)
-	n.m.invalidator.forget([]string{n.path()}, nil, false)
-	return nil
-}
-
 // queueAttributes is [node.setAttributes] through the queue.
 func (n node) queueAttributes(ctx context.Context, change client.Attributes) (*names.Entry, error) {
 	known, _ := n.m.nodes.get(n.id)
@@ -207,6 +182,8 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 func (m *view) attributes(info *client.Info, in *gofuse.SetAttrIn, f *draft.File) (change client.Attributes, wanted bool) {
 	if mode, ok := in.GetMode(); ok {
 		mode &= modeBits
+		info.Mode, change.Mode, wanted = mode, &mode, true
+	} else if mode := withoutPrivileges(info.Mode); mode != info.Mode && !info.Dir && dropsPrivileges(in) {
 		info.Mode, change.Mode, wanted = mode, &mode, true
 	}
 	if uid, ok := in.GetUID(); ok {

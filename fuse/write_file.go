@@ -55,6 +55,11 @@ func (n node) prepareWriter(ctx context.Context, f *draft.File, in *gofuse.OpenI
 	if in.Flags&syscall.O_TRUNC == 0 {
 		return nil
 	}
+	if in.Mode&gofuse.OPEN_KILL_SUIDGID != 0 {
+		if err := n.dropPrivileges(&in.InHeader); err != nil {
+			return err
+		}
+	}
 	n.noteChange(0, in.Pid, 0)
 	n.appendsEnded()
 	empty := f.Info().Length == 0

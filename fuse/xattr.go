@@ -64,8 +64,12 @@ func (s *fileSystem) GetXAttr(cancel <-chan struct{}, header *gofuse.InHeader, a
 	ctx, stop := s.m.request(cancel, header)
 	defer stop()
 	n, thread := node{s.m, header.NodeId}, header.Pid
-	acl := n.m.opts.ACL && (attr == aclAccess || attr == aclDefault)
-	if !acl && (!strings.HasPrefix(attr, userPrefix) || !n.m.opts.XAttrs) {
+	switch {
+	case isACL(attr):
+		return n.getACL(ctx, thread, attr, dest)
+	case !n.m.opts.XAttrs:
+		return 0, status(syscall.EOPNOTSUPP)
+	case !strings.HasPrefix(attr, userPrefix):
 		return 0, gofuse.ENODATA
 	}
 	kind := n.kind()
@@ -79,16 +83,6 @@ func (s *fileSystem) GetXAttr(cancel <-chan struct{}, header *gofuse.InHeader, a
 	}
 	if s.m.denies(info, thread, unix.R_OK) {
 		return 0, gofuse.EACCES
-	}
-	if acl {
-		list := info.ACL
-		if attr == aclDefault {
-			list = info.DefaultACL
-		}
-		if len(list) == 0 {
-			return 0, gofuse.ENODATA
-		}
-		return fit(encodeACL(list), dest)
 	}
 	if !ours {
 		value, ok := info.Xattr[strings.TrimPrefix(attr, userPrefix)]
@@ -104,6 +98,21 @@ func (s *fileSystem) GetXAttr(cancel <-chan struct{}, header *gofuse.InHeader, a
 	return fit(value, dest)
 }
 
+func (n node) getACL(ctx context.Context, thread uint32, attr string, dest []byte) (uint32, gofuse.Status) {
+	ask := n.recent
+	if n.m.opts.ACL { // the kernel keeps the answer, and decides by it
+		ask = n.ask
+	}
+	info, err := ask(ctx, thread)
+	if err != nil {
+		return 0, status(n.refuse("getxattr", thread, err))
+	}
+	if list := listOf(info, attr); len(list) > 0 {
+		return fit(n.m.owners.encodeACL(list), dest)
+	}
+	return 0, gofuse.ENODATA
+}
+
 // ask asks anew for all that is known of the node.
 func (n node) ask(ctx context.Context, thread uint32) (client.Info, error) {
 	defer n.pin()()
@@ -114,7 +123,7 @@ func (n node) ask(ctx context.Context, thread uint32) (client.Info, error) {
 	return info, err
 }
 
-// ListXAttr lists the attributes that the masters keep. Ours are not listed: cp -a would copy them, and rsync -X would try to remove them.
+// ListXAttr lists the ACLs and the attributes that the masters keep. Ours are not listed: cp -a would copy them, and rsync -X would try to remove them.
 func (s *fileSystem) ListXAttr(cancel <-chan struct{}, header *gofuse.InHeader, dest []byte) (uint32, gofuse.Status) {
 	ctx, stop := s.m.request(cancel, header)
 	defer stop()
@@ -122,11 +131,23 @@ func (s *fileSystem) ListXAttr(cancel <-chan struct{}, header *gofuse.InHeader, 
 	if n.kind() == syscall.S_IFLNK {
 		return 0, 0 // the kernel lets links have no attributes of users
 	}
-	info, err := n.ask(ctx, thread)
+	ask := n.recent
+	if s.m.opts.XAttrs {
+		ask = n.ask
+	}
+	info, err := ask(ctx, thread)
 	if err != nil {
 		return 0, status(n.refuse("listxattr", thread, err))
 	}
 	var all strings.Builder
+	for _, attr := range []string{aclAccess, aclDefault} {
+		if len(listOf(info, attr)) > 0 {
+			all.WriteString(attr + "\x00")
+		}
+	}
+	if !s.m.opts.XAttrs {
+		return fit(all.String(), dest)
+	}
 	for _, name := range slices.Sorted(maps.Keys(info.Xattr)) {
 		if client.IsChecksumXattr(name) { // on a copy they would outlast the next write
 			continue

@@ -28,6 +28,7 @@ type shape struct {
 	blockSize    int64
 	mode         uint32
 	acl          uint32 // its index in codec.acls, plus 1; 0: none
+	defaultACL   uint32 // likewise
 	percent      int
 	policy       client.ReadPolicy
 
@@ -61,7 +62,7 @@ func (c *codec) append(b []byte, info client.Info) []byte {
 	}
 	id := info.ID - c.id
 	s := shape{
-		info.Owner, info.Group, info.BlockSize, info.Mode, c.internACL(info.ACL), info.Percent, info.ReadPolicy,
+		info.Owner, info.Group, info.BlockSize, info.Mode, c.internACL(info.ACL), c.internACL(info.DefaultACL), info.Percent, info.ReadPolicy,
 		info.Dir, info.Completed, info.Cacheable, info.MountPoint, info.ReadOnly, info.Patched,
 		info.Symlink != "", info.Number != 0, id%idStep == 0,
 	}
@@ -107,6 +108,9 @@ func (c *codec) decode(d decoder) client.Info {
 	}
 	if s.acl != 0 {
 		info.ACL = c.acls[s.acl-1]
+	}
+	if s.defaultACL != 0 {
+		info.DefaultACL = c.acls[s.defaultACL-1]
 	}
 	id := d.signed()
 	if s.aligned {

@@ -1,6 +1,7 @@
 package rights
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,7 +85,7 @@ func newSite(t *testing.T, users []*account) *site {
 
 // serve mounts the cluster for all users.
 func (s *site) serve(at string, o fuse.Options) *fuse.Mounted {
-	o.AllowOther, o.UID, o.GID, o.WriteType = true, -1, -1, client.CacheThrough
+	o.AllowOther, o.UID, o.GID, o.WriteType = true, -1, -1, cmp.Or(o.WriteType, client.CacheThrough)
 	m, err := fuse.Mount(s.t.Context(), fuse.FromClient(s.cluster.Client()), at, o)
 	must(s.t, err)
 	s.t.Cleanup(func() {

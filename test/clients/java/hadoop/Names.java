@@ -113,10 +113,11 @@ public class Names extends Harness {
 
   @Test
   public void attributesAreKept() throws IOException {
-    FileSystem fs = connect("fs.permissions.umask-mode=027", "goosefs.security.login.username=carol");
-    write(fs, path("f"), bytes(1));
-    assertEquals("rw-r----- carol", fs.getFileStatus(path("f")).getPermission() + " " + fs.getFileStatus(path("f")).getOwner());
+    FileSystem fs = connect(), carol = connect("fs.permissions.umask-mode=027", "goosefs.security.login.username=carol");
+    fs.mkdirs(path(""));
     fs.setPermission(path(""), new FsPermission((short) 01777));
+    write(carol, path("f"), bytes(1));
+    assertEquals("rw-r----- carol", fs.getFileStatus(path("f")).getPermission() + " " + fs.getFileStatus(path("f")).getOwner());
     fs.setOwner(path(""), "dave", "staff");
     FileStatus status = fs.getFileStatus(path(""));
     assertEquals("rwxrwxrwt dave staff", status.getPermission() + " " + status.getOwner() + " " + status.getGroup());

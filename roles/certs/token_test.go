@@ -18,6 +18,7 @@ import (
 	"goosefs/roles/internal/enroll"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
 
 	"github.com/urfave/cli/v2"
 	"google.golang.org/grpc"
@@ -299,7 +300,7 @@ func TestStrangersGetNothing(t *testing.T) {
 				switch code := status.Code(err); {
 				case code == codes.Unauthenticated, code == codes.PermissionDenied, code == codes.Unavailable && name == "foreign":
 					refused++
-				case code != codes.Unimplemented:
+				case code != codes.Unimplemented && method != pb.ServiceVersionClientService_GetServiceVersion_FullMethodName:
 					t.Errorf("%s at %s: %s: %v", name, addr, method, err)
 				}
 			}

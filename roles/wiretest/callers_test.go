@@ -45,7 +45,7 @@ func admittedBy(who calls.Who, permissions bool) string {
 	}
 	return map[calls.Who]string{
 		calls.Anybody: "nuvbawsm", calls.Users: "uvbawsm", calls.Verified: "bawsm", calls.Certified: "bawsm", calls.Invited: "bawsm", // a plain connection gets no certificate
-		calls.Public: "nuvobawsm", calls.Owners: "vawsm", calls.Creators: "vasm", calls.Trusted: "wsm", calls.Superusers: "sm", calls.Workers: "wm", calls.Masters: "m",
+		calls.Public: "nuvbawsm", calls.Owners: "vawsm", calls.Creators: "vasm", calls.Trusted: "wsm", calls.Superusers: "sm", calls.Workers: "wm", calls.Masters: "m", // the login of o is refused first
 	}[who]
 }
 

@@ -100,6 +100,9 @@ func TestUpOfRootServesNoOtherUser(t *testing.T) {
 
 	c.start("--read", "0", "-Dgoosefs.security.owner.only=false")
 	expectOutput(t, commandOf(other, "cat", file), "salaries")
-	expectOutput(t, find(), "salaries")
+	if out, _ := find().CombinedOutput(); string(out) != "salaries" && !strings.Contains(string(out), "--config "+c.dir) { // other tests run clusters too
+		t.Errorf("another user does not find the shared cluster: %s", out)
+	}
+	expectOutput(t, commandOf(other, goosefs, "--config", c.dir+"/conf/goosefs-site.properties", "fs", "cat", "/hbase/report"), "salaries")
 	c.stop()
 }

@@ -10,6 +10,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.stream.Collectors;
 import org.apache.hadoop.fs.*;
+import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.security.UserGroupInformation;
 import org.junit.Test;
 
@@ -152,6 +153,9 @@ public class Neighbors extends Harness {
   /** TestHadoopNeighbors finds the two files of the bucket in its trash. */
   @Test
   public void eachMountHasItsTrash() throws Exception {
+    for (String shared : new String[] {"/", "/cos"}) {
+      connect().setPermission(new Path(shared), new FsPermission((short) 0777));
+    }
     UserGroupInformation.createRemoteUser("carol").doAs((PrivilegedExceptionAction<Void>) () -> {
       FileSystem fs = connect();
       FileSystem cos = connectTo(BUCKET, "goosefs.master.rpc.addresses=" + URI.create(CLUSTER).getAuthority());

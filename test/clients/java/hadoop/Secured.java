@@ -67,8 +67,8 @@ public class Secured extends Harness {
 
   @Test
   public void withoutACertificateNothingIsAllowed() throws IOException {
-    fails(AccessControlException.class, "requires a certificate", () -> connect().exists(path("f")));
-    fails(AccessControlException.class, "requires a certificate", () -> as(folderOf("alice/ca.crt")).exists(path("f")));
+    fails(AccessControlException.class, "admits only its own hosts", () -> connect().exists(path("f")));
+    fails(AccessControlException.class, "admits only its own hosts", () -> as(folderOf("alice/ca.crt")).exists(path("f")));
     fails(IOException.class, "goosefs.security.tls.folder", () -> as("missing").exists(path("f")));
   }
 

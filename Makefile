@@ -250,7 +250,7 @@ test-hadoop: prepare jar
 # systemd installs the package on four hosts, each a systemd in namespaces of its own, and runs a cluster there; needs root.
 systemd:
 	ARCHES=amd64 $(MAKE) packages
-	$(TEST) -timeout 30m -v -skip TestEveryPortAsEveryCaller ./test/hosts -packages $(CURDIR)/dist -deaths 1
+	$(TEST) -timeout 30m -v ./test/hosts -packages $(CURDIR)/dist -deaths 1
 
 # plug has three joined hosts die with their disks, one after the other, in about 3 minutes; needs root. SEED=2 chooses another story.
 plug: program

@@ -185,3 +185,18 @@ func TestFoldersOfRelease05(t *testing.T) {
 		t.Errorf("%q is opened, though it has other files", got)
 	}
 }
+
+func TestPortThatWasOpenStaysSeen(t *testing.T) {
+	running, absent := must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0"))
+	absent.Close()
+	c, _, err := conf.Load(conf.Input{Args: []string{
+		"goosefs.master.embedded.journal.addresses=" + running.Addr().String(), "goosefs.master.rpc.addresses=" + absent.Addr().String(),
+	}})
+	wantOutcome(t, "configuration", err, "")
+	seen := openPorts{}
+	seen.probe(t.Context(), c)
+	running.Close()
+	if open := seen.probe(t.Context(), c); !open[0] || open[1] {
+		t.Errorf("after the journal's port has closed: %v, want only that port seen", open)
+	}
+}

@@ -23,10 +23,14 @@ import (
 // start brings the units up to date, one after the other. Once one of them waits for other hosts, the rest are only queued.
 func (h *host) start(ctx context.Context, p plan, fingerprints map[string]string) error {
 	missing := "" // the masters without which the cluster cannot serve
+	seen := openPorts{}
 	for _, v := range p.services {
 		was, err := show(v.name)
 		if err != nil {
 			return err
+		}
+		if !was.ready() && v.role == conf.RoleMaster {
+			seen.probe(ctx, v.conf)
 		}
 		began, changed, outcome := time.Now(), p.Started[v.name] != fingerprints[v.name], "is running, unchanged"
 		switch {
@@ -53,7 +57,7 @@ func (h *host) start(ctx context.Context, p plan, fingerprints map[string]string
 		if missing != "" {
 			continue
 		}
-		if missing, err = h.await(ctx, v, p.security.role, began); err != nil {
+		if missing, err = h.await(ctx, v, p.security.role, began, seen); err != nil {
 			return err
 		}
 		if missing == "" && v.role == conf.RoleMaster {
@@ -80,7 +84,7 @@ const (
 )
 
 // await returns when a unit is ready, or else names the masters without which it cannot be.
-func (h *host) await(ctx context.Context, v service, role pki.Role, began time.Time) (missing string, err error) {
+func (h *host) await(ctx context.Context, v service, role pki.Role, began time.Time, seen openPorts) (missing string, err error) {
 	last, said, look := unitState{restarts: -1}, map[string]bool{"": true}, began.Add(firstLook)
 	sayOnce := func(text string) {
 		if !said[text] {
@@ -107,7 +111,7 @@ func (h *host) await(ctx context.Context, v service, role pki.Role, began time.T
 			slow := time.Since(began) > explainAt
 			if now.sub == "start" && (strings.HasPrefix(now.status, "waiting") || slow) {
 				var causes []string
-				if missing, causes = missingMasters(ctx, v.conf, role); missing != "" {
+				if missing, causes = missingMasters(ctx, v.conf, role, seen); missing != "" {
 					for _, cause := range causes {
 						h.say("%s", cause)
 					}
@@ -130,14 +134,19 @@ func (h *host) await(ctx context.Context, v service, role pki.Role, began time.T
 	}
 }
 
-// missingMasters names the masters that the cluster cannot serve without; empty if enough of them run. It also says why some that run
-// are of no use.
-func missingMasters(ctx context.Context, c *conf.Conf, role pki.Role) (missing string, causes []string) {
-	network, journals := wire.TCP{Hosts: c.HostTable()}, c.JournalAddresses()
-	addresses := slices.Concat(journals, c.MasterAddresses())
-	open := make([]bool, len(addresses))
+// openPorts are the ports of masters that have been open at some time during this join. A master closes its journal's port for a moment when
+// it gets its certificate, and must not count as missing then.
+type openPorts map[string]bool
+
+// probe adds the ports that are open now. It returns whether each has been open: the journals' ports, and then those for clients.
+func (seen openPorts) probe(ctx context.Context, c *conf.Conf) (open []bool) {
+	network, addresses := wire.TCP{Hosts: c.HostTable()}, slices.Concat(c.JournalAddresses(), c.MasterAddresses())
+	open = make([]bool, len(addresses))
 	var dials sync.WaitGroup
 	for i, addr := range addresses {
+		if open[i] = seen[addr]; open[i] {
+			continue
+		}
 		dials.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, lookEvery)
 			defer cancel()
@@ -148,6 +157,16 @@ func missingMasters(ctx context.Context, c *conf.Conf, role pki.Role) (missing s
 		})
 	}
 	dials.Wait()
+	for i, addr := range addresses {
+		seen[addr] = open[i]
+	}
+	return open
+}
+
+// missingMasters names the masters that the cluster cannot serve without; empty if enough of them run. It also says why some that run
+// are of no use.
+func missingMasters(ctx context.Context, c *conf.Conf, role pki.Role, seen openPorts) (missing string, causes []string) {
+	journals, open := c.JournalAddresses(), seen.probe(ctx, c)
 	found := obstacles(ctx, c, role)
 	for i, addr := range journals {
 		if o, is := found[addr]; is {

@@ -82,7 +82,7 @@ func (c *cluster) run(binary string, args ...string) (string, error) {
 	cmd := c.command(ctx, binary, args...)
 	cmd.Stdout, cmd.Stderr = &out, &failure
 	if err := cmd.Run(); err != nil {
-		return out.String(), fmt.Errorf("goosefs %s: %w: %s", strings.Join(args, " "), err, &failure)
+		return out.String(), fmt.Errorf("%s: %w: goosefs %s", bytes.TrimSpace(failure.Bytes()), err, strings.Join(args, " "))
 	}
 	return out.String(), nil
 }

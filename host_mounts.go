@@ -2,7 +2,7 @@ package main
 
 import (
 	"goosefs/roles"
-	"goosefs/roles/standalone"
+	"goosefs/roles/mount"
 	"goosefs/shell"
 )
 
@@ -15,14 +15,14 @@ func hostMounts(env roles.Env) shell.HostMounts {
 		Job:   env.RunFolder,
 		Roots: roles.MountRoots,
 		List: func() (mounts []shell.HostMount, err error) {
-			found, err := standalone.List()
+			found, err := mount.List()
 			for _, m := range found {
 				mounts = append(mounts, shell.HostMount(m))
 			}
 			return mounts, err
 		},
 		Locate: func(path string) (shell.HostMount, string, error) {
-			m, inner, err := standalone.Locate(path)
+			m, inner, err := mount.Locate(path)
 			return shell.HostMount(m), inner, err
 		},
 	}

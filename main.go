@@ -15,15 +15,14 @@ import (
 	"goosefs/roles/apply"
 	"goosefs/roles/bench"
 	"goosefs/roles/certs"
+	"goosefs/roles/check"
 	"goosefs/roles/csi"
-	"goosefs/roles/journald"
-	"goosefs/roles/standalone"
+	"goosefs/roles/daemon"
+	"goosefs/roles/mount"
 	"goosefs/roles/systemd"
-	"goosefs/roles/trial"
 	"goosefs/roles/up"
 	"goosefs/secrets"
 	"goosefs/shell"
-	"goosefs/shell/reference"
 	"goosefs/ufs/s3"
 	"goosefs/ufs/scheme"
 
@@ -52,8 +51,8 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		args = slices.Insert(slices.Clone(args), 1, shell.FuseProgram)
 	case roles.EntryPointScript:
 		args = slices.Insert(slices.Clone(args), 1, "entrypoint")
-	case standalone.MountHelper, standalone.UnmountHelper:
-		words, err := standalone.HelperArguments(filepath.Base(args[0]), args[1:])
+	case mount.MountHelper, mount.UnmountHelper:
+		words, err := mount.HelperArguments(filepath.Base(args[0]), args[1:])
 		if err != nil {
 			fmt.Fprintln(stderr, err)
 			return 1
@@ -73,8 +72,8 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		return 0
 	}
 	if text := err.Error(); text != "" {
-		if journald.Reads(stderr, os.Getenv) {
-			stderr = journald.At(stderr, journald.Error)
+		if daemon.JournalReads(stderr, os.Getenv) {
+			stderr = daemon.JournalAt(stderr, daemon.JournalError)
 		}
 		fmt.Fprintln(stderr, secrets.MaskSignatures(text)) // an error may quote an argument
 	}
@@ -102,7 +101,7 @@ func newApp(properties []string, stdin io.Reader, stdout, stderr io.Writer) *cli
 		ExitErrHandler:            func(*cli.Context, error) {},
 		Commands: slices.Concat([]*cli.Command{up.Command(version, properties), up.GetCommand(), up.DownCommand(), apply.Command(env.Open), apply.CreateCommand(env.Open), systemd.Command(env.Load), certs.Command(env.Conf), certs.TokenCommand(env.Conf),
 			bench.Command(bench.Deps{Open: env.Open, Properties: properties, Version: version}), csi.Command(release)}, env.Commands(),
-			shell.Commands(shell.Deps{HostMounts: hostMounts(env), Open: env.Open, Conf: env.Conf, FormatMaster: env.FormatMaster, MountOptions: scheme.Help(), WithCredentials: s3.WithOwnCredentials, Properties: properties, Version: version, Release: release, Commit: commit, Date: date, Formats: roles.Formats()}), trial.Commands(trial.Deps{Open: scheme.Open, Options: env.UFSOptions}), reference.Commands()),
+			shell.Commands(shell.Deps{HostMounts: hostMounts(env), Open: env.Open, Conf: env.Conf, FormatMaster: env.FormatMaster, MountOptions: scheme.Help(), WithCredentials: s3.WithOwnCredentials, Properties: properties, Version: version, Release: release, Commit: commit, Date: date, Formats: roles.Formats()}), check.Commands(check.Deps{Open: scheme.Open, Options: env.UFSOptions}), shell.ReferenceCommands()),
 		Action: noCommand,
 	}
 	app.CustomAppHelpTemplate = helpTemplate(app.Commands)

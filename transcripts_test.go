@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/accounts"
+	"goosefs/internal/host"
 	"goosefs/shell"
 	"goosefs/shell/shelltest"
 	"goosefs/test/need"
@@ -231,8 +231,8 @@ func (s *scene) same(out string) string {
 	out = strings.NewReplacer(s.dir, "$DIR", s.host, "$HOST").Replace(out)
 	// The files of whoever runs the test are listed as root's. A number without a name is printed as it is.
 	owner, group := strconv.Itoa(os.Geteuid()), strconv.Itoa(os.Getegid())
-	ownerName, _ := accounts.UserName(owner)
-	groupName, _ := accounts.GroupName(group)
+	ownerName, _ := host.UserName(owner)
+	groupName, _ := host.GroupName(group)
 	out = strings.ReplaceAll(out, fmt.Sprintf("%-15s%-15s", cmp.Or(ownerName, owner), cmp.Or(groupName, group)), fmt.Sprintf("%-15s%-15s", "root", "root"))
 	for _, r := range []struct{ pattern, with string }{
 		{`time=\S+ `, ""},

@@ -3,8 +3,6 @@ package blockcache
 import (
 	"sync"
 	"sync/atomic"
-
-	"goosefs/internal/smallmap"
 )
 
 // entry is what the cache knows of one file id: while somebody has acquired it,
@@ -44,9 +42,9 @@ type body struct {
 
 	successor *body // that has taken its place, with the same bytes
 
-	pages  smallmap.Map[int64, *page]
+	pages  smallMap[int64, *page]
 	paid   []bool // index pages that are allocated on disk
-	blocks smallmap.Map[int64, *block]
+	blocks smallMap[int64, *block]
 	charge int64 // bytes reserved in dir for all of the pair
 	pins   int   // calls under way
 	gone   bool

@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
-
-	"goosefs/internal/smallmap"
 )
 
 // newSuffix ends the names of files that are being written. Open removes those that a crash left behind.
@@ -336,7 +334,7 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 	w.data, w.charge = nil, 0
 	e.mu.Lock()
 	alive := !d.isFailed()
-	var before smallmap.Map[int64, *block]
+	var before smallMap[int64, *block]
 	if old := w.replaces; alive && old != nil {
 		b.pinned.Store(old.pinned.Load())
 		before, old.successor = old.blocks.Clone(), b

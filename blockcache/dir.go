@@ -9,8 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"goosefs/diskspace"
-	"goosefs/internal/seekahead"
+	"goosefs/internal/host"
+	"goosefs/internal/pack"
 
 	"github.com/gofrs/flock"
 )
@@ -43,7 +43,7 @@ type dir struct {
 	watch  diskWatch
 	pace   readPace
 	queue  readQueue
-	seeks  seekahead.Disk
+	seeks  pack.SeekAhead
 
 	changes *changeLog    // of the cache
 	kick    chan struct{} // wakes its evictor; holds one
@@ -126,7 +126,7 @@ func (d *dir) full() {
 
 // measure sets the limit by what the disk and the memory have left.
 func (d *dir) measure() error {
-	free, _, err := diskspace.Free(d.path)
+	free, _, err := host.FreeSpace(d.path)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 )
 
 // Open locks the directories, reads back what is cached in them, and starts the
@@ -171,7 +171,7 @@ func (c *Cache) prepare(d *dir) (err error) {
 	if d.marks.device, err = deviceOf(d.path); err != nil {
 		return err
 	}
-	d.trusted = c.trustDisks || diskspace.InMemory(d.path)
+	d.trusted = c.trustDisks || host.InMemory(d.path)
 	return d.takeLock()
 }
 

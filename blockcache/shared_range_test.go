@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
@@ -227,7 +227,7 @@ func TestDisksAreNotTrusted(t *testing.T) {
 		}
 		t.Cleanup(func() { c.Close() })
 		want := ErrUntrusted
-		if diskspace.InMemory(path) {
+		if host.InMemory(path) {
 			want = nil
 		}
 		info := FileInfo{ID: 1, Length: 2*mib + 9, BlockSize: 4 * mib}

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"syscall"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 )
 
 // The spool is a directory on a disk for a cache whose tiers are all in memory. It takes durable files only, and only while they
@@ -52,7 +52,7 @@ func (c *Cache) findDisks(o Options) {
 		onDisk := &tier{alias: t.alias, high: t.high, low: t.low}
 		for _, d := range t.dirs {
 			quota = min(quota+min(d.quota.Load(), maxLength), maxLength)
-			if !slices.Contains(o.Memory, d.path) && !diskspace.InMemory(d.path) {
+			if !slices.Contains(o.Memory, d.path) && !host.InMemory(d.path) {
 				onDisk.dirs = append(onDisk.dirs, d)
 			}
 		}
@@ -72,7 +72,7 @@ func (c *Cache) findDisks(o Options) {
 	}
 	switch {
 	case !needed:
-	case diskspace.InMemory(c.spool.path):
+	case host.InMemory(c.spool.path):
 		c.log.Warn("all cache directories and the spool are in memory: a restart of the host loses files that are not persisted yet", "spool", c.spool.path)
 	default:
 		c.disks = []*tier{t}

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 	"goosefs/test/wait"
 )
 
@@ -15,7 +15,7 @@ import (
 func diskFolder(t *testing.T) string {
 	t.Helper()
 	path := t.TempDir()
-	needHost(t, !diskspace.InMemory(path), "a temporary folder on a disk")
+	needHost(t, !host.InMemory(path), "a temporary folder on a disk")
 	return path
 }
 

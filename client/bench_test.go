@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"goosefs/client/internal/reader"
-	"goosefs/internal/blockcodec"
+	"goosefs/internal/lane"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -19,7 +19,7 @@ func BenchmarkFrame(b *testing.B) {
 		b.Fatal(err)
 	}
 	pool := new(wire.Buffers)
-	codec := blockcodec.New()
+	codec := lane.NewCodec()
 	p := make([]byte, wire.MaxFrame)
 	receive := func() (data mem.BufferSlice) {
 		for rest := message; len(rest) > 0; rest = rest[min(16<<10, len(rest)):] {

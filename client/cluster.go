@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/hits"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -128,7 +128,7 @@ func askWorkers(ctx context.Context, conn *grpc.ClientConn) ([]Worker, error) {
 			Failed: w.GetCounters().GetStreamsFailed(), Reads: w.GetCounters().GetReads(), ReadTime: time.Duration(w.GetCounters().GetReadNanos()),
 		}
 		c := w.GetCounters()
-		worker.Traffic = hits.OfWorker(c)
+		worker.Traffic = wire.HitsOfWorker(c)
 		worker.Fetches = c.GetFetches()
 		for _, d := range w.GetHealth().GetDisks() {
 			worker.Disks = append(worker.Disks, DiskFault{d.GetPath(), d.GetState(), d.GetDetail()})

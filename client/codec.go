@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"goosefs/client/internal/reader"
-	"goosefs/internal/blockcodec"
+	"goosefs/internal/lane"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/mem"
@@ -20,7 +20,7 @@ type frame struct {
 
 var errTooMuch = errors.New("the worker sent more bytes than requested")
 
-// Decode implements [blockcodec.Decoder].
+// Decode implements [lane.Decoder].
 func (f *frame) Decode(data mem.BufferSlice) error {
 	f.err = f.decode(data)
 	return nil
@@ -29,7 +29,7 @@ func (f *frame) Decode(data mem.BufferSlice) error {
 func (f *frame) decode(data mem.BufferSlice) error {
 	r := data.Reader()
 	defer r.Close()
-	if !blockcodec.SkipToData(r, blockcodec.ReadResponse) { // not just a chunk of data: empty, or from a later version
+	if !lane.SkipToData(r, lane.ReadResponse) { // not just a chunk of data: empty, or from a later version
 		var resp pb.ReadResponse
 		if err := proto.Unmarshal(data.Materialize(), &resp); err != nil {
 			return err

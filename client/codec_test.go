@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"goosefs/client/internal/reader"
-	"goosefs/internal/blockcodec"
+	"goosefs/internal/lane"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/mem"
@@ -36,7 +36,7 @@ func FuzzFrames(f *testing.F) {
 		}
 		buf := make([]byte, 100_000)
 		f := frame{Sink: new(reader.Slice(buf))}
-		if err := blockcodec.New().Unmarshal(slices, &f); err != nil {
+		if err := lane.NewCodec().Unmarshal(slices, &f); err != nil {
 			t.Fatal(err)
 		}
 		if got := buf[:len(buf)-f.Missing()]; (f.err != nil) != (wantErr != nil) || f.err == nil && !bytes.Equal(got, want.GetChunk().GetData()) {
@@ -44,7 +44,7 @@ func FuzzFrames(f *testing.F) {
 		}
 		if n := len(want.GetChunk().GetData()); wantErr == nil && n > 0 {
 			f := frame{Sink: new(reader.Slice(buf[:n-1]))}
-			if err := blockcodec.New().Unmarshal(slices, &f); err != nil || f.err != errTooMuch || f.Missing() != n-1 {
+			if err := lane.NewCodec().Unmarshal(slices, &f); err != nil || f.err != errTooMuch || f.Missing() != n-1 {
 				t.Fatalf("%d bytes into %d: %v, %v", n, n-1, err, f.err)
 			}
 		}
@@ -59,7 +59,7 @@ func TestWriteFrames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := blockcodec.New().Marshal(blockcodec.Chunk{In: blockcodec.WriteRequest, Data: mem.SliceBuffer(data)})
+		got, err := lane.NewCodec().Marshal(lane.Chunk{In: lane.WriteRequest, Data: mem.SliceBuffer(data)})
 		if err != nil || !bytes.Equal(got.Materialize(), want) {
 			t.Errorf("%d bytes: a message of %d bytes, %v; want %d", n, got.Len(), err, len(want))
 		}

@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"goosefs/internal/history"
-	"goosefs/internal/history/roster"
 	"goosefs/internal/lane"
-	"goosefs/internal/limits"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 
@@ -38,7 +36,7 @@ type Config struct {
 	Cluster func() string
 
 	// Roster has the masters that a worker or a mount remembers. It is made from Masters by default.
-	Roster *roster.Roster
+	Roster *history.Roster
 
 	Visitor *auth.Identity // in whose place a master's console calls, see [auth.ForVisitor]; nil by default
 
@@ -96,7 +94,7 @@ func (c Config) dial(addr string, options ...grpc.DialOption) (*grpc.ClientConn,
 func (c Config) dialWorker(addr string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	var header metadata.MD
 	if c.Worker {
-		header = limits.WorkerHeader()
+		header = auth.WorkerHeader()
 	}
 	lanes := lane.NewPool(func(ctx context.Context) (net.Conn, error) { return c.Network.Dial(ctx, addr) }, header)
 	return c.Login.Dial(c.Network, addr, append(append(options, c.dialOptions()...), lanes.DialOption())...)
@@ -104,7 +102,7 @@ func (c Config) dialWorker(addr string, options ...grpc.DialOption) (*grpc.Clien
 
 func (c Config) dialOptions() (options []grpc.DialOption) {
 	if c.Worker {
-		options = append(options, limits.AsWorker())
+		options = append(options, auth.AsWorker())
 	}
 	if c.Cluster != nil {
 		options = append(options, history.PinAll(c.Cluster)...)

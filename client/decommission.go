@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/limits"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -39,7 +39,7 @@ func (f *FS) HandOver(ctx context.Context, from, block int64) error {
 		}
 		conn, failed := f.workers.conn(at)
 		if failed == nil {
-			failed = limits.Wait(ctx, f.cfg.Log, func() error {
+			failed = auth.LimitWait(ctx, f.cfg.Log, func() error {
 				_, err := clusterpb.NewPeersClient(conn).TakeBlock(ctx, &clusterpb.TakeBlockRequest{BlockId: block})
 				return err
 			})

@@ -9,8 +9,8 @@ import (
 
 	"goosefs/client/internal/reader"
 	"goosefs/internal/history"
-	"goosefs/internal/limits"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 
 	"google.golang.org/grpc"
 )
@@ -73,7 +73,7 @@ func (o failover) run(ctx context.Context, op string, first Location, call func(
 		w.detours.add(o, at)
 	}
 	if good != nil {
-		return limits.Wait(ctx, x.fs.cfg.Log, func() error { return call(ctx, good) }) == nil
+		return auth.LimitWait(ctx, x.fs.cfg.Log, func() error { return call(ctx, good) }) == nil
 	}
 	if op != "read" {
 		return false

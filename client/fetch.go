@@ -12,11 +12,10 @@ import (
 	"time"
 
 	"goosefs/client/internal/reader"
-	"goosefs/internal/blockcodec"
 	"goosefs/internal/history"
 	"goosefs/internal/lane"
-	"goosefs/internal/limits"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -36,7 +35,7 @@ func (x *File) fetch(ctx context.Context, to reader.Sink, off int64) error {
 	next := func() int64 { return end - int64(to.Missing()) }
 	return x.callWorker(ctx, "read", block, next, func(ctx context.Context, conn *grpc.ClientConn) error {
 		block := x.reroute(block) // after a failover, the substitute caches
-		if err := x.fetchHedged(ctx, conn, block, end, to); !errors.Is(err, blockcodec.ErrMismatch) {
+		if err := x.fetchHedged(ctx, conn, block, end, to); !errors.Is(err, lane.ErrMismatch) {
 			return err
 		}
 		return x.fetchHedged(ctx, conn, block, end, to)
@@ -70,7 +69,7 @@ func (x *File) callWorker(ctx context.Context, op string, block Block, next func
 			}
 			conn, err := f.workers.conn(at)
 			if err == nil {
-				err = limits.Wait(ctx, f.cfg.Log, func() error { // another worker would go to the source
+				err = auth.LimitWait(ctx, f.cfg.Log, func() error { // another worker would go to the source
 					if watched {
 						return failover{x, block, next()}.watch(ctx, at, conn, call)
 					}
@@ -177,7 +176,7 @@ func (f *FS) receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadReq
 		}
 	}()
 	desc := grpc.StreamDesc{StreamName: "ReadBlock", ClientStreams: true, ServerStreams: true}
-	options := []grpc.CallOption{grpc.ForceCodecV2(blockcodec.New())}
+	options := []grpc.CallOption{grpc.ForceCodecV2(lane.NewCodec())}
 	if _, passes := to.(*forwarder); !passes && to.Missing() > 0 {
 		options = append(options, lane.Preferred{})
 	}

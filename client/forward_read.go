@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"goosefs/internal/limits"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
@@ -23,7 +23,7 @@ func (f *FS) BlockLocations(ctx context.Context, block int64) (*clusterpb.BlockW
 func (f *FS) ForwardRead(ctx context.Context, from Location, req *pb.ReadRequest, take func(mem.Buffer) error) error {
 	conn, err := f.workers.conn(from)
 	if err == nil {
-		err = limits.Wait(ctx, f.cfg.Log, func() error {
+		err = auth.LimitWait(ctx, f.cfg.Log, func() error {
 			return f.receive(wire.Relaying(ctx), conn, req, &forwarder{left: int(req.GetLength()), next: take, buffers: f.workers.buffers}, f.cfg.StreamTimeout)
 		})
 	}

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/pathlist"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/paths"
 
 	"google.golang.org/grpc"
 )
@@ -80,7 +80,7 @@ func (f *FS) StartLoad(ctx context.Context, path string, o LoadOptions) (Job, er
 	}
 	if o.Only != nil && len(o.Only.Paths) > 0 {
 		var err error
-		if req.Selection.List, err = pathlist.Encode(pathlist.Normalize(o.Only.Paths)); err != nil {
+		if req.Selection.List, err = paths.EncodeList(paths.Normalize(o.Only.Paths)); err != nil {
 			return Job{}, fmt.Errorf("%w: %w", &fs.PathError{Op: "load", Path: path, Err: syscall.E2BIG}, err)
 		}
 	}

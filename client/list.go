@@ -11,8 +11,7 @@ import (
 	"slices"
 	"syscall"
 
-	"goosefs/internal/grant"
-	"goosefs/internal/listing"
+	"goosefs/ufs"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -30,7 +29,7 @@ func (f *FS) List(ctx context.Context, path string, o StatOptions) iter.Seq2[Inf
 		if o.Sync {
 			req.Options.LoadMetadataType = pb.LoadMetadataPType_ALWAYS.Enum()
 		}
-		if listing.WantsPages(ctx) {
+		if ufs.WantsPages(ctx) {
 			f.listPages(ctx, req, o, yield)
 			return
 		}
@@ -92,9 +91,9 @@ func (f *FS) askForListing(ctx context.Context, path string, o StatOptions, read
 	return err
 }
 
-// listPages is List with a call for each page, see [listing.InPages]. Any master can go on at the cursor.
+// listPages is List with a call for each page, see [ufs.InPages]. Any master can go on at the cursor.
 func (f *FS) listPages(ctx context.Context, req *pb.ListStatusPRequest, o StatOptions, yield func(Info, error) bool) {
-	var cursor listing.Cursor
+	var cursor ufs.Cursor
 	more, stopped := true, false
 	read := func(ctx context.Context, conn *grpc.ClientConn) (struct{}, error) {
 		more, req.Options.PageToken = false, cursor.Token()
@@ -110,7 +109,7 @@ func (f *FS) listPages(ctx context.Context, req *pb.ListStatusPRequest, o StatOp
 			}
 		}
 		if err == io.EOF {
-			grant.Receive(ctx, stream.Trailer())
+			wire.ReceiveGrant(ctx, stream.Trailer())
 			err = nil
 		}
 		return struct{}{}, err

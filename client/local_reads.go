@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"goosefs/internal/hits"
+	"goosefs/wire"
 	"goosefs/wire/pb"
 )
 
@@ -48,7 +48,7 @@ func (f *FS) reportLocalReads(ctx context.Context) {
 		return &pb.Metric{Instance: new("Client"), Source: &f.cfg.Host, Name: &name, Value: new(float64(n)), MetricType: pb.MetricType_COUNTER.Enum()}
 	}
 	request := &pb.MetricsHeartbeatPRequest{Options: &pb.MetricsHeartbeatPOptions{ClientMetrics: []*pb.ClientMetrics{{
-		Source: &f.cfg.Host, Metrics: []*pb.Metric{counter(hits.LocalMetric, bytes+passed), counter(hits.PassthroughMetric, passed)},
+		Source: &f.cfg.Host, Metrics: []*pb.Metric{counter(wire.LocalMetric, bytes+passed), counter(wire.PassthroughMetric, passed)},
 	}}}}
 	_, err := pb.NewMetricsMasterClientServiceClient(f.toLeader("report metrics", "/")).MetricsHeartbeat(ctx, request)
 	if err != nil {
@@ -61,7 +61,7 @@ func (f *FS) reportLocalReads(ctx context.Context) {
 // LocalReads is how many such bytes all clients have reported to the leading master since it started.
 func (f *FS) LocalReads(ctx context.Context) (int64, error) {
 	all, err := f.MasterMetrics(ctx)
-	return all["Client."+hits.LocalMetric], err
+	return all["Client."+wire.LocalMetric], err
 }
 
 // MasterMetrics are the numbers that the leading master knows, by GooseFS's names: what clients reported, with "Client." before it,

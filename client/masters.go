@@ -14,9 +14,8 @@ import (
 	"time"
 
 	"goosefs/internal/history"
-	"goosefs/internal/history/roster"
-	"goosefs/internal/limits"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -29,7 +28,7 @@ const masterWindow = 1 << 20
 // masters keeps a connection to each master and remembers who led last.
 type masters struct {
 	cfg    Config
-	roster *roster.Roster
+	roster *history.Roster
 	source string // where they were found, for errors
 
 	mu struct {
@@ -45,7 +44,7 @@ type masters struct {
 
 func newMasters(cfg Config) *masters {
 	cfg.Network = wire.ToMasters(cfg.Network)
-	m := &masters{cfg: cfg, source: cfg.Source, roster: cmp.Or(cfg.Roster, roster.New(cfg.Masters, "", cfg.Log))}
+	m := &masters{cfg: cfg, source: cfg.Source, roster: cmp.Or(cfg.Roster, history.NewRoster(cfg.Masters, "", cfg.Log))}
 	m.mu.conns = make(map[string]*grpc.ClientConn)
 	m.mu.silentUntil = make(map[string]time.Time)
 	return m
@@ -232,7 +231,7 @@ func callMaster[T any](ctx context.Context, m *masters, addr string, call func(c
 	if err != nil {
 		return reply, err
 	}
-	err = limits.Wait(ctx, m.cfg.Log, func() (err error) {
+	err = auth.LimitWait(ctx, m.cfg.Log, func() (err error) {
 		reply, err = call(ctx, conn)
 		return err
 	})

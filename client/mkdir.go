@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 
-	"goosefs/internal/grant"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -29,7 +28,7 @@ func (f *FS) NewDirectory(ctx context.Context, path string, mode uint32) (Info, 
 	reply, err := callLeader(f.changing(f.quietly(ctx)), f, "mkdir", path, func(ctx context.Context, conn *grpc.ClientConn) (*pb.GetStatusPResponse, error) {
 		var trailer metadata.MD
 		reply, err := clusterpb.NewWritesClient(conn).MakeDirectory(ctx, req, grpc.Trailer(&trailer))
-		grant.Receive(ctx, trailer)
+		wire.ReceiveGrant(ctx, trailer)
 		return reply, err
 	})
 	if err != nil || reply.GetFileInfo() == nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"goosefs/internal/history"
-	"goosefs/internal/history/roster"
 	"goosefs/wire"
 
 	"google.golang.org/grpc/codes"
@@ -83,5 +82,5 @@ func (f *FS) FollowMasters(ctx context.Context) {
 
 // RememberMasters has the client keep the cluster's masters in a file in dir, and use them beside the configured ones from its start.
 func (c *Config) RememberMasters(dir string) {
-	c.Roster = roster.New(c.Masters, dir, c.WithDefaults().Log)
+	c.Roster = history.NewRoster(c.Masters, dir, c.WithDefaults().Log)
 }

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pathsettings"
+	"goosefs/wire/paths"
 
 	"google.golang.org/protobuf/proto"
 )
 
 // PathSettings are what is set for all paths.
-type PathSettings = pathsettings.Settings
+type PathSettings = paths.Settings
 
 // SettingsChange is what to set for a path and all below it; nil leaves it as it is.
 type SettingsChange struct {
@@ -56,5 +56,5 @@ func (f *FS) ChangeSettings(ctx context.Context, path string, c SettingsChange) 
 // PathSettings tells what is set for all paths.
 func (f *FS) PathSettings(ctx context.Context) (PathSettings, error) {
 	list, err := clusterpb.NewPathsClient(f.toLeader("settings", "/")).ListSettings(ctx, &clusterpb.ListSettingsRequest{})
-	return pathsettings.From(list), err
+	return paths.SettingsFrom(list), err
 }

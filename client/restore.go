@@ -10,9 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/limits"
-	"goosefs/internal/room"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -123,7 +122,7 @@ func (w *Writer) cachedBytes(at Location, blocks []int64) map[int64]int64 {
 		return nil
 	}
 	ask := func(within time.Duration, o ...grpc.CallOption) (reply *pb.CheckBlocksResponse, err error) {
-		err = limits.Wait(w.ctx, w.fs.cfg.Log, func() (err error) {
+		err = auth.LimitWait(w.ctx, w.fs.cfg.Log, func() (err error) {
 			ctx, cancel := context.WithTimeout(w.ctx, within)
 			defer cancel()
 			reply, err = pb.NewBlockWorkerClient(conn).CheckBlocks(ctx, &pb.CheckBlocksRequest{BlockIds: blocks}, o...)
@@ -144,7 +143,7 @@ func (w *Writer) cachedBytes(at Location, blocks []int64) map[int64]int64 {
 
 // topUp writes a block to as many other workers as it lacks, and passes over those that stay full.
 func (w *Writer) topUp(b missingBlock) error {
-	for short := (room.Shortage{}); ; {
+	for short := (wire.RoomShortage{}); ; {
 		full := w.refusals.noRoom()
 		err := w.writeAgain(&b)
 		switch {
@@ -159,7 +158,7 @@ func (w *Writer) topUp(b missingBlock) error {
 
 // awaitRoom waits while the backlog makes room for a spare copy, and reports whether full workers are to be asked again. Behind a long
 // backlog, room comes sooner than the source takes the file. A short one makes none.
-func (w *Writer) awaitRoom(short *room.Shortage, needed int64) bool {
+func (w *Writer) awaitRoom(short *wire.RoomShortage, needed int64) bool {
 	if w.kind != AsyncThrough || w.roomWaited >= spareRoomWait {
 		return false
 	}

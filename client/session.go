@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/internal/coherence"
-	"goosefs/internal/dropped"
 	"goosefs/wire"
 )
 
@@ -29,7 +27,7 @@ type Session struct {
 	id       uint64
 	observer Observer
 	began    time.Time
-	dropped  *dropped.Ledger
+	dropped  *wire.DroppedLedger
 
 	leased   atomic.Int64 // until when, as a duration since began
 	unbroken atomic.Int64 // since when the lease has had no gap, likewise
@@ -44,7 +42,7 @@ type Session struct {
 
 	// See subscriptions.go and session_writers.go. The leader has confirmed these on the current stream, or gets them in the first report.
 	interest    Interest // it does not change once the session runs
-	subscribed  coherence.Set
+	subscribed  wire.SubscriptionSet
 	writing     map[int64]time.Time // when each file was last seen open, by number
 	created     []int64             // of those, the ones that only their create has registered
 	nameChanges uint64              // as of the last notice
@@ -56,7 +54,7 @@ func (f *FS) NewSession(id uint64, o Observer) *Session {
 		fs: f, id: id, observer: o, began: time.Now(),
 		open: map[int64]int{}, unreported: map[int64]bool{}, deleteEnded: make(chan struct{}), writing: map[int64]time.Time{},
 	}
-	s.dropped = dropped.NewLedger(s.deliverDropped)
+	s.dropped = wire.NewDroppedLedger(s.deliverDropped)
 	return s
 }
 

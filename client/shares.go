@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/internal/hits"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -19,7 +19,7 @@ type ShareUsage struct {
 }
 
 // Hits is how many of the bytes that were read had been cached before.
-func (u ShareUsage) Hits() int64 { return hits.Counts{Read: u.Read, Misses: u.Fetched}.Hits() }
+func (u ShareUsage) Hits() int64 { return wire.Hits{Read: u.Read, Misses: u.Fetched}.Hits() }
 
 func shareUsageOf(u *clusterpb.ShareUsage) ShareUsage {
 	s := u.GetShare()

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"goosefs/internal/hotspots"
+	"goosefs/internal/meter"
 	"goosefs/wire/clusterpb"
 )
 
@@ -16,11 +16,11 @@ type SourceReport struct {
 	Missing          []string                 // masters that did not answer
 	Changes          []PendingChange
 
-	directories map[int64]*hotspots.Counter // by the number of the mount
+	directories map[int64]*meter.Hotspots // by the number of the mount
 }
 
 // Busiest returns the directories that have caused most requests to the bucket or web server of a mount. Only superusers get any.
-func (r SourceReport) Busiest(mount int64) []hotspots.Directory {
+func (r SourceReport) Busiest(mount int64) []meter.BusyDirectory {
 	if counter := r.directories[mount]; counter != nil {
 		return counter.Busiest()
 	}
@@ -52,7 +52,7 @@ type PendingChange struct {
 
 // SourceReport asks all masters, and the leader for what workers report.
 func (f *FS) SourceReport(ctx context.Context) (SourceReport, error) {
-	r := SourceReport{Requests: make(map[int64]SourceRequests), directories: make(map[int64]*hotspots.Counter)}
+	r := SourceReport{Requests: make(map[int64]SourceRequests), directories: make(map[int64]*meter.Hotspots)}
 	cluster, err := f.Cluster(ctx)
 	if err != nil {
 		return r, err
@@ -105,9 +105,9 @@ func (r *SourceReport) add(sinceMs int64, requests []*clusterpb.SourceRequests) 
 		})
 		for _, d := range c.GetDirectories() {
 			if r.directories[c.GetMountId()] == nil {
-				r.directories[c.GetMountId()] = new(hotspots.Counter)
+				r.directories[c.GetMountId()] = new(meter.Hotspots)
 			}
-			r.directories[c.GetMountId()].Add(hotspots.Directory{Path: string(d.GetPath()), Requests: d.GetRequests(), Listings: d.GetListings()})
+			r.directories[c.GetMountId()].Add(meter.BusyDirectory{Path: string(d.GetPath()), Requests: d.GetRequests(), Listings: d.GetListings()})
 		}
 	}
 }

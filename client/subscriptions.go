@@ -7,7 +7,7 @@ import (
 	"path"
 	"syscall"
 
-	"goosefs/internal/coherence"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -33,19 +33,19 @@ func (s *Session) Declare(i Interest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.interest = i
-	s.subscribed.Add(coherence.Subscription{Dir: path.Clean("/" + i.Root), Scope: coherence.Entries})
+	s.subscribed.Add(wire.Subscription{Dir: path.Clean("/" + i.Root), Scope: wire.ScopeEntries})
 }
 
 // Subscribe returns when the leader pushes the changes of a directory and of its entries. Only the first call for a directory takes a round
 // trip. It fails only if ctx ends.
 func (s *Session) Subscribe(ctx context.Context, dir string) error {
-	_, err := s.subscribe(ctx, coherence.Subscription{Dir: dir, Scope: coherence.Entries}, nil)
+	_, err := s.subscribe(ctx, wire.Subscription{Dir: dir, Scope: wire.ScopeEntries}, nil)
 	return err
 }
 
 // SubscribeTree is [Session.Subscribe] for all that is below a directory.
 func (s *Session) SubscribeTree(ctx context.Context, dir string) error {
-	_, err := s.subscribe(ctx, coherence.Subscription{Dir: dir, Scope: coherence.Tree}, nil)
+	_, err := s.subscribe(ctx, wire.Subscription{Dir: dir, Scope: wire.ScopeTree}, nil)
 	return err
 }
 
@@ -71,7 +71,7 @@ func (s *Session) Lookup(ctx context.Context, at string, ask func() (Info, error
 		case covered || !info.Dir:
 			return info, nil
 		}
-		missed, err := s.subscribe(ctx, coherence.Subscription{Dir: at, Scope: coherence.Entries}, &since)
+		missed, err := s.subscribe(ctx, wire.Subscription{Dir: at, Scope: wire.ScopeEntries}, &since)
 		if !missed {
 			return info, err
 		}
@@ -81,10 +81,10 @@ func (s *Session) Lookup(ctx context.Context, at string, ask func() (Info, error
 // List yields the entries of a listing of dir, whose later changes are pushed. EAGAIN says to list the directory again, as for [FS.List].
 func (s *Session) List(ctx context.Context, dir string, list iter.Seq2[Info, error]) iter.Seq2[Info, error] {
 	return func(yield func(Info, error) bool) {
-		listing := coherence.Subscription{Dir: dir, Scope: coherence.Listing}
+		listing := wire.Subscription{Dir: dir, Scope: wire.ScopeListing}
 		s.mu.Lock()
 		// If the entries are covered, only a subdirectory needs a second round trip.
-		later, since := s.subscribed.Covers(coherence.Subscription{Dir: dir, Scope: coherence.Entries}) && !s.subscribed.Covers(listing), s.nameChanges
+		later, since := s.subscribed.Covers(wire.Subscription{Dir: dir, Scope: wire.ScopeEntries}) && !s.subscribed.Covers(listing), s.nameChanges
 		s.mu.Unlock()
 		if !later {
 			if _, err := s.subscribe(ctx, listing, nil); err != nil {
@@ -110,7 +110,7 @@ func (s *Session) List(ctx context.Context, dir string, list iter.Seq2[Info, err
 
 // subscribe returns when the leader has a subscription. With since, it also reports whether the subscription would have covered a change
 // of a directory's times after that value of nameChanges.
-func (s *Session) subscribe(ctx context.Context, want coherence.Subscription, since *uint64) (missed bool, err error) {
+func (s *Session) subscribe(ctx context.Context, want wire.Subscription, since *uint64) (missed bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if since == nil && s.subscribed.Covers(want) {
@@ -138,12 +138,12 @@ func (s *Session) subscribeKnown() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, dir := range dirs {
-		if sub := (coherence.Subscription{Dir: dir, Scope: coherence.Entries}); !s.subscribed.Covers(sub) {
+		if sub := (wire.Subscription{Dir: dir, Scope: wire.ScopeEntries}); !s.subscribed.Covers(sub) {
 			s.subscribed.Add(s.subscribed.Widen(sub))
 		}
 	}
 }
 
-func subscriptionMessage(sub coherence.Subscription) *clusterpb.Subscription {
+func subscriptionMessage(sub wire.Subscription) *clusterpb.Subscription {
 	return &clusterpb.Subscription{Directory: []byte(sub.Dir), Scope: clusterpb.Subscription_Scope(sub.Scope)}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"goosefs/internal/hits"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -135,7 +134,7 @@ type Worker struct {
 	Written       int64         // bytes from clients
 	Failed, Reads int64         // reads and writes of blocks that failed; reads of blocks
 	ReadTime      time.Duration // that those reads took together
-	Traffic       hits.Counts   // without what clients read from its disks
+	Traffic       wire.Hits     // without what clients read from its disks
 	Fetches       int64         // requests to sources in flight
 }
 

@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/blockcodec"
-	"goosefs/internal/limits"
+	"goosefs/internal/lane"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -106,7 +106,7 @@ func (w *Writer) open(r request) (to []*outStream, err error) {
 	if w.file != nil {
 		err = try()
 	} else {
-		err = limits.Wait(w.ctx, w.fs.cfg.Log, try)
+		err = auth.LimitWait(w.ctx, w.fs.cfg.Log, try)
 	}
 	if err != nil {
 		return nil, wire.FromStatus("write", w.info.Path, err)
@@ -198,7 +198,7 @@ func (w *Writer) openAt(at Location, command *pb.WriteRequestCommand, watched bo
 		}
 	}
 	defer s.watchHost()()
-	if s.stream, err = pb.NewBlockWorkerClient(conn).WriteBlock(ctx, grpc.ForceCodecV2(blockcodec.New())); err == nil {
+	if s.stream, err = pb.NewBlockWorkerClient(conn).WriteBlock(ctx, grpc.ForceCodecV2(lane.NewCodec())); err == nil {
 		err = s.send(&pb.WriteRequest{Value: &pb.WriteRequest_Command{Command: command}})
 	}
 	var answered metadata.MD
@@ -251,7 +251,7 @@ func (s *outStream) write(p []byte) error {
 		part := p[:min(len(p), wire.MaxFrame)]
 		buf := s.buffers.Get(len(part)) // gRPC has it until the bytes are on their way, which is after it returns
 		copy(*buf, part)
-		if err := s.send(blockcodec.Chunk{In: blockcodec.WriteRequest, Data: mem.NewBuffer(buf, s.buffers)}); err != nil {
+		if err := s.send(lane.Chunk{In: lane.WriteRequest, Data: mem.NewBuffer(buf, s.buffers)}); err != nil {
 			return s.failed(err)
 		}
 		s.sent += int64(len(part))

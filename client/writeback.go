@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/room"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -199,7 +199,7 @@ func (f *FS) Drain(ctx context.Context, path string, patience time.Duration, pro
 
 // FlushFirst is [FS.Drain] for changes that a program waits for. They pass the backlog, and it gives up when they have failed for 30 s.
 func (f *FS) FlushFirst(ctx context.Context, path string) error {
-	return f.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true, Awaited: true}, room.StorePatience, nil)
+	return f.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true, Awaited: true}, wire.StorePatience, nil)
 }
 
 func (f *FS) drain(ctx context.Context, req *clusterpb.BacklogRequest, patience time.Duration, progress func(Backlog)) error {
@@ -264,11 +264,11 @@ func ProgressLines(say func(format string, args ...any)) func(Backlog) {
 }
 
 // MakeRoom is for a writer that found the caches full. It has the under file systems take what is pending, and waits for so many bytes of it at most.
-func (f *FS) MakeRoom(ctx context.Context, needed int64) room.Progress {
+func (f *FS) MakeRoom(ctx context.Context, needed int64) wire.RoomProgress {
 	before, err := f.askBacklog(ctx, &clusterpb.BacklogRequest{Path: "/", NeedsRoom: true})
 	pending := backlogOf(before).Total().Bytes
 	if err != nil || pending == 0 {
-		return room.NothingPending
+		return wire.NothingPending
 	}
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
@@ -281,9 +281,9 @@ func (f *FS) MakeRoom(ctx context.Context, needed int64) room.Progress {
 	_, stuck := errors.AsType[*StuckError](err)
 	switch {
 	case err == nil, left.Changes > 0 && left.Bytes < pending:
-		return room.Gained
+		return wire.RoomGained
 	case stuck && left.Changes > left.Parked && !left.Stopped:
-		return room.StoreFails
+		return wire.StoreFails
 	}
-	return room.NothingPending
+	return wire.NothingPending
 }

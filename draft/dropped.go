@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 )
 
 // Bytes that a close cannot publish are reported to the leader. Package dropped explains how.
@@ -22,7 +22,7 @@ const (
 var errNotPublished = errors.New("the file was closed before they were published")
 
 // ledger is nil without a session.
-func (x *Files) ledger() *dropped.Ledger {
+func (x *Files) ledger() *wire.DroppedLedger {
 	if x.session == nil {
 		return nil
 	}
@@ -43,8 +43,8 @@ func (f *File) lacksWrites() bool {
 }
 
 // droppedWrite describes those bytes.
-func (f *File) droppedWrite(path string, cause error) dropped.Write {
-	w := dropped.Write{Path: cmp.Or(path, f.info.Path), Bytes: f.unpublishedBytes(), Reason: cause.Error()}
+func (f *File) droppedWrite(path string, cause error) wire.DroppedWrite {
+	w := wire.DroppedWrite{Path: cmp.Or(path, f.info.Path), Bytes: f.unpublishedBytes(), Reason: cause.Error()}
 	if f.refusal() == nil {
 		w.Number, w.Revision = f.info.FileNumber(), f.latest().Revision
 	}
@@ -71,7 +71,7 @@ func (f *File) withdrawReport() {
 }
 
 // reportFailure reports bytes that the file still has. conflict says that the masters know more of the file than this mount.
-func (f *File) reportFailure(w dropped.Write, conflict bool) {
+func (f *File) reportFailure(w wire.DroppedWrite, conflict bool) {
 	if conflict || w.Number == 0 {
 		f.unlocked(func() { f.files.locate(&w) })
 	}
@@ -83,7 +83,7 @@ func (f *File) reportFailure(w dropped.Write, conflict bool) {
 
 // locate has a report follow the file as the masters have it now. If they have none of its number, because they refused to make it or its
 // under file system has changed, that is the file at its path.
-func (x *Files) locate(w *dropped.Write) {
+func (x *Files) locate(w *wire.DroppedWrite) {
 	ctx, stop := context.WithTimeout(context.Background(), locateWait)
 	defer stop()
 	info, err := client.Info{}, error(syscall.ENOENT)
@@ -127,6 +127,6 @@ func (x *Files) dropEarlier(number int64, s *state, cause error) {
 	_ = x.journal.note(entry{File: number, Forgotten: true}) // or the next process reports it again
 }
 
-func (s *state) droppedWrite(cause error) dropped.Write {
-	return dropped.Write{Path: s.Published.Path, Reason: cause.Error(), Number: s.Published.info().FileNumber(), Revision: s.Published.Revision}
+func (s *state) droppedWrite(cause error) wire.DroppedWrite {
+	return wire.DroppedWrite{Path: s.Published.Path, Reason: cause.Error(), Number: s.Published.info().FileNumber(), Revision: s.Published.Revision}
 }

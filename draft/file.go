@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/draft/internal/upload"
 )
 
 // File is a file that is written, or was: a published version, and the changes that this mount has made to it since. Its methods are for
@@ -67,8 +66,8 @@ type File struct {
 
 	followers int // reads during which nothing is appended, see read_placed.go
 
-	transfer *transfer      // to the cache, under way; nil: none
-	upload   *upload.Upload // to the bucket; nil: none has begun since the last version
+	transfer *transfer // to the cache, under way; nil: none
+	upload   *upload   // to the bucket; nil: none has begun since the last version
 	fillings fillings
 	space    space
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 )
 
 // Options say how files are written.
@@ -61,7 +61,7 @@ func (x *Files) OnPublished(tell func(*File)) { x.published = tell }
 // Session is what files need of a [client.Session].
 type Session interface {
 	LeasedSince(time.Time) bool
-	Dropped() *dropped.Ledger
+	Dropped() *wire.DroppedLedger
 }
 
 // UseSession names the session by which the leader demands what is held back here. It is called before any file is opened.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/draft/internal/upload"
 	"goosefs/internal/extent"
 	"goosefs/internal/salvage"
 )
@@ -65,12 +64,12 @@ type state struct {
 	Dropped   bool  `json:",omitempty"`
 	Time      time.Time
 	changes
-	Doubt    *doubt        `json:",omitempty"`
-	Appended uint64        `json:",omitempty"`
-	Fillings fillings      `json:",omitempty"`
-	Streamed *upload.Saved `json:",omitempty"`
-	Length   int64         `json:",omitempty"` // of the file
-	Origin   Origin        `json:",omitzero"`  // if it is saved
+	Doubt    *doubt       `json:",omitempty"`
+	Appended uint64       `json:",omitempty"`
+	Fillings fillings     `json:",omitempty"`
+	Streamed *savedUpload `json:",omitempty"`
+	Length   int64        `json:",omitempty"` // of the file
+	Origin   Origin       `json:",omitzero"`  // if it is saved
 
 	form
 }

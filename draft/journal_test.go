@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
 	"goosefs/internal/extent"
+	"goosefs/wire"
 )
 
 // The next process knows what all entries say, however often the journal was written anew or ended in half a line.
@@ -133,7 +133,7 @@ func TestTakeoverParksADamagedJournal(t *testing.T) {
 			t.Fatalf("process %d goes on with the wrong files", process)
 		}
 	}
-	parked := dropped.Unaccepted(parent)
+	parked := wire.Unaccepted(parent)
 	if len(parked) != 1 || len(parked[0].Writes) != 2 || parked[0].Writes[1].Path != "/lost" || !strings.Contains(parked[0].Error(), "damaged") {
 		t.Fatalf("parked: %+v", parked)
 	}

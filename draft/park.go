@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 )
 
 // lostDraft is a draft that cannot be published.
 type lostDraft struct {
 	*state
-	report dropped.Write
+	report wire.DroppedWrite
 }
 
 // lose describes a draft whose file is as the draft knows it.
@@ -26,14 +26,14 @@ func lose(s *state, cause error) lostDraft {
 }
 
 // explain writes into a folder of drafts what is parked with it, and returns its reports. The caller moves it to p.Folder, or it is there.
-func explain(dir string, p dropped.Parked, lost map[int64]lostDraft, damaged bool) (dropped.Parked, error) {
+func explain(dir string, p wire.Parked, lost map[int64]lostDraft, damaged bool) (wire.Parked, error) {
 	host, _ := os.Hostname()
 	where := fmt.Sprintf("parked in %s on %s: ", p.Folder, host)
 	var text strings.Builder
 	text.WriteString("# These writes were not published. A file N.OFFSET has bytes of draft N from that offset on, and a file N from 0 on.\n")
 	if damaged {
 		text.WriteString("# The journal is damaged, so this list may lack drafts and ranges.\n")
-		p.Writes = append(p.Writes, dropped.Write{Reason: "drafts are " + where + errDamagedJournal.Error()})
+		p.Writes = append(p.Writes, wire.DroppedWrite{Reason: "drafts are " + where + errDamagedJournal.Error()})
 	}
 	for _, number := range slices.Sorted(maps.Keys(lost)) {
 		d := lost[number]
@@ -46,9 +46,9 @@ func explain(dir string, p dropped.Parked, lost map[int64]lostDraft, damaged boo
 	return p, errors.Join(os.WriteFile(filepath.Join(dir, "changes.txt"), []byte(text.String()), 0o600), here.Save())
 }
 
-func (x *Files) newParked(dir string) dropped.Parked {
+func (x *Files) newParked(dir string) wire.Parked {
 	_, what, _ := strings.Cut(strings.TrimPrefix(filepath.Base(dir), "goosefs-"), "-")
-	return dropped.Parked{Folder: dropped.ParkedFolder(filepath.Dir(dir), "drafts-"+what), Cluster: x.origin().History.Cluster()}
+	return wire.Parked{Folder: wire.ParkedFolder(filepath.Dir(dir), "drafts-"+what), Cluster: x.origin().History.Cluster()}
 }
 
 // parkDamaged is for a process that takes over a damaged journal. It parks that, with the bytes of all drafts but those that are intact,

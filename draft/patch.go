@@ -12,7 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/extent"
-	"goosefs/internal/room"
+	"goosefs/wire"
 )
 
 const (
@@ -31,14 +31,14 @@ type doubt struct {
 
 // patch publishes the changes as patches: usually one. [errReplaced] says to publish the file as a whole.
 func (f *File) patch(ctx context.Context, path string, why occasion) error {
-	upTo, short := f.turn.frozen, room.Shortage{}
+	upTo, short := f.turn.frozen, wire.RoomShortage{}
 	var failing time.Time // since when
 	for try := 1; f.stage != removed && (f.doubt != nil || f.Dirty); try++ {
 		err := f.patchOnce(ctx, upTo, why)
 		failing = cmp.Or(failing, time.Now())
 		switch {
 		case err == nil:
-			try, short, failing = 1, room.Shortage{}, time.Time{}
+			try, short, failing = 1, wire.RoomShortage{}, time.Time{}
 		case isNoRoom(err) && f.awaitRoom(ctx, &short), f.awaitBucket(ctx, failing):
 			try--
 		case errors.Is(err, syscall.EIDRM):

@@ -7,7 +7,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/extent"
-	"goosefs/internal/room"
+	"goosefs/wire"
 )
 
 // versionReader is a version as an [io.ReaderAt].
@@ -85,7 +85,7 @@ func (f *File) compact(ctx context.Context, after client.Patched) {
 
 // Link gives a file another name. What was written to it here has to be published before.
 func (x *Files) Link(ctx context.Context, number int64, path string) (linked client.Info, err error) {
-	var short room.Shortage
+	var short wire.RoomShortage
 	for try := 0; try < patchTries; try++ {
 		var info client.Info
 		if info, err = x.fs.Find(ctx, number); err != nil {

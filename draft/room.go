@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"goosefs/internal/room"
+	"goosefs/wire"
 )
 
 // noRoom is the error of bytes that the workers have refused because their caches are full.
@@ -19,7 +19,7 @@ func isNoRoom(err error) bool {
 }
 
 // awaitRoom is for a patch that has failed with [noRoom]. It says whether another try may help.
-func (f *File) awaitRoom(ctx context.Context, s *room.Shortage) (again bool) {
+func (f *File) awaitRoom(ctx context.Context, s *wire.RoomShortage) (again bool) {
 	f.space.cache = f.measureCache(ctx)
 	smaller, needed := f.beginPieces() || f.shrinkPieces(), f.unsent().Bytes()
 	if f.upload.GoesThrough() {
@@ -41,7 +41,7 @@ const workersReport = 5 * time.Second
 // measureCache returns how many bytes of files all workers can hold. Without an answer that is none. It gives up the lock meanwhile.
 func (f *File) measureCache(ctx context.Context) (cache int64) {
 	f.unlocked(func() {
-		for began := time.Now(); ; time.Sleep(room.EvictPause) {
+		for began := time.Now(); ; time.Sleep(wire.EvictPause) {
 			workers, err := f.files.fs.Workers(ctx)
 			if cache = f.files.fs.Capacity(workers); cache > 0 || err != nil || time.Since(began) > workersReport {
 				return

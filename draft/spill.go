@@ -7,9 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/draft/internal/upload"
-	"goosefs/internal/room"
 	"goosefs/internal/uploads"
+	"goosefs/wire"
 
 	"golang.org/x/sys/unix"
 )
@@ -122,7 +121,7 @@ func (f *File) beginPieces() bool {
 		return false
 	}
 	if !f.beginThrough(f.space.cache) {
-		f.upload.End(upload.ErrDropped)
+		f.upload.End(errUploadDropped)
 		f.space.piece = max(leastPiece, f.space.cache/4)
 	}
 	return true
@@ -155,8 +154,8 @@ func (f *File) nextPiece(ctx context.Context, upTo int64) (_ int64, err error) {
 	}
 	if at := f.info.Path; f.info.Length > 0 {
 		f.unlocked(func() {
-			err = f.files.fs.Drain(ctx, at, room.StorePatience, nil)
-			time.Sleep(room.EvictPause)
+			err = f.files.fs.Drain(ctx, at, wire.StorePatience, nil)
+			time.Sleep(wire.EvictPause)
 		})
 	}
 	if err != nil {

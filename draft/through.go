@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/draft/internal/upload"
 	"goosefs/internal/extent"
 	"goosefs/internal/uploads"
 )
@@ -25,8 +24,8 @@ import (
 var errReleased = fmt.Errorf("the file is larger than the cache, and a part of it is only in an upload that was not completed: %w", syscall.EIO)
 
 // awaitUpload returns the file's upload when the leader has begun it, or nil if it cannot go through a cache of a size.
-func (f *File) awaitUpload(cache int64) *upload.Upload {
-	for tried := (*upload.Upload)(nil); cache >= 2*uploads.MinPart; {
+func (f *File) awaitUpload(cache int64) *upload {
+	for tried := (*upload)(nil); cache >= 2*uploads.MinPart; {
 		switch {
 		case !f.inOrder() || len(f.Released) > 0:
 		case f.upload == nil:
@@ -142,7 +141,7 @@ func (f *File) prepareThrough(ctx context.Context) (err error) {
 // awaitBucket is for a patch that has got no clear answer since a time. It reports whether it is to be repeated: the cache has no copy that
 // the masters could store later.
 func (f *File) awaitBucket(ctx context.Context, since time.Time) bool {
-	if f.doubt == nil || f.upload.State() != upload.Sealed || time.Since(since) > f.upload.Patience() || ctx.Err() != nil {
+	if f.doubt == nil || f.upload.State() != uploadSealed || time.Since(since) > f.upload.Patience() || ctx.Err() != nil {
 		return false
 	}
 	f.unlocked(func() { time.Sleep(time.Second) })
@@ -159,20 +158,20 @@ func (f *File) uploadRefused(named *uploads.Early, err error) bool {
 		f.upload.Unseal()
 		return false
 	case errors.Is(err, syscall.ENOSPC):
-		err = fmt.Errorf("%w: %v", upload.ErrLost, err)
+		err = fmt.Errorf("%w: %v", errUploadLost, err)
 	}
 	f.upload.End(err)
 	return true
 }
 
-func (f *File) resumeThrough(s *upload.Saved) {
+func (f *File) resumeThrough(s *savedUpload) {
 	if s == nil {
 		return
 	}
 	f.mu.Lock() // before the upload uses the file
 	defer f.mu.Unlock()
 	f.space.cache = 2 * s.Window
-	f.upload = upload.Resume(f.files.fs, uploaded{f}, f.info.FileNumber(), s, f.doubt != nil)
+	f.upload = resumeUpload(f.files.fs, uploaded{f}, f.info.FileNumber(), s, f.doubt != nil)
 	f.showUpload()
 }
 

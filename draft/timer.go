@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/internal/coherence"
+	"goosefs/wire"
 )
 
 // publishAfter is how long bytes that were appended to an open file stay on this host.
@@ -22,7 +22,7 @@ func (x *Files) Run(ctx context.Context, failed func(path string, err error)) {
 	defer running.Wait()
 	tick := time.NewTicker(publishAfter / 2)
 	defer tick.Stop()
-	aging := time.NewTicker(coherence.SharedFor)
+	aging := time.NewTicker(wire.SharedFor)
 	defer aging.Stop()
 	for {
 		select {

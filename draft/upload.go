@@ -4,12 +4,11 @@ import (
 	"context"
 
 	"goosefs/client"
-	"goosefs/draft/internal/upload"
 	"goosefs/internal/extent"
 	"goosefs/internal/uploads"
 )
 
-// A large file that is written in order has an [upload.Upload]. Nothing of that is visible before the next patch, which names its parts.
+// A large file that is written in order has an [upload]. Nothing of that is visible before the next patch, which names its parts.
 // One that has failed stays with the file, so that no other begins before the next version.
 
 const (
@@ -32,10 +31,10 @@ func (f *File) considerUpload() {
 	f.showUpload()
 }
 
-func (f *File) beginUpload() { f.upload = upload.Begin(f.files.fs, uploaded{f}, f.info.FileNumber()) }
+func (f *File) beginUpload() { f.upload = beginUpload(f.files.fs, uploaded{f}, f.info.FileNumber()) }
 
 func (f *File) endUpload() {
-	f.upload.End(upload.ErrDropped)
+	f.upload.End(errUploadDropped)
 	f.upload = nil
 }
 
@@ -44,17 +43,17 @@ func (f *File) showUpload() {
 	if f.upload == nil {
 		return
 	}
-	v := upload.View{Path: f.info.Path}
+	v := uploadView{Path: f.info.Path}
 	if len(f.Written) > 0 {
 		v.Written = f.Written[0]
-		v.Version = upload.Source{ID: f.info.ID, Span: extent.Span{To: min(f.kept(f.info.Length), v.Written.From)}}
+		v.Version = uploadSource{ID: f.info.ID, Span: extent.Span{To: min(f.kept(f.info.Length), v.Written.From)}}
 	}
 	switch t := f.transfer; {
 	case f.turn != nil:
 	case t == nil || t.spoiled:
 		v.MayStage = f.space.cache == 0
 	case t.err == nil && t.to != nil:
-		v.Cached = upload.Source{ID: t.info.ID, Span: extent.Span{From: t.from, To: t.from + t.sent/t.info.BlockSize*t.info.BlockSize}}
+		v.Cached = uploadSource{ID: t.info.ID, Span: extent.Span{From: t.from, To: t.from + t.sent/t.info.BlockSize*t.info.BlockSize}}
 	}
 	f.upload.Show(v)
 }
@@ -75,13 +74,13 @@ func (f *File) takeUpload(writes extent.Spans) *uploads.Early {
 // uploaded is a file as its upload uses it.
 type uploaded struct{ f *File }
 
-// Begin implements [upload.File].
+// Begin implements [uploadedFile].
 func (u uploaded) Begin(ctx context.Context) (uint64, uploads.Layout, error) {
 	info, x := u.f.Published(), u.f.files
 	return x.fs.BeginEarly(ctx, info.Path, info.FileNumber(), x.opts.Type)
 }
 
-// Stage implements [upload.File].
+// Stage implements [uploadedFile].
 func (u uploaded) Stage(ctx context.Context, s extent.Span) (int64, error) {
 	f := u.f
 	b, err := f.files.send(ctx, shipment{path: f.Published().Path, from: newSpanReader(partReader{ctx, f}, extent.Spans{s}), file: f})
@@ -115,11 +114,11 @@ func (r partReader) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-// Discard implements [upload.File].
+// Discard implements [uploadedFile].
 func (u uploaded) Discard(id int64) { u.f.unfill(id, 0) }
 
-// Publish implements [upload.File]. The leader asks again if that fails.
+// Publish implements [uploadedFile]. The leader asks again if that fails.
 func (u uploaded) Publish() { _ = u.f.Share(context.Background(), "") }
 
-// Refused implements [upload.File].
+// Refused implements [uploadedFile].
 func (uploaded) Refused(err error) bool { return refused(err) }

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/coherence"
+	"goosefs/wire"
 )
 
 // Yield publishes a file that another host is about to change, if its unpublished changes would erase that host's work. It declines to publish
 // a half-written replacement for a timer.
 func (f *File) Yield(ctx context.Context, d client.Demand) (declined bool, err error) {
-	due := time.Now().Add(coherence.YieldWithin)
+	due := time.Now().Add(wire.YieldWithin)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for f.stage != removed && !f.emptying.overtaken && f.precedes(d, f.info.Length) && !f.allIn(d.Applied) {

@@ -12,8 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/mountinfo"
-	"goosefs/fuse/servers"
+	"goosefs/internal/proc"
 )
 
 // mountPointState is all that decides whether and how a mount point can be used. See [inspectMountPoint] (find out) and verdict (decide).
@@ -22,7 +21,7 @@ type mountPointState struct {
 	statErr  error  // of the mount point
 	isDir    bool
 	empty    bool
-	mounted  mountinfo.Mount // what is mounted there
+	mounted  proc.Mount // what is mounted there
 	isMount  bool
 	root     bool   // we may mount by ourselves
 	device   error  // of opening /dev/fuse
@@ -41,12 +40,12 @@ func inspectMountPoint(ctx context.Context, mountpoint string, o Options) (mount
 	if err != nil {
 		return s, err
 	}
-	point = mountinfo.Resolve(point)
-	if m, ok, err := mountinfo.At(point); err == nil && ok && m.Type == Type && servers.AbortUnserved(m) {
+	point = proc.ResolvePoint(point)
+	if m, ok, err := proc.MountAt(point); err == nil && ok && m.Type == Type && proc.AbortUnserved(m) {
 		o.Log.Warn("ended a mount that hung: the processes that served it were killed", "at", m.Point)
 	}
 	s.point = point
-	if s.mounted, s.isMount, err = mountinfo.At(point); err != nil {
+	if s.mounted, s.isMount, err = proc.MountAt(point); err != nil {
 		return s, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, answersWithin)

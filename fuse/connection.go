@@ -11,10 +11,8 @@ import (
 	"unsafe"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/device"
-	"goosefs/fuse/mountinfo"
-	"goosefs/fuse/servers"
-	"goosefs/internal/kernel"
+	"goosefs/internal/host"
+	"goosefs/internal/proc"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -76,8 +74,8 @@ func (c *Connection) Close() error { return errors.Join(c.Device.Close(), c.Kept
 
 // Abort ends the mount for good, also if a process that was killed still has the connection: programs get errors, and none hangs.
 func (c *Connection) Abort() {
-	if at, ok, err := mountinfo.At(c.Point); err == nil && ok && c.Alive() {
-		servers.Abort(at)
+	if at, ok, err := proc.MountAt(c.Point); err == nil && ok && c.Alive() {
+		proc.Abort(at)
 	}
 }
 
@@ -85,17 +83,17 @@ func (c *Connection) Abort() {
 // a thread that waits in the kernel would keep it open, and the mount's callers could not even be killed. Open files stay unpublished, as
 // after a crash. It then acts like [Mounted.Hush].
 func (m *Mounted) Abandon(ctx context.Context) {
-	if at, ok, _ := mountinfo.At(m.at.point); ok && at.Dev == m.dev && !m.outlives {
+	if at, ok, _ := proc.MountAt(m.at.point); ok && at.Dev == m.dev && !m.outlives {
 		m.abandoned.Store(true)
-		servers.Abort(at)
+		proc.Abort(at)
 	}
 	m.Hush(ctx)
 }
 
 // Alive says whether the mount is still at its mount point, without using it.
 func (c *Connection) Alive() bool {
-	at, ok, mountErr := mountinfo.At(c.Point)
-	dev := device.Recorded(c.Kept)
+	at, ok, mountErr := proc.MountAt(c.Point)
+	dev := proc.RecordedDevice(c.Kept)
 	shown := mountErr == nil && ok && at.Type == Type && (dev == "" || dev == at.Dev)
 	return (shown || attachment{point: c.Point}.handed()) && connected(int(c.Device.Fd()))
 }
@@ -112,7 +110,7 @@ func connected(fd int) bool {
 
 // CanOutlive reports whether the kernel lets a mount outlive the process that serves it: before Linux 6.9 it does not send again what
 // that process had read.
-func CanOutlive() bool { return kernel.Probe()[kernel.Resend] }
+func CanOutlive() bool { return host.ProbeKernel()[host.Resend] }
 
 // Resumable reports whether another process can serve the connection: the kernel has offered that, or none has begun to.
 func (c *Connection) Resumable() bool {
@@ -121,7 +119,7 @@ func (c *Connection) Resumable() bool {
 		return true // the next process reports what is wrong
 	}
 	defer k.unmap()
-	return len(k.offer()) == 0 || k.offer().Has(kernel.Resend)
+	return len(k.offer()) == 0 || k.offer().Has(host.Resend)
 }
 
 // Serve serves a mount, whether or not another process has served it. It must be alone.
@@ -137,7 +135,7 @@ func Serve(ctx context.Context, tree Tree, c *Connection, o Options) (*Mounted, 
 	if err := m.readOffer(int(c.Device.Fd())); err != nil {
 		return nil, err
 	}
-	m.outlives = m.kept.offer().Has(kernel.Resend)
+	m.outlives = m.kept.offer().Has(host.Resend)
 	if err := m.view().takeOver(ctx); err != nil {
 		return nil, err
 	}
@@ -177,19 +175,19 @@ func helperOf(uid int) string {
 }
 
 // offer returns the kernel's first request; it is empty until a process has read that.
-func (k *kept) offer() kernel.Init { return k.init[:k.initLen.Load()] }
+func (k *kept) offer() host.FuseInit { return k.init[:k.initLen.Load()] }
 
 // readOffer learns the abilities of the kernel, and adapts the options to them.
 func (m *Mounted) readOffer(connection int) error {
 	if len(m.kept.offer()) == 0 {
 		resend(connection) // a process may have read it and died before it was kept
-		offer, err := kernel.ReadInit(connection)
+		offer, err := host.ReadFuseInit(connection)
 		if err != nil {
 			return &fs.PathError{Op: "mount", Path: m.at.point, Err: fmt.Errorf("the kernel does not begin: %w", err)}
 		}
 		m.kept.initLen.Store(uint32(copy(m.kept.init[:], offer)))
 	}
-	if m.opts.DirectIO && !m.kept.offer().Has(kernel.DirectMmap) {
+	if m.opts.DirectIO && !m.kept.offer().Has(host.DirectMmap) {
 		m.log.Info("ignoring the option direct_io: with it, this kernel cannot map files")
 		if m.opts.DirectIO = false; m.opts.MaxReadAhead < 0 { // which would now mean one request for each page
 			m.opts.MaxReadAhead = maxRequest

@@ -5,8 +5,6 @@ import (
 	"math"
 	"syscall"
 
-	"goosefs/fuse/internal/authors"
-
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
@@ -36,7 +34,7 @@ func (r *router) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRangeI
 // shell has passed on, as in cat A B > FILE, to which more is likely to be written.
 func (s *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRangeIn) (uint32, gofuse.Status) {
 	f := s.writer(in.NodeIdOut, in.FhOut)
-	if f == nil || in.OffIn != in.OffOut || in.Len > math.MaxUint32 || !s.m.handles.writers.of(in.FhOut).authors.Private(authors.Caller{Thread: in.Pid}) {
+	if f == nil || in.OffIn != in.OffOut || in.Len > math.MaxUint32 || !s.m.handles.writers.of(in.FhOut).authors.Private(authorCaller{Thread: in.Pid}) {
 		return 0, copyByKernel
 	}
 	ctx, stop := s.m.change(cancel, &in.InHeader)

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/mountinfo"
 	"goosefs/internal/names"
+	"goosefs/internal/proc"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -239,7 +239,7 @@ func TestKernelListingStaysSuspectWhileAnOldOneRuns(t *testing.T) {
 
 func TestMountPointCheck(t *testing.T) {
 	good := mountPointState{point: "/m", isDir: true, empty: true, root: true}
-	ours := mountinfo.Mount{Type: Type}
+	ours := proc.Mount{Type: Type}
 	for what, c := range map[string]struct {
 		change func(*mountPointState)
 		errno  syscall.Errno

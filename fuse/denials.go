@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/callers"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -72,7 +71,7 @@ func listAllows(info client.Info, want uint32, isAbout func(client.ACLEntry) boo
 }
 
 // isAbout reports whether an entry names a caller or one of its groups. gid is the file's group.
-func (o *owners) isAbout(e client.ACLEntry, gid uint32, c callers.Credentials) bool {
+func (o *owners) isAbout(e client.ACLEntry, gid uint32, c callerCredentials) bool {
 	is := func(name string, id uint32) bool {
 		return e.Name == name || e.Name == strconv.FormatUint(uint64(id), 10)
 	}

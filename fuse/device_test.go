@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/fuse/internal/device"
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
@@ -76,8 +76,8 @@ func TestDeviceThatIsNotRecorded(t *testing.T) {
 	}
 	defer unix.Unmount(dir, unix.MNT_DETACH)
 	defer c.Close()
-	want := device.Recorded(c.Kept)
-	if err := c.Kept.Truncate(device.Offset); err != nil {
+	want := proc.RecordedDevice(c.Kept)
+	if err := c.Kept.Truncate(proc.DeviceOffset); err != nil {
 		t.Fatal(err)
 	}
 	if !c.Alive() {
@@ -86,7 +86,7 @@ func TestDeviceThatIsNotRecorded(t *testing.T) {
 	if got := recordDevice(c.Kept, "/proc"); got != "" {
 		t.Errorf("another kind of mount is recorded: %s", got)
 	}
-	if recordDevice(c.Kept, dir); want == "" || device.Recorded(c.Kept) != want {
-		t.Errorf("recorded %q, want %q", device.Recorded(c.Kept), want)
+	if recordDevice(c.Kept, dir); want == "" || proc.RecordedDevice(c.Kept) != want {
+		t.Errorf("recorded %q, want %q", proc.RecordedDevice(c.Kept), want)
 	}
 }

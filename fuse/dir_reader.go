@@ -5,9 +5,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/listing"
 	"goosefs/internal/names"
-	"goosefs/internal/namesonly"
+	"goosefs/ufs"
+	"goosefs/wire"
 )
 
 // dirReader brings the entries of a directory behind a place: from the table of names while that has them, and else from a listing of the
@@ -15,7 +15,7 @@ import (
 type dirReader struct {
 	n node
 
-	cursor listing.Cursor // behind page
+	cursor ufs.Cursor // behind page
 	page   []listed
 	begun  bool
 	asked  int // names that the table did not know
@@ -114,7 +114,7 @@ func (r *dirReader) list() {
 	r.n.m.stats.lists.Add(1)
 	go func() {
 		defer close(stream)
-		r.n.list(namesonly.Ask(ctx), func(one listed) bool {
+		r.n.list(wire.AskNamesOnly(ctx), func(one listed) bool {
 			select {
 			case stream <- one:
 				return true

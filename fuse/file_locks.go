@@ -12,7 +12,6 @@ import (
 
 	"goosefs/client"
 	"goosefs/filelock"
-	"goosefs/fuse/internal/callers"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -187,7 +186,7 @@ func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait b
 			waited = true
 			continue
 		}
-		waiting, blocks := interruptible(cancel), c != nil && !want.Flock && !callers.AwaitsOFDLock(in.Pid)
+		waiting, blocks := interruptible(cancel), c != nil && !want.Flock && !awaitsOFDLock(in.Pid)
 		switch reply, err := l.ask(waiting, n, client.LockRequest{Lock: want, Test: true, Wait: lockWait, Blocks: blocks}); {
 		case waiting.Err() != nil:
 			return syscall.EINTR

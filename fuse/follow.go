@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/kernel"
+	"goosefs/internal/host"
 	"goosefs/internal/names"
 )
 
@@ -133,7 +133,7 @@ func (n node) moveTo(ctx context.Context, info client.Info) {
 		m.nodes.place(dir.id, name, next.id, syscall.S_IFDIR)
 		dir = next
 	}
-	if !info.Dir && !m.kept.offer().Has(kernel.ExpireOnly) {
+	if !info.Dir && !m.kept.offer().Has(host.ExpireOnly) {
 		m.invalidator.placed.Store(dirEntry{dir.id, path.Base(info.Path)}, true)
 	}
 	m.nodes.place(dir.id, path.Base(info.Path), n.id, 0)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/ufs/frozen"
 
 	"golang.org/x/sys/unix"
@@ -107,7 +107,7 @@ func serverOf(source string) (pid int, ours bool) {
 }
 
 // IsImage reports whether [MountFrozen] has made a mount, and whether its process still runs.
-func IsImage(m mountinfo.Mount) (ours, served bool) {
+func IsImage(m proc.Mount) (ours, served bool) {
 	pid, ours := serverOf(m.Source)
 	ours = ours && m.Type == imageType
 	return ours, ours && alive(pid)
@@ -253,7 +253,7 @@ func (m *view) replaceImage(files *os.File) (direct bool, err error) {
 
 // showsImage says whether our image is what is mounted there.
 func (m *Mounted) showsImage() bool {
-	top, ok, err := mountinfo.At(m.image)
+	top, ok, err := proc.MountAt(m.image)
 	pid, ours := serverOf(top.Source)
 	return err == nil && ok && ours && pid == os.Getpid()
 }

@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 
 	"goosefs/draft"
-	"goosefs/fuse/internal/authors"
 )
 
 // handles are the open files and directories of this process, by the numbers that the kernel calls them. A number says which process
@@ -22,7 +21,7 @@ type handles struct {
 
 type writeHandle struct {
 	file    *draft.File
-	authors *authors.Set
+	authors *authorSet
 }
 
 const (
@@ -77,6 +76,6 @@ func (h *handles) addWriter(f *draft.File, direct bool) (number uint64) {
 	if direct {
 		number |= handleDirect
 	}
-	h.writers.set(number, writeHandle{f, &authors.Set{}})
+	h.writers.set(number, writeHandle{f, &authorSet{}})
 	return number
 }

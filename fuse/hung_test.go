@@ -7,13 +7,13 @@ import (
 	"os"
 	"testing"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
 
 func TestMountThatDiesDuringTheCheckIsReplaced(t *testing.T) {
-	s := mountPointState{statErr: &os.PathError{Op: "readdirent", Err: unix.ECONNABORTED}, isMount: true, mounted: mountinfo.Mount{Type: Type}}
+	s := mountPointState{statErr: &os.PathError{Op: "readdirent", Err: unix.ECONNABORTED}, isMount: true, mounted: proc.Mount{Type: Type}}
 	if err := s.verdict(); err != errDeadMount {
 		t.Errorf("got %v, want %v", err, errDeadMount)
 	}

@@ -5,22 +5,21 @@ import (
 	"os"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/callers"
-	"goosefs/internal/linkscope"
 	"goosefs/internal/names"
+	"goosefs/wire"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// request is the context of a request. It ends if the caller is killed, see [callers.Watcher], or with stop, which must be called.
+// request is the context of a request. It ends if the caller is killed, see [callerWatcher], or with stop, which must be called.
 func (m *view) request(cancel <-chan struct{}, header *gofuse.InHeader) (ctx context.Context, stop func()) {
-	return m.callers.Watch(callers.Request{Kind: callers.Query, Thread: header.Pid, Interrupted: cancel})
+	return m.callers.Watch(callerRequest{Kind: callerQuery, Thread: header.Pid, Interrupted: cancel})
 }
 
 // change is [view.request] for a request that changes something.
 func (m *view) change(cancel <-chan struct{}, header *gofuse.InHeader) (ctx context.Context, stop func()) {
-	ctx, end := m.callers.Watch(callers.Request{Kind: callers.Change, Thread: header.Pid, Interrupted: cancel})
-	ctx = client.WithDefaultWriteType(linkscope.With(ctx, m.opts.Root), m.opts.WriteType)
+	ctx, end := m.callers.Watch(callerRequest{Kind: callerChange, Thread: header.Pid, Interrupted: cancel})
+	ctx = client.WithDefaultWriteType(wire.WithLinkScope(ctx, m.opts.Root), m.opts.WriteType)
 	if m.changes == nil {
 		return ctx, end
 	}
@@ -48,13 +47,13 @@ func (m *view) aboutToChange(ctx context.Context, paths ...string) {
 
 // readRequest is [view.request] for a read.
 func (m *view) readRequest(cancel <-chan struct{}, in *gofuse.ReadIn) (ctx context.Context, stop func()) {
-	kind := callers.Readahead
+	kind := callerReadahead
 	if !intoPages(in) {
-		kind = callers.Query
+		kind = callerQuery
 	} else if int(in.Size) <= os.Getpagesize() {
-		kind = callers.Page
+		kind = callerPage
 	}
-	ctx, stop = m.callers.Watch(callers.Request{Kind: kind, Thread: in.Pid, Interrupted: cancel})
+	ctx, stop = m.callers.Watch(callerRequest{Kind: kind, Thread: in.Pid, Interrupted: cancel})
 	return m.activity.Reading(ctx, in.Unique), stop
 }
 

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"unsafe"
 
-	"goosefs/fuse/internal/device"
 	"goosefs/internal/history"
-	"goosefs/internal/kernel"
+	"goosefs/internal/host"
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
@@ -20,7 +20,7 @@ import (
 // change is whole at any moment, or does no harm by half.
 
 // keptFormat is that of the shared memory. A process that does not know it cannot go on with the mount.
-const keptFormat = device.Format
+const keptFormat = proc.MountMemoryFormat
 
 const (
 	openSlots  = 1 << 15
@@ -43,8 +43,8 @@ type kept struct {
 	rows     atomic.Uint64 // where they begin and end
 	session  atomic.Uint64 // the mount, to masters who keep its locks
 	locks    [lockSlots]keptLock
-	device   [device.Size]byte // see device.go
-	_        atomic.Bool       // release 0.7 uses it
+	device   [proc.DeviceSize]byte // see device.go
+	_        atomic.Bool           // release 0.7 uses it
 
 	histories atomic.Uint32 // that have ended
 	history   [64]byte      // the name of the present one, padded with zeros; empty: not known yet
@@ -101,10 +101,10 @@ func (k *kept) carriedOut(request uint64) bool {
 
 // newKept makes the shared memory of a mount.
 func newKept() (*os.File, error) {
-	if err := kernel.CheckMountLimits(256); err != nil {
+	if err := host.CheckMountLimits(256); err != nil {
 		return nil, err
 	}
-	fd, err := unix.MemfdCreate(device.MemoryName, unix.MFD_CLOEXEC)
+	fd, err := unix.MemfdCreate(proc.MountMemoryName, unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("no shared memory: %w", err)
 	}

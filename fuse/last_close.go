@@ -6,8 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/fuse/internal/device"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 )
 
 // The kernel sends FLUSH for each descriptor that is closed, also for the copies of a child process. Only RELEASE says that none is left,
@@ -18,14 +17,14 @@ const lastCloseWait = 2 * time.Second
 
 // isLastClose says whether it is sure that no descriptor is left that can write to the file. The closed one is gone already.
 func (n node) isLastClose(thread uint32) bool {
-	dev, wait := device.Recorded(n.m.nodes.file), cmp.Or(n.m.opts.LastCloseWait, lastCloseWait)
-	return dev != "" && provenWithin(wait, func() bool { return mountinfo.Sees(thread) && !mountinfo.MayBeWritten(dev, n.ino()) })
+	dev, wait := proc.RecordedDevice(n.m.nodes.file), cmp.Or(n.m.opts.LastCloseWait, lastCloseWait)
+	return dev != "" && provenWithin(wait, func() bool { return proc.Sees(thread) && !proc.MayBeWritten(dev, n.ino()) })
 }
 
 // hasOtherWriter reports whether a descriptor is found that may write to the file.
 func (n node) hasOtherWriter() bool {
-	dev, wait := device.Recorded(n.m.nodes.file), cmp.Or(n.m.opts.LastCloseWait, lastCloseWait)
-	return dev != "" && provenWithin(wait, func() bool { return mountinfo.MayBeWritten(dev, n.ino()) })
+	dev, wait := proc.RecordedDevice(n.m.nodes.file), cmp.Or(n.m.opts.LastCloseWait, lastCloseWait)
+	return dev != "" && provenWithin(wait, func() bool { return proc.MayBeWritten(dev, n.ino()) })
 }
 
 // provenWithin is false if the answer takes too long.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/grant"
-	"goosefs/internal/listing"
 	"goosefs/internal/names"
+	"goosefs/ufs"
+	"goosefs/wire"
 )
 
 // list calls each with the entries of directory n, or with the error that ends the listing, until it returns false. If the directory is
@@ -33,9 +33,9 @@ func (m *view) list(ctx context.Context, dir names.Dir, least names.Level, each 
 	date := names.Date{Asked: m.trust.now(), Learned: time.Now()}
 	all := m.names.List(dir.Path, date)
 	defer all.End()
-	ctx, request := grant.Ask(ctx)
+	ctx, request := wire.AskGrant(ctx)
 	if least == names.Complete {
-		ctx = grant.Require(ctx)
+		ctx = wire.RequireGrant(ctx)
 	}
 	for info, err := range m.entries(ctx, dir.Path) {
 		switch {
@@ -58,7 +58,7 @@ func (m *view) list(ctx context.Context, dir names.Dir, least names.Level, each 
 }
 
 // levelOf returns how much the masters' answer lets the table know of a directory.
-func levelOf(request *grant.Request) names.Level {
+func levelOf(request *wire.GrantRequest) names.Level {
 	switch {
 	case !request.Granted():
 		return names.Listed
@@ -87,10 +87,10 @@ const listTries = 4
 // promises nothing about names that come or go meanwhile.
 func (m *view) entries(ctx context.Context, at string) iter.Seq2[client.Info, error] {
 	return func(yield func(client.Info, error) bool) {
-		var cursor listing.Cursor
+		var cursor ufs.Cursor
 		for try := 1; ; try++ {
 			changed := false
-			for info, err := range m.tree.List(listing.InPages(ctx), at, client.StatOptions{}) {
+			for info, err := range m.tree.List(ufs.InPages(ctx), at, client.StatOptions{}) {
 				changed = errors.Is(err, syscall.EAGAIN) && try < listTries
 				if changed {
 					break

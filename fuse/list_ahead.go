@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"goosefs/fuse/internal/prefetch"
-	"goosefs/internal/listing"
 	"goosefs/internal/names"
-	"goosefs/internal/namesonly"
+	"goosefs/ufs"
+	"goosefs/wire"
 )
 
 const (
@@ -81,7 +81,7 @@ func (w *walkedDir) listed(name string) (next []names.Dir) {
 
 // subdirs returns those that the table has of directory n. It leaves out mount points: another source is another tree.
 func (n node) subdirs() []names.Dir {
-	var cursor listing.Cursor
+	var cursor ufs.Cursor
 	dirs, parent := []names.Dir{}, n.asDir()
 	for {
 		page, _ := n.m.names.Read(parent, &cursor, tablePage)
@@ -99,7 +99,7 @@ func (n node) subdirs() []names.Dir {
 func (p *prefetcher) listAhead(m *view, dir names.Dir) {
 	ctx, cancel := context.WithTimeout(m.serving, prefetchTimeout)
 	defer cancel()
-	m.listUpTo(namesonly.Ask(ctx), dir, names.Listed, listAheadEntries)
+	m.listUpTo(wire.AskNamesOnly(ctx), dir, names.Listed, listAheadEntries)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.listing--

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/grant"
+	"goosefs/wire"
 )
 
 // memTree is a Tree in memory. It counts calls, holds them up, fails them and pushes invalidations as told.
@@ -232,7 +232,7 @@ func (t *memTree) List(ctx context.Context, at string, _ client.StatOptions) ite
 			}
 		}
 		if t.grants {
-			grant.Receive(ctx, grant.Trailer())
+			wire.ReceiveGrant(ctx, wire.GrantTrailer())
 		}
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/exclusive"
-	"goosefs/internal/grant"
 	"goosefs/internal/names"
+	"goosefs/internal/queue"
+	"goosefs/wire"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -22,7 +22,7 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	mode, asked := in.Mode&modeBits, s.m.trust.now()
-	if errno, queued := dir.queueNew(&in.InHeader, "mkdir", name, mode, out, func(n exclusive.Name, as exclusive.NewEntry) (names.Entry, error) {
+	if errno, queued := dir.queueNew(&in.InHeader, "mkdir", name, mode, out, func(n queue.HeldName, as queue.NewEntry) (names.Entry, error) {
 		as.Mode |= n.Dir.Mode & syscall.S_ISGID
 		return s.m.changes.holder.Mkdir(ctx, n, as)
 	}); queued {
@@ -59,7 +59,7 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 func (m *view) makeDirectory(ctx context.Context, at string, mode uint32, asked moment) (client.Info, error) {
 	empty := m.names.List(at, names.Date{Asked: asked, Learned: time.Now()})
 	defer empty.End()
-	ctx, request := grant.Ask(ctx)
+	ctx, request := wire.AskGrant(ctx)
 	info, err := m.changes.fs.NewDirectory(ctx, at, mode)
 	if err == nil && info.Dir && request.Granted() && m.trust.confirmed(asked) {
 		empty.Keep(inoOf(info), levelOf(request))

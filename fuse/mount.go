@@ -13,11 +13,10 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"goosefs/fuse/internal/callers"
-	"goosefs/fuse/mountinfo"
 	"goosefs/internal/activity"
+	"goosefs/internal/meter"
 	"goosefs/internal/pagecache"
-	"goosefs/latency"
+	"goosefs/internal/proc"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -33,11 +32,11 @@ type Mounted struct {
 	at          attachment
 	dev         string // device number of the mount, as in mountinfo; empty if it is not known
 	notifier    *notifier
-	callers     *callers.Watcher
+	callers     *callerWatcher
 	owners      *owners
 	writers     writerGroups
 	stats       counters
-	took        latency.ByName // answers to the kernel, by operation
+	took        meter.ByName // answers to the kernel, by operation
 	activity    activity.Hub
 	passthrough passthrough
 	buffers     pagecache.Buffers
@@ -141,7 +140,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	m.maxListed, m.maxUsed = maxNodes(o.Memory)
 	m.buffers.Bytes = min(o.Memory, defaultMemory) / 8
 	m.openEnded = k.noOpen.Load()
-	m.callers = callers.NewWatcher(func() bool { return connected(m.notifier.fd) })
+	m.callers = newCallerWatcher(func() bool { return connected(m.notifier.fd) })
 	m.places = newDirPlaces(m, process)
 	m.views.source = tree
 	m.views.current.Store(m.newView(process))
@@ -251,7 +250,7 @@ func (m *Mounted) raiseReadAhead() {
 
 // aborted says if serving ended though the mount is still there: its connection was cut.
 func (m *Mounted) aborted() error {
-	if e, ok, err := mountinfo.At(m.at.point); err != nil || !ok || e.Type != Type {
+	if e, ok, err := proc.MountAt(m.at.point); err != nil || !ok || e.Type != Type {
 		return nil
 	}
 	if err := unix.Statfs(m.at.point, new(unix.Statfs_t)); err == unix.ENOTCONN {
@@ -314,13 +313,13 @@ func (m *Mounted) hide(ctx context.Context) error {
 	if m.image != "" {
 		return m.hideImage()
 	}
-	if top, ok, _ := mountinfo.At(m.at.point); !ok || top.Dev != m.dev {
+	if top, ok, _ := proc.MountAt(m.at.point); !ok || top.Dev != m.dev {
 		return nil // what is there now is not known to be this mount
 	}
 	err := m.at.detach(ctx, false)
 	if errors.Is(err, syscall.EBUSY) {
 		m.log.Info("the mount is in use: it is detached, and ends when the last file is closed", "at", m.at.point,
-			"by", mountinfo.Users(m.at.point), "waitsUpTo", m.opts.UnmountWait)
+			"by", proc.MountUsers(m.at.point), "waitsUpTo", m.opts.UnmountWait)
 		err = m.at.detach(ctx, true)
 	}
 	if errors.Is(err, syscall.EINVAL) { // others were faster

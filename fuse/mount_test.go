@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/test/need"
 	"goosefs/test/wait"
 
@@ -78,7 +78,7 @@ func TestShownInMounts(t *testing.T) {
 				t.Errorf("mounts show %q, want %q…", got, c.want)
 			}
 		}
-		if e, ok, err := mountinfo.At(dir); !ok || err != nil || e.Type != Type {
+		if e, ok, err := proc.MountAt(dir); !ok || err != nil || e.Type != Type {
 			t.Errorf("mountinfo shows %+v, %v, %v", e, ok, err)
 		}
 	}
@@ -87,7 +87,7 @@ func TestShownInMounts(t *testing.T) {
 func TestReadAheadIsRaised(t *testing.T) {
 	needRoot(t)
 	dir, _ := mounted(t, newMemTree(), Options{})
-	e, _, err := mountinfo.At(dir)
+	e, _, err := proc.MountAt(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -287,7 +287,7 @@ func TestUnmountWaitsForOpenFiles(t *testing.T) {
 }
 
 func mountedAt(dir string) bool {
-	_, ok, err := mountinfo.At(dir)
+	_, ok, err := proc.MountAt(dir)
 	return ok && err == nil
 }
 
@@ -458,7 +458,7 @@ func TestMountAsUser(t *testing.T) {
 	if said := p.line(); said != "mounted" {
 		t.Fatal(said)
 	}
-	if e, ok, _ := mountinfo.At(dir); !ok || e.Type != Type || e.Source != "goosefs-fuse" {
+	if e, ok, _ := proc.MountAt(dir); !ok || e.Type != Type || e.Source != "goosefs-fuse" {
 		t.Errorf("mountinfo shows %+v", e)
 	}
 	if _, err := os.ReadFile(dir + "/hello"); errnoIn(err) != syscall.EACCES {
@@ -473,7 +473,7 @@ func TestMountAsUser(t *testing.T) {
 	if said := p.line(); said != "unmounted" {
 		t.Error(said)
 	}
-	if _, ok, _ := mountinfo.At(dir); ok {
+	if _, ok, _ := proc.MountAt(dir); ok {
 		t.Error("it is still mounted")
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"unsafe"
 
-	"goosefs/internal/kernel"
+	"goosefs/internal/host"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -64,7 +64,7 @@ func (k *kept) adopt(o Options, canLock bool) (adopted Options, differing []stri
 	adopted.DirectIO = o.DirectIO && !adopted.NoOpen
 	if passes := reply.has(gofuse.CAP_PASSTHROUGH); passes && o.Passthrough < 0 {
 		adopted.Passthrough = passthroughFrom
-	} else if adopted.NoOpen || !passes && k.offer().Has(kernel.Passthrough) {
+	} else if adopted.NoOpen || !passes && k.offer().Has(host.Passthrough) {
 		adopted.Passthrough = -1
 	}
 	note := func(name string, differs bool) {

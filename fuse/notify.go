@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/fuse/internal/apart"
-
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
@@ -26,8 +24,8 @@ type notifier struct {
 	fd      int     // see [cloneConnection]
 	backing Backing // nil: this process may do that itself
 
-	telling *apart.Threads // have fd
-	asking  *apart.Threads
+	telling *Threads // have fd
+	asking  *Threads
 	senders sync.Map // the node of each notice that is under way, by its thread
 	askers  sync.Map // the threads of [notifier.ask]
 
@@ -46,9 +44,9 @@ func newNotifier(connection int, o Options) (*notifier, error) {
 		unix.Close(fd)
 		return nil, &fs.PathError{Op: "mount", Path: "/dev/fuse", Err: fmt.Errorf("cannot map a page: %w", err)}
 	}
-	threads := apart.Ordinary
+	threads := Ordinary
 	if o.OnlyServes {
-		threads = apart.New
+		threads = New
 	}
 	return &notifier{fd: fd, backing: o.Backing, telling: threads(fd), asking: threads(-1), unreadable: unreadable}, nil
 }

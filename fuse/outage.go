@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/listing"
 	"goosefs/internal/names"
+	"goosefs/ufs"
 )
 
 // outageAfter is how long a call has to find no leader before a mount does without one. An election takes a second or two.
@@ -187,7 +187,7 @@ func (t *outageTree) List(ctx context.Context, at string, o client.StatOptions) 
 		return t.Tree.List(ctx, at, o)
 	}
 	return func(yield func(client.Info, error) bool) {
-		var cursor listing.Cursor
+		var cursor ufs.Cursor
 		for t.listLive(ctx, at, &cursor, yield) && t.listKnown(ctx, at, &cursor, yield) {
 		}
 	}
@@ -195,7 +195,7 @@ func (t *outageTree) List(ctx context.Context, at string, o client.StatOptions) 
 
 // listKnown yields the table's entries behind a cursor. A name that has changed waits for a leader. It reports whether the outage has
 // ended before the listing.
-func (t *outageTree) listKnown(ctx context.Context, at string, cursor *listing.Cursor, yield func(client.Info, error) bool) (interrupted bool) {
+func (t *outageTree) listKnown(ctx context.Context, at string, cursor *ufs.Cursor, yield func(client.Info, error) bool) (interrupted bool) {
 	dir, listed := t.listed(at)
 	for ahead := cursor.Clone(); listed; {
 		var page names.Page
@@ -221,7 +221,7 @@ func (t *outageTree) listKnown(ctx context.Context, at string, cursor *listing.C
 }
 
 // listLive yields the leader's entries behind a cursor. It reports whether an outage has interrupted it.
-func (t *outageTree) listLive(ctx context.Context, at string, cursor *listing.Cursor, yield func(client.Info, error) bool) (interrupted bool) {
+func (t *outageTree) listLive(ctx context.Context, at string, cursor *ufs.Cursor, yield func(client.Info, error) bool) (interrupted bool) {
 	known := func() bool {
 		_, listed := t.listed(at)
 		return listed

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"sync"
 
-	"goosefs/accounts"
+	"goosefs/internal/host"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -44,18 +44,18 @@ func ownersFor(opts Options, uid, gid int) *owners {
 	o.unknownUID, o.unknownGID = uint32(uid), uint32(gid)
 	// A master uses its user's name as the group of what it finds. If a group of this host has that name, it is stored by its number.
 	user, _ := o.names(uint32(uid), uint32(gid))
-	if other := accounts.NumberOr(user, o.unknownGID, accounts.GroupID); other != o.unknownGID {
+	if other := host.AccountNumberOr(user, o.unknownGID, host.GroupID); other != o.unknownGID {
 		o.mu.groupNames[other] = "0" + strconv.FormatUint(uint64(other), 10) // the user's name may be that number
 	}
 	o.mu.groups[user] = o.unknownGID
 	return o
 }
 
-// ids are the owner and group to show, see [accounts.Number].
+// ids are the owner and group to show, see [host.AccountNumber].
 func (o *owners) ids(owner, group string) (uid, gid uint32) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return pick(o.uid, o.unknownUID, owner, o.mu.users, accounts.UserID), pick(o.gid, o.unknownGID, group, o.mu.groups, accounts.GroupID)
+	return pick(o.uid, o.unknownUID, owner, o.mu.users, host.UserID), pick(o.gid, o.unknownGID, group, o.mu.groups, host.GroupID)
 }
 
 func pick(fixed int, unknown uint32, name string, known map[string]uint32, find func(string) (string, error)) uint32 {
@@ -65,7 +65,7 @@ func pick(fixed int, unknown uint32, name string, known map[string]uint32, find 
 	if id, ok := known[name]; ok {
 		return id
 	}
-	id := accounts.NumberOr(name, unknown, find)
+	id := host.AccountNumberOr(name, unknown, find)
 	known[name] = id
 	return id
 }
@@ -74,11 +74,11 @@ func pick(fixed int, unknown uint32, name string, known map[string]uint32, find 
 // no account has, which [owners.names] turns back. So a program that copies the list loses no entry.
 func (o *owners) subject(name string, isGroup bool) uint32 {
 	const firstUnused, unused = 0x7000_0000, 1 << 27
-	find, names := accounts.UserID, o.mu.userNames
+	find, names := host.UserID, o.mu.userNames
 	if isGroup {
-		find, names = accounts.GroupID, o.mu.groupNames
+		find, names = host.GroupID, o.mu.groupNames
 	}
-	if id := accounts.NumberOr(name, noID, find); id != noID {
+	if id := host.AccountNumberOr(name, noID, find); id != noID {
 		return id
 	}
 	o.mu.Lock()
@@ -102,7 +102,7 @@ func (o *owners) hides(in *gofuse.SetAttrIn) bool {
 func (o *owners) names(uid, gid uint32) (owner, group string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return nameOf(uid, o.mu.userNames, accounts.UserName), nameOf(gid, o.mu.groupNames, accounts.GroupName)
+	return nameOf(uid, o.mu.userNames, host.UserName), nameOf(gid, o.mu.groupNames, host.GroupName)
 }
 
 func nameOf(id uint32, known map[uint32]string, find func(string) (string, error)) string {

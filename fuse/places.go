@@ -3,7 +3,7 @@ package fuse
 import (
 	"sync/atomic"
 
-	"goosefs/fuse/internal/places"
+	"goosefs/internal/names"
 )
 
 // placesAt is where the journal of places is in the shared memory.
@@ -12,7 +12,7 @@ const placesAt = ringAt + ringSize
 // dirPlaces is the mount's journal of places. What earlier processes have left in it stays while one of their directories is open, so the
 // shared memory counts open directories. If a process dies in between, the count is too high, which only keeps the journal.
 type dirPlaces struct {
-	*places.Journal
+	*names.TrailJournal
 	m         *Mounted
 	process   uint64       // the first number that this process has given to handles
 	inherited atomic.Int64 // open directories of earlier processes
@@ -20,7 +20,7 @@ type dirPlaces struct {
 
 func newDirPlaces(m *Mounted, process uint32) *dirPlaces {
 	p := &dirPlaces{m: m, process: uint64(process)}
-	p.Journal = places.Open(m.nodes.file, placesAt, m.opts.Memory/placesShare, p)
+	p.TrailJournal = names.OpenTrail(m.nodes.file, placesAt, m.opts.Memory/placesShare, p)
 	p.inherited.Store(m.kept.openDirs.Load())
 	if p.inherited.Load() == 0 {
 		p.Disown()
@@ -42,11 +42,11 @@ func (p *dirPlaces) released(handle uint64) {
 	}
 }
 
-// Needed implements [places.Users].
+// Needed implements [names.TrailUsers].
 func (p *dirPlaces) Needed(dir uint64) bool {
 	v := p.m.view()
 	return v.handles.hasDir(node{v, dir}) || v.listings.mayShow(dir, v.nameTimeout())
 }
 
-// Lost implements [places.Users].
+// Lost implements [names.TrailUsers].
 func (p *dirPlaces) Lost(dirs map[uint64]bool) { p.m.view().listings.forgotten(dirs) }

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
@@ -75,7 +75,7 @@ func lockPoint(mountpoint string) (unlock func()) {
 	if err != nil {
 		return func() {}
 	}
-	name := &unix.SockaddrUnix{Name: fmt.Sprintf("@goosefs-mount-%x", sha256.Sum256([]byte(mountinfo.Resolve(mountpoint))))}
+	name := &unix.SockaddrUnix{Name: fmt.Sprintf("@goosefs-mount-%x", sha256.Sum256([]byte(proc.ResolvePoint(mountpoint))))}
 	for end := time.Now().Add(pointLockWait); unix.Bind(socket, name) == unix.EADDRINUSE && time.Now().Before(end); {
 		time.Sleep(10 * time.Millisecond)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse/internal/prefetch"
-	"goosefs/internal/listing"
+	"goosefs/ufs"
 )
 
 const (
@@ -169,7 +169,7 @@ func (p *prefetcher) list(m *view, l prefetch.Listing) {
 	var files []prefetch.File
 	var dirs []string
 	left := l.Most
-	for info, err := range p.tree.List(listing.InPages(ctx), path.Join(m.opts.Root, l.Path), client.StatOptions{}) {
+	for info, err := range p.tree.List(ufs.InPages(ctx), path.Join(m.opts.Root, l.Path), client.StatOptions{}) {
 		if left--; err != nil || left < 0 {
 			m.log.Debug("cannot list a directory for prefetch", "path", l.Path, "most", l.Most, "err", err)
 			left = -1

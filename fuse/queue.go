@@ -11,11 +11,10 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
-	"goosefs/internal/exclusive"
 	"goosefs/internal/history"
 	"goosefs/internal/names"
 	"goosefs/internal/queue"
+	"goosefs/wire"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -24,7 +23,7 @@ import (
 // the requests share for that, and keeps the nodes in step.
 
 // newQueue orders the view's client behind a new queue.
-func (m *view) newQueue(fs *client.FS) (*queue.Queue, *exclusive.Holder) {
+func (m *view) newQueue(fs *client.FS) (*queue.Queue, *queue.Holder) {
 	o := queue.Options{
 		Dir: m.queueDir(), Writes: m.opts.WriteType, Log: m.log, AnnounceAfter: m.opts.AnnounceAfter,
 		Subscribe: func(ctx context.Context, dir string) error { return m.session.SubscribeTree(ctx, dir) },
@@ -41,7 +40,7 @@ func (m *view) newQueue(fs *client.FS) (*queue.Queue, *exclusive.Holder) {
 		o.Policy = queue.Synced
 	}
 	q := queue.New(fs, o)
-	return q, exclusive.New(exclusive.Options{Table: m.names, Queue: q, Reserve: fs.Reserve, Tick: m.trust.tick, Believes: m.believesComplete})
+	return q, queue.NewHolder(queue.HolderOptions{Table: m.names, Queue: q, Reserve: fs.Reserve, Tick: m.trust.tick, Believes: m.believesComplete})
 }
 
 // undo makes the mount and the kernel forget changes that have not happened.
@@ -54,7 +53,7 @@ func (m *view) undo(paths []string) {
 }
 
 // reportParked has fs flush and status name what is parked. The view itself may have ended with its history.
-func (m *view) reportParked(p dropped.Parked) {
+func (m *view) reportParked(p wire.Parked) {
 	ledger := cmp.Or(m.views.current.Load(), m).session.Dropped()
 	ledger.Report(p, m.opts.Root)
 	ledger.Deliver()
@@ -65,9 +64,9 @@ func (m *view) reportParkedEarlier() {
 	if m.changes == nil && m.opts.QueueDir == "" {
 		return
 	}
-	var all []dropped.Parked
+	var all []wire.Parked
 	for _, dir := range slices.Compact([]string{m.queueDir(), m.draftsFolder()}) {
-		all = append(all, slices.DeleteFunc(dropped.Unaccepted(dir), func(p dropped.Parked) bool {
+		all = append(all, slices.DeleteFunc(wire.Unaccepted(dir), func(p wire.Parked) bool {
 			return dir != m.opts.QueueDir && p.Cluster != "" && p.Cluster != m.binding.Name().Cluster()
 		})...)
 	}
@@ -147,11 +146,11 @@ func (c *changes) sync(number int64) error {
 }
 
 // queueable returns a name in directory n for the holder, and reports whether that may take a request to change it. header may be nil.
-func (n node) queueable(header *gofuse.InHeader, name string) (exclusive.Name, bool) {
+func (n node) queueable(header *gofuse.InHeader, name string) (queue.HeldName, bool) {
 	if !n.m.changes.queues() || header != nil && repeated(header) { // the masters know whether it has been carried out
-		return exclusive.Name{}, false
+		return queue.HeldName{}, false
 	}
-	at, last := exclusive.Name{In: n.asDir(), Name: name}, n.lastEntry()
+	at, last := queue.HeldName{In: n.asDir(), Name: name}, n.lastEntry()
 	if _, exclusive := n.m.names.Exclusive(at.In); !exclusive || last == nil {
 		return at, false
 	}
@@ -165,7 +164,7 @@ func (n node) queueable(header *gofuse.InHeader, name string) (exclusive.Name, b
 }
 
 // restore gives the table an entry that only its node has, as after a change by a call. Under a grant no other host's change can cross that.
-func (n node) restore(at exclusive.Name) {
+func (n node) restore(at queue.HeldName) {
 	if held, _ := n.m.changes.holds(at.In.Path); !held {
 		return
 	}
@@ -203,13 +202,13 @@ func (n node) withDraft(info client.Info) client.Info {
 
 // queueNew has make add a name to directory n through the queue, and reports whether that has taken the change.
 func (n node) queueNew(header *gofuse.InHeader, op, name string, mode uint32, out *gofuse.EntryOut,
-	make func(exclusive.Name, exclusive.NewEntry) (names.Entry, error),
+	make func(queue.HeldName, queue.NewEntry) (names.Entry, error),
 ) (errno syscall.Errno, queued bool) {
 	at, ok := n.queueable(header, name)
 	if !ok {
 		return 0, false
 	}
-	as := exclusive.NewEntry{Mode: mode}
+	as := queue.NewEntry{Mode: mode}
 	as.Owner, as.Group = n.ownerFor(header.Caller)
 	e, err := make(at, as)
 	if err != nil {
@@ -227,7 +226,7 @@ func (n node) removedInTable(when time.Time) {
 
 // refuseQueued answers a change of names in directory n that the holder has not made, and reports whether it had taken it. Then it may
 // still happen.
-func (n node) refuseQueued(op string, thread uint32, err error, changed ...exclusive.Name) (errno syscall.Errno, queued bool) {
+func (n node) refuseQueued(op string, thread uint32, err error, changed ...queue.HeldName) (errno syscall.Errno, queued bool) {
 	if err == queue.ErrNotQueued {
 		return 0, false
 	}

@@ -8,9 +8,9 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/fuse/internal/places"
-	"goosefs/internal/listing"
-	"goosefs/internal/namesonly"
+	"goosefs/internal/names"
+	"goosefs/ufs"
+	"goosefs/wire"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -28,7 +28,7 @@ type dirHandle struct {
 	mu     sync.Mutex
 	at     uint64        // the offset before recent
 	recent []placedEntry // from the last answer on
-	trail  *places.Trail // behind recent; nil: no reading has begun
+	trail  *names.Trail  // behind recent; nil: no reading has begun
 	reader *dirReader
 }
 
@@ -82,7 +82,7 @@ func (s *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 		if entry == nil {
 			return false
 		}
-		if e.Off > dots && !namesonly.Placeholder(one.Info.ID) {
+		if e.Off > dots && !wire.NamePlaceholder(one.Info.ID) {
 			dir.tellAsOf(one.Entry, e.Name, one.asOf, entry)
 		}
 		return true
@@ -98,10 +98,10 @@ func (s *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 		e := gofuse.DirEntry{Name: one.Info.Name, Mode: typeOf(one.Info), Ino: inoOf(one.Info), Off: one.offset}
 		if one.offset <= dots {
 			e.Ino = uint64(one.Info.ID)
-		} else if namesonly.Placeholder(one.Info.ID) {
+		} else if wire.NamePlaceholder(one.Info.ID) {
 			s.m.listings.forgotten(map[uint64]bool{n.id: true})
 			e.Ino = gofuse.FUSE_UNKNOWN_INO
-			if one.Info.ID == namesonly.Untyped {
+			if one.Info.ID == wire.UntypedName {
 				e.Mode = 0
 			}
 		}
@@ -162,16 +162,16 @@ func (h *dirHandle) seek(ctx context.Context, offset uint64) error {
 	if offset > 0 && h.trail != nil && h.skipTo(offset) { // rewinddir shows what is new
 		return nil
 	}
-	if places.IsPlace(offset) {
+	if names.IsPlace(offset) {
 		if cursor, found := h.n.m.places.Find(h.n.id, offset); found {
 			h.begin(offset, cursor)
 			return nil
 		}
 	}
-	h.begin(0, listing.Cursor{})
+	h.begin(0, ufs.Cursor{})
 	h.recent = append(h.recent, h.dot(1), h.dot(2))
 	for !h.skipTo(offset) {
-		if !places.IsPlace(offset) {
+		if !names.IsPlace(offset) {
 			return errPlaceLost
 		}
 		h.at, h.recent = h.recent[len(h.recent)-1].offset, h.recent[:0]
@@ -200,7 +200,7 @@ func (h *dirHandle) skipTo(offset uint64) bool {
 }
 
 // begin begins a reading at a place.
-func (h *dirHandle) begin(offset uint64, cursor listing.Cursor) {
+func (h *dirHandle) begin(offset uint64, cursor ufs.Cursor) {
 	h.reader.close()
 	h.at, h.recent = offset, nil
 	h.trail, h.reader = h.n.m.places.Trail(h.n.id, cursor), &dirReader{n: h.n, cursor: cursor.Clone()}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
@@ -97,11 +97,11 @@ func detachedMount(o Options, device int) (mount int, err error) {
 
 // coversDeadMount says whether another mount of ours lies below the topmost one at a path.
 func coversDeadMount(point string) bool {
-	all, err := mountinfo.Read()
+	all, err := proc.Mounts()
 	if err != nil {
 		return false
 	}
-	var here []mountinfo.Mount
+	var here []proc.Mount
 	for _, m := range all {
 		if m.Point == point {
 			here = append(here, m)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"goosefs/internal/activity"
-	"goosefs/latency"
+	"goosefs/internal/meter"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -21,11 +21,11 @@ import (
 type router struct {
 	gofuse.RawFileSystem // refuses what is not implemented
 	m                    *Mounted
-	took                 map[string]*latency.Histogram // by operation
+	took                 map[string]*meter.Histogram // by operation
 }
 
 func newRouter(m *Mounted) *router {
-	r := &router{gofuse.NewDefaultRawFileSystem(), m, make(map[string]*latency.Histogram)}
+	r := &router{gofuse.NewDefaultRawFileSystem(), m, make(map[string]*meter.Histogram)}
 	for op := range strings.FieldsSeq("lookup getattr open read opendir readdir readlink getxattr statfs create write flush fsync setattr mkdir rename unlink rmdir") {
 		r.took[op] = m.took.Of(op)
 	}
@@ -33,13 +33,13 @@ func newRouter(m *Mounted) *router {
 }
 
 // Latencies yields how long the answers to the kernel took, by operation.
-func (m *Mounted) Latencies() iter.Seq2[string, latency.Distribution] { return m.took.All() }
+func (m *Mounted) Latencies() iter.Seq2[string, meter.Distribution] { return m.took.All() }
 
 // Activity returns where requests can be watched, and the mount's device number if it is known.
 func (m *Mounted) Activity() (hub *activity.Hub, device string) { return &m.activity, m.dev }
 
 // begin notes a request about a node, or about a name in it. It returns the arguments of end.
-func (r *router) begin(op string, in *gofuse.InHeader, name string) (*latency.Histogram, uint64, time.Time) {
+func (r *router) begin(op string, in *gofuse.InHeader, name string) (*meter.Histogram, uint64, time.Time) {
 	if r.m.activity.Watched() {
 		at := path.Join(node{r.m.view(), in.NodeId}.hostPath(), name)
 		r.m.activity.Begin(in.Unique, activity.Event{Time: time.Now(), Op: op, PID: in.Pid, Path: activity.Text(at)})
@@ -47,7 +47,7 @@ func (r *router) begin(op string, in *gofuse.InHeader, name string) (*latency.Hi
 	return r.took[op], in.Unique, time.Now()
 }
 
-func (r *router) end(took *latency.Histogram, request uint64, began time.Time) {
+func (r *router) end(took *meter.Histogram, request uint64, began time.Time) {
 	if r.m.activity.End(request); took != nil {
 		took.Observe(time.Since(began))
 	}

@@ -5,8 +5,8 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/exclusive"
 	"goosefs/internal/names"
+	"goosefs/internal/queue"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -22,7 +22,7 @@ func (s *fileSystem) Symlink(cancel <-chan struct{}, header *gofuse.InHeader, ta
 	}
 	ctx, stop := s.m.change(cancel, header)
 	defer stop()
-	if errno, queued := dir.queueNew(header, "symlink", name, 0, out, func(n exclusive.Name, as exclusive.NewEntry) (names.Entry, error) {
+	if errno, queued := dir.queueNew(header, "symlink", name, 0, out, func(n queue.HeldName, as queue.NewEntry) (names.Entry, error) {
 		return s.m.changes.holder.Symlink(ctx, n, target, as)
 	}); queued {
 		return status(errno)

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/fuse/servers"
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
@@ -90,7 +90,7 @@ func endsWell(cmd *exec.Cmd) bool {
 			return err == nil
 		case <-time.After(100 * time.Millisecond):
 		}
-		if stuck++; servers.StateOf(cmd.Process.Pid) != servers.Stuck {
+		if stuck++; proc.ServerStateOf(cmd.Process.Pid) != proc.Stuck {
 			stuck = 0
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"syscall"
 
 	"goosefs/filelock"
-	"goosefs/fuse/internal/authors"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -31,7 +30,7 @@ type lastChange struct {
 
 // noteChange is called before a thread changes an open file. The handle and the lock owner are 0 if the request has none.
 func (n node) noteChange(fh uint64, thread uint32, owner uint64) {
-	n.m.handles.writers.of(fh).authors.Add(authors.Caller{Thread: thread, Table: owner})
+	n.m.handles.writers.of(fh).authors.Add(authorCaller{Thread: thread, Table: owner})
 	if o := n.m.openNodes.find(n.id); o != nil && n.m.locks != nil {
 		o.changed.thread.Store(thread)
 		o.changed.at.Store(n.m.locks.taken.Load())

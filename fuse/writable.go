@@ -13,7 +13,6 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
-	"goosefs/internal/exclusive"
 	"goosefs/internal/names"
 	"goosefs/internal/queue"
 
@@ -36,7 +35,7 @@ type changes struct {
 
 	// See queue.go. Both are nil if the tree has no client of its own.
 	queue  *queue.Queue
-	holder *exclusive.Holder
+	holder *queue.Holder
 
 	trusted trustedSources
 

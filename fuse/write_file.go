@@ -11,8 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
-	"goosefs/fuse/internal/authors"
-	"goosefs/internal/kernel"
+	"goosefs/internal/host"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -130,13 +129,13 @@ func (s *fileSystem) openWriter(n node, f *draft.File, flags, thread uint32, out
 	s.m.stats.openNow.Add(1)
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE // see [node.show]
 	// Only the mount knows where appended bytes go. Older kernels map no file that bypasses their pages.
-	direct := s.m.opts.DirectIO || flags&syscall.O_DIRECT != 0 || flags&syscall.O_APPEND != 0 && (flags&syscall.O_ACCMODE == syscall.O_WRONLY || s.m.kept.offer().Has(kernel.DirectMmap))
+	direct := s.m.opts.DirectIO || flags&syscall.O_DIRECT != 0 || flags&syscall.O_APPEND != 0 && (flags&syscall.O_ACCMODE == syscall.O_WRONLY || s.m.kept.offer().Has(host.DirectMmap))
 	// Of a program in a pod, only direct writes say who makes them.
 	if direct = direct || thread == 0 && flags&(syscall.O_ACCMODE|syscall.O_TRUNC) == syscall.O_WRONLY|syscall.O_TRUNC; direct {
 		out.OpenFlags |= gofuse.FOPEN_DIRECT_IO
 	}
 	if out.Fh = s.m.handles.addWriter(f, direct); thread != 0 {
-		s.m.handles.writers.of(out.Fh).authors.Open(authors.Caller{Thread: thread})
+		s.m.handles.writers.of(out.Fh).authors.Open(authorCaller{Thread: thread})
 	}
 }
 
@@ -241,7 +240,7 @@ func (s *fileSystem) Flush(_ <-chan struct{}, in *gofuse.FlushIn) gofuse.Status 
 	}
 	defer s.m.locks.closed(in.NodeId, in.Fh, in.LockOwner, true) // when others can see what was written
 	return s.settling(in.NodeId, in.Fh, func() gofuse.Status {
-		set, caller := s.m.handles.writers.of(in.Fh).authors, authors.Caller{Thread: in.Pid, Table: in.LockOwner}
+		set, caller := s.m.handles.writers.of(in.Fh).authors, authorCaller{Thread: in.Pid, Table: in.LockOwner}
 		if set.Excludes(caller) {
 			return gofuse.OK
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/internal/kernel"
+	"goosefs/internal/host"
 )
 
 const (
@@ -47,7 +47,7 @@ func (f Facts) Findings() []Finding {
 		add(CheckFuse, true, "nothing can be mounted: "+f.Fuse,
 			"To mount there, run: modprobe fuse, and install fuse3. In a container, add --device /dev/fuse --cap-add SYS_ADMIN.")
 	}
-	for _, a := range kernel.Abilities() {
+	for _, a := range host.KernelAbilities() {
 		if has, tried := f.Abilities[a.Name]; tried && !has && f.Kernel != "" {
 			add(CheckKernel, true, fmt.Sprintf("without %s, %s", a.Name, a.Without), fmt.Sprintf("If that matters, install Linux %s or later.", a.Since))
 		}

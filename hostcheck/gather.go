@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"goosefs/conf"
-	"goosefs/internal/kernel"
+	"goosefs/internal/host"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,12 +22,12 @@ const lookupTimeout = 3 * time.Second
 type Lookup func(ctx context.Context, host string) ([]string, error)
 
 // Gather looks at this host for a process that others know as host. A nil lookup asks the system.
-func Gather(ctx context.Context, c *conf.Conf, host string, lookup Lookup) Facts {
+func Gather(ctx context.Context, c *conf.Conf, hostname string, lookup Lookup) Facts {
 	if lookup == nil {
 		lookup = net.DefaultResolver.LookupHost
 	}
-	f := Facts{Host: host, TimeMs: time.Now().UnixMilli(), Fuse: fuse(), Folders: folders(c), TLS: certificates(c)}
-	f.Abilities = kernel.Probe()
+	f := Facts{Host: hostname, TimeMs: time.Now().UnixMilli(), Fuse: fuse(), Folders: folders(c), TLS: certificates(c)}
+	f.Abilities = host.ProbeKernel()
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {
 		f.Kernel = unix.ByteSliceToString(name.Release[:])
@@ -36,10 +36,10 @@ func Gather(ctx context.Context, c *conf.Conf, host string, lookup Lookup) Facts
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) == nil {
 		f.OpenFiles = int64(min(limit.Max, 1<<62))
 	}
-	f.Tiers = tierFindings(c, host)
+	f.Tiers = tierFindings(c, hostname)
 	table := c.HostTable()
 	seen := make(map[string]bool)
-	for _, address := range append([]string{net.JoinHostPort(host, "0")}, c.MasterAddresses()...) {
+	for _, address := range append([]string{net.JoinHostPort(hostname, "0")}, c.MasterAddresses()...) {
 		if h, _, err := net.SplitHostPort(address); err == nil && h != "" && !seen[h] {
 			seen[h] = true
 			f.Names = append(f.Names, resolve(ctx, h, table, lookup))

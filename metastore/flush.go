@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 
 	"go.etcd.io/bbolt"
 )
@@ -101,7 +101,7 @@ func (s *Store) writeFrozen() error {
 		return s.Err()
 	}
 	err := s.writeDatabase(st)
-	if diskspace.IsFull(err) {
+	if host.IsDiskFull(err) {
 		return s.postpone(err)
 	}
 	if err != nil {

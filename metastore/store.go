@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 	"goosefs/metastore/metapb"
 
 	"go.etcd.io/bbolt"
@@ -82,7 +82,7 @@ func (o *Options) setDefaults() {
 		o.disk.syncDir = syncDir
 	}
 	if o.disk.free == nil {
-		o.disk.free = diskspace.Free
+		o.disk.free = host.FreeSpace
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

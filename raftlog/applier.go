@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -225,7 +225,7 @@ func (a *applier) checkpoint() error {
 	cfg := a.log.cfg
 	a.bytes = 0
 	if c, ok := cfg.StateMachine.(Checkpointer); ok {
-		if err := c.Checkpoint(); diskspace.IsFull(err) {
+		if err := c.Checkpoint(); host.IsDiskFull(err) {
 			cfg.Log.Warn("cannot truncate the log: no space for the state machine's checkpoint", "error", err)
 			return ErrFull
 		} else if err != nil {

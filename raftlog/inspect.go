@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -27,7 +27,7 @@ func Inspect(dir string) (id Identity, ok bool, err error) {
 		return id, false, err
 	}
 	path := filepath.Join(dir, journalName(found[0]))
-	segments, err := glob.In(path, "*.wal")
+	segments, err := host.FindIn(path, "*.wal")
 	if err != nil {
 		return id, false, fault("read journal", path, err)
 	}

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"syscall"
 
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -166,7 +166,7 @@ func (j *journal) drop(index uint64) error {
 	if err := j.wal.ReleaseLockTo(index); err != nil {
 		return fault("truncate journal", j.path, err)
 	}
-	paths, err := glob.In(j.path, "*.wal")
+	paths, err := host.FindIn(j.path, "*.wal")
 	if err != nil {
 		return fault("truncate journal", j.path, err)
 	}
@@ -241,7 +241,7 @@ func (j *journal) close(state *raftpb.HardState) error {
 
 // journals returns the first indexes of the journals in dir, highest first.
 func journals(dir string) ([]uint64, error) {
-	paths, err := glob.In(dir, journalPrefix+"*")
+	paths, err := host.FindIn(dir, journalPrefix+"*")
 	if err != nil {
 		return nil, fault("open journal", dir, err)
 	}

@@ -13,8 +13,6 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
-	"goosefs/internal/piggyback"
-
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -24,7 +22,7 @@ type Log struct {
 	cfg      Config
 	waiting  *waiting
 	received chan *raftpb.Message // from other members
-	riders   piggyback.Queue[*proposal]
+	riders   PiggybackQueue[*proposal]
 	proposed chan *proposal         // unbuffered: a proposal is either the caller's or the raft goroutine's
 	reading  chan *read             // unbuffered likewise
 	events   *queue[func(*replica)] // to be run by the raft goroutine: answers of the other goroutines, and requests; few at a time

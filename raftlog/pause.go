@@ -8,8 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/diskspace"
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -23,7 +22,7 @@ import (
 // succeeded. Only the end of the log ends the wait.
 func (w *writer) withSpace(write func() error) error {
 	err := write()
-	for try := 0; diskspace.IsFull(err); try++ {
+	for try := 0; host.IsDiskFull(err); try++ {
 		if try == 0 {
 			w.log.cfg.Log.Error("the journal's disk is full: the write is repeated until there is space", "dir", w.log.cfg.Dir, "error", err)
 			w.log.full.Store(true)
@@ -49,7 +48,7 @@ func (j *journal) resume() error {
 	if err != nil {
 		return err
 	}
-	begun, err := glob.In(j.path, "[01].tmp") // the next segment may have its first records
+	begun, err := host.FindIn(j.path, "[01].tmp") // the next segment may have its first records
 	for _, path := range begun {
 		err = errors.Join(err, os.Remove(path))
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3"
@@ -117,7 +117,7 @@ func (r *recovered) remember(address string) error {
 // settle finishes or undoes what a crash left: images half received, and the journal that was to begin at an
 // image. If the state machine has that image, the journal takes its place; otherwise nothing happened.
 func settle(cfg Config, zl *zap.Logger) error {
-	leftovers, err := glob.In(cfg.Dir, imagePattern)
+	leftovers, err := host.FindIn(cfg.Dir, imagePattern)
 	if err != nil {
 		return fault("open journal", cfg.Dir, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/raft/v3/raftpb"
@@ -88,7 +88,7 @@ func (w *writer) prepareRewritten(book []Member) error {
 
 // removeRewritten deletes an unfinished journal, also under the names that etcd's WAL gives it on the way.
 func removeRewritten(dir string) error {
-	paths, err := glob.In(dir, rewrittenName+"*")
+	paths, err := host.FindIn(dir, rewrittenName+"*")
 	for _, path := range paths {
 		err = errors.Join(err, os.RemoveAll(path))
 	}

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
@@ -31,7 +31,7 @@ func salvage(cfg Config, id Identity, epoch uint64) (*recovered, error) {
 		return nil, err
 	}
 	j := &journal{dir: cfg.Dir, path: filepath.Join(cfg.Dir, journalName(found[0])), head: header{id.ClusterID, id.ID, id.Members, id.Recovery}}
-	segments, err := glob.In(j.path, "*.wal")
+	segments, err := host.FindIn(j.path, "*.wal")
 	if err != nil {
 		return nil, err
 	}

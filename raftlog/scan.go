@@ -12,7 +12,7 @@ import (
 	"sort"
 	"syscall"
 
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
@@ -75,7 +75,7 @@ func surveyFolder(dir string, history bool) (*survey, error) {
 func surveyJournal(path string, history bool) (*survey, error) {
 	s := &survey{path: path, state: &raftpb.HardState{}, history: history}
 	synced := readSynced(path) // first: the segments only grow
-	segments, err := glob.In(path, "*.wal")
+	segments, err := host.FindIn(path, "*.wal")
 	if err != nil {
 		return s, fault("read journal", path, err)
 	}

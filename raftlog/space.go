@@ -7,8 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/diskspace"
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -147,7 +146,7 @@ func (w *writer) prepareSegment() error {
 
 // prepared says whether the next segment is allocated.
 func (j *journal) prepared() (bool, error) {
-	paths, err := glob.In(j.path, "*.tmp")
+	paths, err := host.FindIn(j.path, "*.tmp")
 	for _, path := range paths {
 		if info, err := os.Lstat(path); err == nil && info.Size() >= wal.SegmentSizeBytes {
 			return true, nil
@@ -166,7 +165,7 @@ func (w *writer) free() (int64, error) {
 
 func freeSpace(dir string) (int64, error) {
 	const fewFiles = 16
-	bytes, files, err := diskspace.Free(dir)
+	bytes, files, err := host.FreeSpace(dir)
 	if files < fewFiles {
 		return 0, err
 	}

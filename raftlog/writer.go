@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3"
@@ -157,7 +157,7 @@ func (w *writer) truncate(index uint64, m membership) error {
 	}
 	w.log.cfg.hooks.at("before mark")
 	switch err := w.journal.saveBook(m.book); { // the entries that tell it are about to go
-	case diskspace.IsFull(err):
+	case host.IsDiskFull(err):
 		w.log.cfg.Log.Warn("cannot truncate the log: no space to save the member list", "error", err)
 		return nil
 	case err != nil:

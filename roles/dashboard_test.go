@@ -17,19 +17,19 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/roles/daemon"
 	"goosefs/roles/rolestest"
-	"goosefs/roles/web"
 	"goosefs/test/need"
 )
 
 // scrape serves a process's pages as [Env.run] does, and returns the metrics on them, by name with the values.
-func scrape(t *testing.T, s web.Service) map[string][]string {
+func scrape(t *testing.T, s daemon.PageService) map[string][]string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	pages := web.Serve(l, web.Options{Log: slog.New(slog.DiscardHandler)})
+	pages := daemon.ServePages(l, daemon.PageOptions{Log: slog.New(slog.DiscardHandler)})
 	defer pages.Close()
 	pages.Follow(s)
 	reply, err := http.Get("http://" + l.Addr().String() + "/metrics/prometheus")
@@ -108,7 +108,7 @@ func TestDashboard(t *testing.T) {
 
 	served := make(map[string]string) // by whom, by metric
 	master, worker := c.Masters[0], c.Workers[0]
-	for role, pages := range map[string]web.Service{
+	for role, pages := range map[string]daemon.PageService{
 		"master": {Metrics: master.Metrics}, "worker": {Metrics: withCertificates(worker.Metrics, conf.Defaults(), conf.RoleWorker)}, "mount": mountPages(f, mounted),
 	} {
 		for name := range scrape(t, pages) {

@@ -11,14 +11,14 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 )
 
 // askDroppedWithin bounds how long the mount of a cluster waits for the masters when it ends. They keep the reports.
 const askDroppedWithin = 5 * time.Second
 
 // checkDropped fails if the masters have reports of dropped writes, and names the files by their paths below the mount point.
-func (s *sourceMount) checkDropped(ctx context.Context, masters *client.FS, q dropped.Query) error {
+func (s *sourceMount) checkDropped(ctx context.Context, masters *client.FS, q wire.DroppedQuery) error {
 	files, err := masters.Dropped(ctx, q)
 	if err != nil {
 		return fmt.Errorf("cannot tell whether writes were dropped: %w", err)
@@ -27,7 +27,7 @@ func (s *sourceMount) checkDropped(ctx context.Context, masters *client.FS, q dr
 }
 
 // droppedError is nil without files. point, which may be empty, shows the directory root.
-func droppedError(files dropped.Files, root, point string) error {
+func droppedError(files wire.DroppedFiles, root, point string) error {
 	if len(files) == 0 {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (s *sourceMount) recordDroppedInCluster(cfg *conf.Conf, ended error) error 
 }
 
 // askDropped asks a cluster for the reports of this host's mount at a point.
-func askDropped(cfg *conf.Conf, root, point string) (dropped.Files, error) {
+func askDropped(cfg *conf.Conf, root, point string) (wire.DroppedFiles, error) {
 	o, err := clientConfig(cfg, logger(cfg, io.Discard))
 	if err != nil {
 		return nil, err
@@ -70,5 +70,5 @@ func askDropped(cfg *conf.Conf, root, point string) (dropped.Files, error) {
 	defer masters.Close()
 	ctx, stop := context.WithTimeout(context.Background(), askDroppedWithin)
 	defer stop()
-	return masters.Dropped(ctx, dropped.Query{Path: root, Point: point})
+	return masters.Dropped(ctx, wire.DroppedQuery{Path: root, Point: point})
 }

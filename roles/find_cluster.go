@@ -12,11 +12,10 @@ import (
 	"syscall"
 
 	"goosefs/conf"
-	"goosefs/internal/owneronly"
 	"goosefs/roles/certs"
-	"goosefs/roles/internal/discovery"
-	"goosefs/roles/internal/ownstate"
+	"goosefs/roles/daemon"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 )
 
 const (
@@ -29,7 +28,7 @@ func publish(role conf.Role, c *conf.Conf, log *slog.Logger) (stop func()) {
 	if c.String(socketsProperty) != "" { // a private cluster, as that of goosefs mount
 		return func() {}
 	}
-	stop, err := discovery.Host.Publish(recordOf(role, c))
+	stop, err := daemon.HostRegistry.Publish(recordOf(role, c))
 	if err != nil {
 		log.Warn("commands on this host cannot find this process; give them --masters", "err", err)
 		return func() {}
@@ -37,8 +36,8 @@ func publish(role conf.Role, c *conf.Conf, log *slog.Logger) (stop func()) {
 	return stop
 }
 
-func recordOf(role conf.Role, c *conf.Conf) discovery.Record {
-	r := discovery.Record{Role: string(role), Masters: c.MasterAddresses(), Hosts: c.HostTable(), Properties: map[string]string{}, OwnerOnly: c.Bool(owneronly.Property)}
+func recordOf(role conf.Role, c *conf.Conf) daemon.Record {
+	r := daemon.Record{Role: string(role), Masters: c.MasterAddresses(), Hosts: c.HostTable(), Properties: map[string]string{}, OwnerOnly: c.Bool(auth.OwnerOnlyProperty)}
 	switch role {
 	case conf.RoleMaster:
 		r.Folder, _ = filepath.Abs(c.String("goosefs.master.journal.folder"))
@@ -46,10 +45,10 @@ func recordOf(role conf.Role, c *conf.Conf) discovery.Record {
 		r.Folder, _ = filepath.Abs(c.String("goosefs.worker.data.folder"))
 	}
 	if r.Folder != "" {
-		r.State = ownstate.Places(c)
+		r.State = daemon.OwnPlaces(c)
 	}
 	if c.File() != "" {
-		r.File = discovery.RealPath(c.File())
+		r.File = daemon.RealPath(c.File())
 	}
 	for _, name := range []string{"goosefs.security.authentication.type", tlsModeProperty} {
 		if c.Set(name) {
@@ -64,9 +63,9 @@ func recordOf(role conf.Role, c *conf.Conf) discovery.Record {
 
 // findCluster returns the properties of the cluster that runs on this host, for a command whose configuration c names none.
 func findCluster(c *conf.Conf) (conf.Detected, error) {
-	records, incomplete := discovery.Host.List(discovery.Trusted)
+	records, incomplete := daemon.HostRegistry.List(daemon.Trusted)
 	cwd, _ := syscall.Getwd()
-	clusters := discovery.Clusters(records, cwd, lookupHost)
+	clusters := daemon.Clusters(records, cwd, lookupHost)
 	switch {
 	case slices.ContainsFunc(clusters, atDefaultAddress): // which such a command has always meant
 		return conf.Detected{}, nil
@@ -78,12 +77,12 @@ func findCluster(c *conf.Conf) (conf.Detected, error) {
 	return clientProperties(clusters[0], c)
 }
 
-func atDefaultAddress(r discovery.Record) bool {
+func atDefaultAddress(r daemon.Record) bool {
 	return len(r.Masters) == 1 && (r.Masters[0] == "localhost:9200" || r.Masters[0] == "127.0.0.1:9200")
 }
 
 // clientProperties returns what a command with the configuration c takes from a record.
-func clientProperties(r discovery.Record, c *conf.Conf) (conf.Detected, error) {
+func clientProperties(r daemon.Record, c *conf.Conf) (conf.Detected, error) {
 	found := conf.Detected{Origin: "goosefs " + r.Role + " on this host", Properties: map[string]string{
 		"goosefs.master.rpc.addresses": strings.Join(r.Masters, ","),
 		"goosefs.network.hosts":        wire.FormatHosts(r.Hosts),
@@ -107,7 +106,7 @@ func clientProperties(r discovery.Record, c *conf.Conf) (conf.Detected, error) {
 }
 
 // severalClusters names the arguments that choose each cluster.
-func severalClusters(clusters []discovery.Record) error {
+func severalClusters(clusters []daemon.Record) error {
 	var choices []string
 	for _, r := range clusters {
 		words := []string{"--masters", strings.Join(r.Masters, ",")}

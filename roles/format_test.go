@@ -11,8 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// run runs one of the verbs with everything below dir.
-func run(t *testing.T, dir string, args ...string) (string, error) {
+// runCommandLine runs one of the verbs with everything below dir.
+func runCommandLine(t *testing.T, dir string, args ...string) (string, error) {
 	t.Helper()
 	t.Setenv("GOOSEFS_CONF_DIR", t.TempDir())
 	var out bytes.Buffer
@@ -48,7 +48,7 @@ func TestFormat(t *testing.T) {
 				}
 			}
 			fill()
-			if out, err := run(t, dir, verb, "-s"); err != nil || out != "" {
+			if out, err := runCommandLine(t, dir, verb, "-s"); err != nil || out != "" {
 				t.Fatalf("-s over what is there: %q, %v", out, err)
 			}
 			for _, file := range inside {
@@ -56,7 +56,7 @@ func TestFormat(t *testing.T) {
 					t.Errorf("-s took something away: %v", err)
 				}
 			}
-			out, err := run(t, dir, verb)
+			out, err := runCommandLine(t, dir, verb)
 			if err != nil || strings.Count(out, "Formatted ") != len(folders) {
 				t.Fatalf("%q, %v", out, err)
 			}
@@ -71,7 +71,7 @@ func TestFormat(t *testing.T) {
 
 func TestFormatRefusesAJournalInUse(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := run(t, dir, "formatMaster"); err != nil {
+	if _, err := runCommandLine(t, dir, "formatMaster"); err != nil {
 		t.Fatal(err)
 	}
 	lock := flock.New(filepath.Join(dir, "journal", "LOCK"))
@@ -79,23 +79,23 @@ func TestFormatRefusesAJournalInUse(t *testing.T) {
 		t.Fatal(held, err)
 	}
 	defer lock.Close()
-	if _, err := run(t, dir, "formatMaster"); err == nil || !strings.Contains(err.Error(), "stop that master first") {
+	if _, err := runCommandLine(t, dir, "formatMaster"); err == nil || !strings.Contains(err.Error(), "stop that master first") {
 		t.Fatalf("formatted under a running master: %v", err)
 	}
 }
 
 func TestFormatRefusesWhatItCannotRead(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := run(t, dir, "formatMaster"); err != nil {
+	if _, err := runCommandLine(t, dir, "formatMaster"); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "metastore", "metastore.db"), []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := run(t, dir, "format"); err == nil || out != "" || !strings.Contains(err.Error(), "cannot tell whether") {
+	if out, err := runCommandLine(t, dir, "format"); err == nil || out != "" || !strings.Contains(err.Error(), "cannot tell whether") {
 		t.Fatalf("%q, %v", out, err)
 	}
-	if _, err := run(t, dir, "format", "--force"); err != nil {
+	if _, err := runCommandLine(t, dir, "format", "--force"); err != nil {
 		t.Fatal(err)
 	}
 }

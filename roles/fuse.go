@@ -15,11 +15,11 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
 	"goosefs/internal/memory"
-	"goosefs/internal/owneronly"
-	"goosefs/roles/standalone"
+	"goosefs/internal/proc"
+	"goosefs/roles/mount"
 	"goosefs/ufs/frozen"
+	"goosefs/wire/auth"
 
 	"github.com/urfave/cli/v2"
 )
@@ -72,7 +72,7 @@ func (e Env) fuseCommand() *cli.Command {
 			root, special := c.Args().Get(1), mounter(nil)
 			if state != "" {
 				special = func(ctx context.Context, fs *client.FS, mountpoint string, o fuse.Options) (*fuse.Mounted, error) {
-					return mount(ctx, fs, mountpoint, state, o)
+					return mountTree(ctx, fs, mountpoint, state, o)
 				}
 			}
 			if c.IsSet("snapshot") {
@@ -101,7 +101,7 @@ type mounter func(ctx context.Context, fs *client.FS, mountpoint string, o fuse.
 
 // runFuse mounts root, or by special if that is not nil.
 func (e Env) runFuse(ctx context.Context, mountpoint, root string, special mounter, raw []string) error {
-	mountpoint, err := standalone.ResolvePoint(mountpoint)
+	mountpoint, err := mount.ResolvePoint(mountpoint)
 	if err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func isHanded(mountpoint string) bool {
 // makeMountPoint makes one that does not exist yet, as charts name them. The mount reports whatever else is wrong with it.
 func makeMountPoint(path string) error {
 	// A mount that is there already may wait for this process to go on with it. To look at it would be to wait, too.
-	if _, mounted, _ := mountinfo.At(path); mounted || isHanded(path) {
+	if _, mounted, _ := proc.MountAt(path); mounted || isHanded(path) {
 		return nil
 	}
 	if _, err := os.Lstat(path); !os.IsNotExist(err) {
@@ -141,8 +141,8 @@ func makeMountPoint(path string) error {
 	return os.MkdirAll(path, 0o755)
 }
 
-// mount mounts the frozen state of a name, if this host can do that, and otherwise a directory.
-func mount(ctx context.Context, fs *client.FS, mountpoint, state string, o fuse.Options) (*fuse.Mounted, error) {
+// mountTree mounts the frozen state of a name, if this host can do that, and otherwise a directory.
+func mountTree(ctx context.Context, fs *client.FS, mountpoint, state string, o fuse.Options) (*fuse.Mounted, error) {
 	mounts, err := fs.Mounts(ctx)
 	if err != nil {
 		return nil, err
@@ -225,7 +225,7 @@ func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fus
 	budget, readAhead := mountMemory(c)
 	o := fuse.Options{
 		OnlyServes: true,
-		AllowOther: os.Geteuid() == 0 && !c.Bool(owneronly.Property), // modes and owners decide who may do what; others than root need a line in /etc/fuse.conf for it
+		AllowOther: os.Geteuid() == 0 && !c.Bool(auth.OwnerOnlyProperty), // modes and owners decide who may do what; others than root need a line in /etc/fuse.conf for it
 		Root:       root, Log: log, UID: -1, GID: -1, FsName: c.String("goosefs.fuse.fs.name"),
 		AttrTimeout:   orNone(c.Duration("goosefs.fuse.attribute.timeout")),
 		EntryTimeout:  orNone(c.Duration("goosefs.fuse.entry.timeout")),

@@ -5,13 +5,13 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse"
+	"goosefs/roles/daemon"
 	"goosefs/roles/metrics"
-	"goosefs/roles/web"
 )
 
 // mountPages are the web pages of a mount.
-func mountPages(fs *client.FS, m *fuse.Mounted) web.Service {
-	return web.Service{
+func mountPages(fs *client.FS, m *fuse.Mounted) daemon.PageService {
+	return daemon.PageService{
 		Ready: func(ctx context.Context) error { _, err := fs.Leader(ctx); return err },
 		Leader: func(ctx context.Context) string {
 			c, _ := fs.Cluster(ctx)

@@ -15,12 +15,12 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/fuse"
-	"goosefs/fuse/servers"
 	"goosefs/internal/pki"
+	"goosefs/internal/proc"
 	"goosefs/internal/queue"
 	"goosefs/roles/certs"
 	"goosefs/roles/csi"
-	"goosefs/roles/notify"
+	"goosefs/roles/daemon"
 
 	"github.com/urfave/cli/v2"
 )
@@ -94,7 +94,7 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 	defer publishMount(cfg, held.Point, held.root)()
 	defer func() { h.leave() }()
 	defer trimMemorySoon()()
-	relay, err := notify.FromEnv(os.Getenv, os.Getpid()).NewRelay()
+	relay, err := daemon.ManagerFromEnv(os.Getenv, os.Getpid()).NewRelay()
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 // ownMount takes the mount that a process which died has left in store, or mounts. A nil store is the service manager.
 func ownMount(mountpoint, root string, raw []string, store connectionStore) func(context.Context, *conf.Conf, *slog.Logger) (heldMount, error) {
 	if store == nil {
-		store = mountStore{notify.FromEnv(os.Getenv, os.Getpid()), strings.Join(append([]string{mountpoint, root}, raw...), "\x00")}
+		store = mountStore{daemon.ManagerFromEnv(os.Getenv, os.Getpid()), strings.Join(append([]string{mountpoint, root}, raw...), "\x00")}
 	}
 	first := true // the descriptors can be taken only once
 	return func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (held heldMount, err error) {
@@ -203,7 +203,7 @@ func killed(err error) bool {
 // mountHolder holds a mount.
 type mountHolder struct {
 	heldMount
-	relay   *notify.Relay
+	relay   *daemon.NotifyRelay
 	log     *slog.Logger
 	program serverProgram
 	args    []string
@@ -250,7 +250,7 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 	}
 	h.child.Store(child.Process)
 	defer h.child.Store(nil)
-	procID, ended := servers.ProcID(child.Process.Pid), make(chan error, 1)
+	procID, ended := proc.ID(child.Process.Pid), make(chan error, 1)
 	go func() { ended <- child.Wait() }()
 	stopping, tick := ctx.Done(), time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -259,8 +259,8 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 		first = h.relay.Ready()
 	}
 	looked := time.Now()
-	for last, leaves := servers.Runs, false; ; {
-		if h.stays && stopping == nil && !leaves && servers.StateOf(h.stuck) != servers.Stuck {
+	for last, leaves := proc.Runs, false; ; {
+		if h.stays && stopping == nil && !leaves && proc.ServerStateOf(h.stuck) != proc.Stuck {
 			leaves = child.Process.Signal(syscall.SIGTERM) == nil
 		}
 		select {
@@ -287,19 +287,19 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 				h.unmounted = nil
 			}
 			silent, gap := h.relay.Silent(), time.Since(looked) // in this order, so that a pause that ends in between is in the gap
-			if looked = looked.Add(gap); gap > pausedAfter || servers.Paused(procID) {
+			if looked = looked.Add(gap); gap > pausedAfter || proc.Paused(procID) {
 				h.relay.Excuse(gap)
 				silent = false
 			}
 			before := last
-			last = servers.StateOf(procID)
+			last = proc.ServerStateOf(procID)
 			unmounts := stopping == nil && !h.stays // a child says nothing while it waits for open files
 			switch {
-			case last == servers.Stuck && before == last: // not just on its way out
+			case last == proc.Stuck && before == last: // not just on its way out
 				h.stuck = procID
 				return errStuckServer
-			case last == servers.Stopped && before == last && h.Resumable(), silent && !unmounts: // not just with this one, from a terminal
-				h.log.Error("the process that serves the mount hangs: ending it", "pid", child.Process.Pid, "stopped", last == servers.Stopped)
+			case last == proc.Stopped && before == last && h.Resumable(), silent && !unmounts: // not just with this one, from a terminal
+				h.log.Error("the process that serves the mount hangs: ending it", "pid", child.Process.Pid, "stopped", last == proc.Stopped)
 				child.Process.Kill()
 			}
 		}

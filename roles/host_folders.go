@@ -11,7 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/hostmode"
+	"goosefs/internal/rights"
 	"goosefs/ufs/scheme"
 )
 
@@ -41,7 +41,7 @@ func asOnHost(info client.Info) client.Info {
 	if err != nil {
 		return info
 	}
-	mode, owner := hostmode.Behind(folder, found, func(string) bool { return false })
+	mode, owner := rights.HostBehind(folder, found, func(string) bool { return false })
 	if mode&0o055 == 0o055 {
 		return info
 	}

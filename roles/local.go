@@ -17,12 +17,11 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/internal/memory"
-	"goosefs/internal/owneronly"
 	"goosefs/internal/pki"
+	"goosefs/roles/daemon"
 	"goosefs/roles/master"
 	"goosefs/roles/metrics"
 	"goosefs/roles/proxy"
-	"goosefs/roles/web"
 	"goosefs/roles/worker"
 	"goosefs/secrets"
 	"goosefs/wire/auth"
@@ -48,7 +47,7 @@ func (e Env) localCommand() *cli.Command {
 		Description: "SOURCE, a folder or a URI, is mounted at /. By default it is a folder below --dir, which also holds state and cache. --dir must be outside of\n" +
 			"SOURCE, and belongs to one SOURCE. The cluster runs until Ctrl-C. The command sets folders and addresses itself, unless -D\n" +
 			"does; it reads all other properties from the usual places.\n" +
-			"It serves only you and root, unless -D" + owneronly.Property + "=false.\n" +
+			"It serves only you and root, unless -D" + auth.OwnerOnlyProperty + "=false.\n" +
 			"Ctrl-C waits for pending changes; a second one leaves them to the next start.\n" +
 			"Worker i listens on 127.0.0.i, so that clients see separate hosts: versions from 0.2.1 need two workers for ASYNC_THROUGH.\n\n" +
 			"Examples:\n" +
@@ -142,7 +141,7 @@ func plainPath(name, path string) (string, error) {
 // runLocal runs the cluster until ctx ends, or the master fails.
 func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) error {
 	e.Properties, e.quiet = l.master, true
-	e.detected = conf.Detected{Origin: "goosefs local", Properties: map[string]string{owneronly.Property: "true"}}
+	e.detected = conf.Detected{Origin: "goosefs local", Properties: map[string]string{auth.OwnerOnlyProperty: "true"}}
 	return e.run(ctx, conf.RoleMaster, stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		if err := localFolders(cfg); err != nil {
 			return service{}, err
@@ -239,8 +238,8 @@ func (c localCluster) stop() error {
 	return c.master.Close()
 }
 
-func (c localCluster) pages() web.Service {
-	return web.Service{Ready: c.master.Ready, Leader: c.master.Leader, Metrics: func(p *metrics.Page) {
+func (c localCluster) pages() daemon.PageService {
+	return daemon.PageService{Ready: c.master.Ready, Leader: c.master.Leader, Metrics: func(p *metrics.Page) {
 		c.master.Metrics(p)
 		if c.proxy != nil {
 			c.proxy.Metrics(p)

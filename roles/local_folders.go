@@ -12,9 +12,9 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/roles/master"
-	"goosefs/roles/standalone"
+	"goosefs/roles/mount"
 	"goosefs/secrets"
 )
 
@@ -45,7 +45,7 @@ func probeRoot(ctx context.Context, cfg *conf.Conf, warnings io.Writer) error {
 		return err
 	}
 	maps.Copy(o.UFSOptions, o.RootOptions)
-	_, err = standalone.Request{Source: root}.Probe(ctx, o.UFSOptions, sayTo(warnings))
+	_, err = mount.Request{Source: root}.Probe(ctx, o.UFSOptions, sayTo(warnings))
 	return err
 }
 
@@ -64,7 +64,7 @@ func localFolders(cfg *conf.Conf) error {
 		return fmt.Errorf("cannot mount %s at /: %w; name a folder", root, err)
 	}
 	dir := cfg.String("goosefs.work.dir")
-	if below(mountinfo.Resolve(dir), mountinfo.Resolve(root)) {
+	if below(proc.ResolvePoint(dir), proc.ResolvePoint(root)) {
 		return fmt.Errorf("--dir %s is inside of %s, which is mounted at /; choose a folder outside of it", dir, root)
 	}
 	return nil
@@ -79,7 +79,7 @@ func sameRoot(cfg *conf.Conf, mounts []client.MountPoint) error {
 		}
 		made, local := master.LocalFolder(m.UFS)
 		want, wantLocal := master.LocalFolder(asked)
-		if local && wantLocal && mountinfo.Resolve(made) == mountinfo.Resolve(want) {
+		if local && wantLocal && proc.ResolvePoint(made) == proc.ResolvePoint(want) {
 			continue
 		}
 		return fmt.Errorf("cannot mount %s at /: the cluster in %s has %s there; choose another --dir, or name %s again", asked, dir, m.UFS, m.UFS)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 )
 
 // refusedLocal runs a local cluster that does not start, and returns why not.
@@ -53,7 +53,7 @@ func TestLocalKeepsItsRoot(t *testing.T) {
 // Nothing is made where nothing can be served.
 func TestLocalRefusesFolders(t *testing.T) {
 	t.Setenv("GOOSEFS_CONF_DIR", "")
-	base := mountinfo.Resolve(t.TempDir())
+	base := proc.ResolvePoint(t.TempDir())
 	data, file, link := filepath.Join(base, "data"), filepath.Join(base, "file"), filepath.Join(base, "link")
 	if err := os.Mkdir(data, 0o755); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/marker"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -81,7 +81,7 @@ func freePorts(t *testing.T, n int) []int {
 	t.Helper()
 	var reserved []int
 	for range n {
-		reserved = append(reserved, ports.Reserve(t))
+		reserved = append(reserved, host.ReservePort(t))
 	}
 	return reserved
 }

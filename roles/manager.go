@@ -6,12 +6,12 @@ import (
 	"os"
 	"sync"
 
-	"goosefs/roles/notify"
+	"goosefs/roles/daemon"
 )
 
 // manager tells systemd how a service is doing, if systemd runs it.
 type manager struct {
-	notify.Manager
+	daemon.Manager
 	log *slog.Logger
 
 	mu    sync.Mutex // one message after the other
@@ -19,12 +19,12 @@ type manager struct {
 }
 
 func newManager(log *slog.Logger) *manager {
-	return &manager{Manager: notify.FromEnv(os.Getenv, os.Getpid()), log: log}
+	return &manager{Manager: daemon.ManagerFromEnv(os.Getenv, os.Getpid()), log: log}
 }
 
 // follow says when the service does its job, and from then on that it lives, until ctx ends or end is called.
 func (m *manager) follow(ctx context.Context, d duty) (end func()) {
-	if m.Manager == (notify.Manager{}) {
+	if m.Manager == (daemon.Manager{}) {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)

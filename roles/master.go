@@ -10,8 +10,8 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/pki"
+	"goosefs/roles/daemon"
 	"goosefs/roles/master"
-	"goosefs/roles/web"
 
 	"github.com/urfave/cli/v2"
 )
@@ -67,7 +67,7 @@ func (e Env) runMasterOnce(ctx context.Context, restore string) error {
 		return service{
 			ready:  e.logReady(log, "master", "name", o.Name, "masters", len(o.Masters), "journal", o.JournalDir, "metastore", o.MetaDir, "root", o.RootUFS),
 			does:   duty{"a leading master", m.AwaitService, m.Alive},
-			pages:  web.Service{Ready: m.Ready, Leader: m.Leader, Metrics: m.Metrics},
+			pages:  daemon.PageService{Ready: m.Ready, Leader: m.Leader, Metrics: m.Metrics},
 			master: m,
 			reload: m.Reload,
 			ended:  m.Failed(),

@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"goosefs/fuse/mountinfo"
-	"goosefs/roles/standalone"
+	"goosefs/internal/proc"
+	"goosefs/roles/mount"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
@@ -41,15 +41,15 @@ func (e Env) mountCommand() *cli.Command {
 				return cli.Exit("usage: "+mountUsage+"\nThe mounts of a cluster's namespace are those of goosefs fs mount.", 2)
 			}
 			options, err := optionLists(c)
-			var r standalone.Request
+			var r mount.Request
 			if err == nil {
-				r, err = standalone.Parse(c.Args().Get(0), c.Args().Get(1), options, e.Properties, c.Bool("sloppy"))
+				r, err = mount.Parse(c.Args().Get(0), c.Args().Get(1), options, e.Properties, c.Bool("sloppy"))
 			}
 			if err == nil {
 				r, err = r.Absolute()
 			}
 			switch {
-			case errors.As(err, new(*standalone.NoFolderError)):
+			case errors.As(err, new(*mount.NoFolderError)):
 				return mountExit(err)
 			case err != nil:
 				return cli.Exit("goosefs mount: "+err.Error(), 2)
@@ -58,7 +58,7 @@ func (e Env) mountCommand() *cli.Command {
 			case c.Bool("foreground"):
 				return mountExit(e.runMount(c.Context, r, c.App.ErrWriter, nil))
 			}
-			return mountExit(standalone.Start(r, c.App.ErrWriter))
+			return mountExit(mount.Start(r, c.App.ErrWriter))
 		},
 	}
 }
@@ -66,10 +66,10 @@ func (e Env) mountCommand() *cli.Command {
 // serveSourceCommand is what goosefs mount starts in the background.
 func (e Env) serveSourceCommand() *cli.Command {
 	return &cli.Command{
-		Name: standalone.ServeCommand, Hidden: true, Usage: "serve a mount that goosefs mount has started",
+		Name: mount.ServeCommand, Hidden: true, Usage: "serve a mount that goosefs mount has started",
 		Description: "goosefs mount runs this by itself.\n\nExamples:\n  goosefs serve-source s3://bucket /mnt/data",
 		Action: func(c *cli.Context) error {
-			r, starter, err := standalone.Started()
+			r, starter, err := mount.Started()
 			if err != nil {
 				return cli.Exit(err.Error(), 2)
 			}
@@ -113,7 +113,7 @@ func unmountCommand() *cli.Command {
 			defer end()
 			say := sayTo(c.App.ErrWriter)
 			flush := func(dir string) error { return flushSource(ctx, dir, say) }
-			return mountExit(standalone.Unmount(ctx, mountinfo.Resolve(point), flags, flush, say))
+			return mountExit(mount.Unmount(ctx, proc.ResolvePoint(point), flags, flush, say))
 		},
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"goosefs/roles/standalone"
+	"goosefs/roles/mount"
 
 	"github.com/urfave/cli/v2"
 )
@@ -83,7 +83,7 @@ func optionLists(c *cli.Context) ([]string, error) {
 		case f.instead != "":
 			return nil, fmt.Errorf("--%s is not supported: %s", strings.Join(f.names, " or --"), f.instead)
 		case f.takesValue():
-			lists = append(lists, standalone.Escape(f.option+c.String(name)))
+			lists = append(lists, mount.Escape(f.option+c.String(name)))
 		case c.Bool(name):
 			lists = append(lists, f.option)
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 )
 
 // flushSource waits for the pending changes of the mount that runs in a folder.
@@ -27,7 +27,7 @@ func flushSource(ctx context.Context, dir string, say func(format string, args .
 	if err != nil {
 		return err
 	}
-	files, err := masters.Dropped(ctx, dropped.Query{Path: "/"})
+	files, err := masters.Dropped(ctx, wire.DroppedQuery{Path: "/"})
 	return cmp.Or(err, droppedError(files, "/", ""))
 }
 

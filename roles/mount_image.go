@@ -13,7 +13,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/shell"
 	"goosefs/ufs/frozen"
 )
@@ -93,7 +93,7 @@ func (s *sourceMount) followImage(ctx context.Context, ended <-chan struct{}) {
 			return
 		case <-tick:
 		}
-		at, _, _ := mountinfo.At(s.Point)
+		at, _, _ := proc.MountAt(s.Point)
 		if image, _ := fuse.IsImage(at); image && at.Dev != s.folder.Record.Dev {
 			s.folder.Record.Dev = at.Dev
 			s.save()

@@ -14,7 +14,7 @@ import (
 	"goosefs/fuse"
 	"goosefs/raftlog"
 	"goosefs/roles/master"
-	"goosefs/roles/standalone"
+	"goosefs/roles/mount"
 	"goosefs/secrets"
 	"goosefs/ufs/scheme"
 )
@@ -26,16 +26,16 @@ func socketProperties(dir string) []string {
 
 // sourceProperties are those that the cluster and the mount in a folder have in common, and then those of the cluster alone. network says
 // how they reach each other.
-func sourceProperties(r standalone.Request, dir string, size int64, network []string) (common, cluster []string) {
+func sourceProperties(r mount.Request, dir string, size int64, network []string) (common, cluster []string) {
 	common = append(slices.Clone(network), draftsProperty+"="+filepath.Join(dir, "drafts"), "goosefs.user.file.replication.durable=1")
 	interval := "-1"
 	switch {
-	case r.Refresh == standalone.AtOnce: // each lookup brings fresh attributes, so only fstat lags
+	case r.Refresh == mount.AtOnce: // each lookup brings fresh attributes, so only fstat lags
 		interval = "1ms"
 		common = append(common, "goosefs.fuse.attribute.timeout=1s", "goosefs.fuse.entry.timeout=0ms")
 	case master.RefreshesInBackground(r.Refresh): // and notifies the mount of what has changed
 		interval = fmt.Sprintf("%dms", r.Refresh.Milliseconds())
-	case r.Refresh != standalone.Never: // the kernel believes the mount for one half, and the master its own knowledge for the other
+	case r.Refresh != mount.Never: // the kernel believes the mount for one half, and the master its own knowledge for the other
 		interval = fmt.Sprintf("%dms", r.Refresh.Milliseconds()/2)
 		common = append(common, "goosefs.fuse.attribute.timeout="+interval, "goosefs.fuse.entry.timeout="+interval)
 	}

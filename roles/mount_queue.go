@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
 	"goosefs/internal/queue"
+	"goosefs/wire"
 )
 
 // queueDir is where the mount of a cluster without other hosts syncs its changes. That is the disk of the master's journal.
@@ -30,7 +30,7 @@ func (s *sourceMount) replayQueue(ctx context.Context, masters *client.FS) error
 // parked fails while the queue's folder has parked changes whose loss no user has accepted. A mount reports them to the master too, but a
 // job may have no mount.
 func (s *sourceMount) parked() (err error) {
-	for _, p := range dropped.Unaccepted(s.queueDir()) {
+	for _, p := range wire.Unaccepted(s.queueDir()) {
 		err = errors.Join(err, fmt.Errorf("%w\nTake what you need from that folder, and remove it", p))
 	}
 	return err

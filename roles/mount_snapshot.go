@@ -14,7 +14,6 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/fuse"
-	"goosefs/internal/instant"
 	"goosefs/ufs/frozen"
 )
 
@@ -114,7 +113,7 @@ func (s *sourceMount) snapshotPast(ctx context.Context, masters *client.FS) (str
 	if err != nil && !errors.Is(err, syscall.EEXIST) { // as after an earlier mount of that instant
 		return "", err
 	}
-	s.say("the mount shows the bucket at %s; versions that a lifecycle rule has removed cannot be seen", instant.Format(s.At))
+	s.say("the mount shows the bucket at %s; versions that a lifecycle rule has removed cannot be seen", conf.FormatInstant(s.At))
 	s.say("a file that another program was still uploading in parts can show as finished, since Amazon dates it by the start of its upload")
 	s.warnOfVersions(made.GetUnversioned())
 	for _, flaw := range made.GetFlaws() {

@@ -17,11 +17,11 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/draft"
-	"goosefs/fuse/mountinfo"
-	"goosefs/internal/dropped"
-	"goosefs/internal/kernel"
+	"goosefs/internal/host"
+	"goosefs/internal/proc"
 	"goosefs/roles/master"
-	"goosefs/roles/standalone"
+	"goosefs/roles/mount"
+	"goosefs/wire"
 )
 
 // `goosefs mount` is the cluster of `goosefs local` and the holder of `goosefs fuse` in one process; a child serves the mount. They talk
@@ -34,10 +34,10 @@ const (
 
 // sourceMount is a request that is being served.
 type sourceMount struct {
-	standalone.Request
+	mount.Request
 	options  map[string]string // all those of the source
-	identity standalone.Identity
-	folder   *standalone.Folder
+	identity mount.Identity
+	folder   *mount.Folder
 	attached string                           // where its own cluster has the source
 	root     string                           // what it shows of the cluster
 	image    string                           // the frozen state that shows the same; empty: none
@@ -45,20 +45,20 @@ type sourceMount struct {
 	alone    bool                             // its own cluster has no other host
 	sole     bool                             // nor had one: unlike a job, whose last run may have left files on other hosts
 	quiet    bool                             // it does not announce the mount
-	starter  *standalone.Starter              // nil in the foreground
+	starter  *mount.Starter                   // nil in the foreground
 	store    connectionStore                  // nil: the service manager
 	resumed  bool                             // the mount of a process that died is still there, with its open files and locks
 	leftOpen bool                             // files were still open when the mount ended
 }
 
 // runMount serves a request until it is unmounted, or the process is told to stop. Warnings and progress go to user.
-func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer, starter *standalone.Starter) error {
+func (e Env) runMount(ctx context.Context, r mount.Request, user io.Writer, starter *mount.Starter) error {
 	s := &sourceMount{Request: r, attached: "/", root: "/", alone: true, sole: true, say: sayTo(user), starter: starter, resumed: os.Getenv("LISTEN_FDS") != ""}
 	e, cfg, err := s.probe(ctx, e, user)
 	if err != nil {
 		return err
 	}
-	if s.folder, err = standalone.Take(ctx, r, s.identity, s.say); err != nil {
+	if s.folder, err = mount.Take(ctx, r, s.identity, s.say); err != nil {
 		return err
 	}
 	defer s.folder.Close()
@@ -79,7 +79,7 @@ func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer,
 // probe reads the configuration, and checks that the source can be mounted. It returns the Env for all further steps.
 func (s *sourceMount) probe(ctx context.Context, e Env, warnings io.Writer) (Env, *conf.Conf, error) {
 	surviveLostReader()
-	if err := kernel.CheckMountLimits(1024); err != nil { // the cache alone keeps 512 files open
+	if err := host.CheckMountLimits(1024); err != nil { // the cache alone keeps 512 files open
 		return e, nil, err
 	}
 	e.Properties = s.Properties
@@ -94,7 +94,7 @@ func (s *sourceMount) probe(ctx context.Context, e Env, warnings io.Writer) (Env
 		return e, nil, err
 	}
 	e.held = true // the warnings are printed
-	s.options, s.identity = master.UFSOptions(cfg), standalone.Identity{Text: s.Source}
+	s.options, s.identity = master.UFSOptions(cfg), mount.Identity{Text: s.Source}
 	maps.Copy(s.options, s.Options)
 	if cluster {
 		return e, cfg, nil
@@ -137,8 +137,8 @@ func forgetConfiguration() {
 }
 
 // checkNesting refuses folders that are in each other: the process would wait for its own mount, or cache its cache.
-func checkNesting(r standalone.Request) error {
-	cache := mountinfo.Resolve(r.Cache)
+func checkNesting(r mount.Request) error {
+	cache := proc.ResolvePoint(r.Cache)
 	if r.Point != "" && below(cache, r.Point) {
 		return fmt.Errorf("the cache %s is inside of the mount point %s; name another folder by --cache", r.Cache, r.Point)
 	}
@@ -146,7 +146,7 @@ func checkNesting(r standalone.Request) error {
 	if !local {
 		return nil
 	}
-	switch source = mountinfo.Resolve(source); {
+	switch source = proc.ResolvePoint(source); {
 	case r.Point != "" && (below(source, r.Point) || below(r.Point, source)):
 		return fmt.Errorf("the mount point %s and the source %s are inside of each other; choose another mount point", r.Point, source)
 	case below(cache, source):
@@ -316,7 +316,7 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 	}
 	var lost error
 	if s.Writable && lives.Err() == nil {
-		lost = s.checkDropped(lives, masters, dropped.Query{Path: "/"})
+		lost = s.checkDropped(lives, masters, wire.DroppedQuery{Path: "/"})
 	}
 	lost = cmp.Or(lost, s.parked())
 	record.Status, record.Pending = "", record.Pending && err != nil
@@ -353,7 +353,7 @@ func (s *sourceMount) hold(ctx context.Context, e Env, defaults []string, ready 
 		}
 		s.say("mounting through FUSE, because the snapshot's image cannot be mounted: %v", err)
 	}
-	mount := ownMount(s.Point, s.root, slices.Concat(defaults, []string{standalone.Escape("fsname=" + s.Shown())}, s.Fuse), s.store)
+	mount := ownMount(s.Point, s.root, slices.Concat(defaults, []string{mount.Escape("fsname=" + s.Shown())}, s.Fuse), s.store)
 	err := e.holdMount(ctx, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (heldMount, error) {
 		waits := time.AfterFunc(masterSilent, func() {
 			if cluster && s.starter != nil { // the log says it in the foreground

@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"goosefs/fuse"
-	"goosefs/roles/notify"
+	"goosefs/roles/daemon"
 )
 
 // connectionStore keeps the connection of a mount, so that it outlives the process that holds it.
@@ -19,7 +19,7 @@ type connectionStore interface {
 
 // mountStore keeps a connection with the service manager.
 type mountStore struct {
-	manager notify.Manager
+	manager daemon.Manager
 	mount   string // says what is mounted where, and how
 }
 
@@ -33,7 +33,7 @@ func (s mountStore) names() (device, kept string) {
 // take gives the connection that a process of the same service left when it died, or nil. Files of other mounts are closed, which
 // ends these.
 func (s mountStore) take(mountpoint string) *fuse.Connection {
-	files := notify.Stored(os.Getenv, os.Getpid())
+	files := daemon.StoredFiles(os.Getenv, os.Getpid())
 	device, kept := s.names()
 	c := &fuse.Connection{Point: mountpoint, Device: files[device], Kept: files[kept]}
 	if c.Device != nil && c.Kept != nil && c.Alive() {

@@ -7,7 +7,7 @@ import (
 	"goosefs/conf"
 	"goosefs/internal/pki"
 	"goosefs/roles/certs"
-	"goosefs/roles/internal/discovery"
+	"goosefs/roles/daemon"
 	"goosefs/wire"
 )
 
@@ -37,6 +37,6 @@ func serverNetwork(ctx context.Context, c *conf.Conf, tcp wire.Network, role pki
 // clientNetwork is that of a command or a mount.
 func clientNetwork(c *conf.Conf, log *slog.Logger) (wire.Network, error) {
 	n, err := certs.Secure(c, network(c, wire.TCP{Hosts: c.HostTable(), Domain: c.String("goosefs.network.domain")}), pki.Client, log)
-	certs.UseVouchers(n, discovery.Trusted)
+	certs.UseVouchers(n, daemon.Trusted)
 	return n, err
 }

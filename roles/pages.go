@@ -6,8 +6,8 @@ import (
 
 	"goosefs/conf"
 	"goosefs/hostcheck"
+	"goosefs/roles/daemon"
 	"goosefs/roles/metrics"
-	"goosefs/roles/web"
 	"goosefs/roles/worker"
 	"goosefs/wire"
 )
@@ -43,7 +43,7 @@ func siteOf(role conf.Role) webSite {
 
 // pages serves the pages of a process, unless its port is 0. Nothing depends on them: if they cannot be served, that is a
 // warning.
-func (e Env) pages(role conf.Role, cfg *conf.Conf, log *slog.Logger) *web.Server {
+func (e Env) pages(role conf.Role, cfg *conf.Conf, log *slog.Logger) *daemon.PageServer {
 	site := siteOf(role)
 	port := cfg.Int(site.port)
 	if port == 0 {
@@ -63,7 +63,7 @@ func (e Env) pages(role conf.Role, cfg *conf.Conf, log *slog.Logger) *web.Server
 		return nil
 	}
 	log.Debug("metrics and health checks are served", "address", l.Addr())
-	return web.Serve(l, web.Options{Role: site.role, Version: e.Version, Release: e.Release, Profiles: cfg.Bool("goosefs.web.profile.enabled"), Log: log})
+	return daemon.ServePages(l, daemon.PageOptions{Role: site.role, Version: e.Version, Release: e.Release, Profiles: cfg.Bool("goosefs.web.profile.enabled"), Log: log})
 }
 
 // withCertificates adds the state of a process's certificates to its metrics, which may be nil.

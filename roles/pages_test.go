@@ -11,13 +11,13 @@ import (
 	"testing"
 
 	"goosefs/conf"
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 )
 
 // freePort reserves a port until the test ends.
 func freePort(t *testing.T) (port string) {
 	t.Helper()
-	return strconv.Itoa(ports.Reserve(t))
+	return strconv.Itoa(host.ReservePort(t))
 }
 
 // runPaged runs a service whose web port is set, calls do while it runs, and returns the log.

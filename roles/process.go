@@ -12,20 +12,18 @@ import (
 	"syscall"
 
 	"goosefs/conf"
-	"goosefs/roles/inspect"
+	"goosefs/roles/daemon"
 	"goosefs/roles/internal/enroll"
-	"goosefs/roles/journald"
 	"goosefs/roles/master"
-	"goosefs/roles/web"
 
 	"github.com/urfave/cli/v2"
 )
 
 // A service is what a process runs: a master, a worker, a mount, or a local cluster.
 type service struct {
-	ready func()      // reports that it has started; not called if the process was told to stop before
-	does  duty        // what a service manager is told
-	pages web.Service // what its web pages tell; they ask does.alive whether it lives
+	ready func()             // reports that it has started; not called if the process was told to stop before
+	does  duty               // what a service manager is told
+	pages daemon.PageService // what its web pages tell; they ask does.alive whether it lives
 	// master has its console served at the web port; nil: the service has no master.
 	master *master.Master
 	// reload takes over what changed in the configuration, or nothing with an error; nil: only the level of the log can change.
@@ -53,7 +51,7 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 	}
 	level := new(slog.LevelVar)
 	level.Set(logLevel(cfg))
-	log := inspect.WithLevel(newLogger(cfg, w, level), level)
+	log := daemon.WithLevel(newLogger(cfg, w, level), level)
 	if !e.held && !e.quiet {
 		logSettings(role, cfg, log)
 	}
@@ -113,7 +111,7 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 }
 
 // serve starts a service and returns when it has ended, by itself or because ctx did.
-func serve(ctx context.Context, log *slog.Logger, manager *manager, pages *web.Server, start func() (service, error)) error {
+func serve(ctx context.Context, log *slog.Logger, manager *manager, pages *daemon.PageServer, start func() (service, error)) error {
 	s, err := start()
 	if err != nil {
 		return err
@@ -153,9 +151,9 @@ func newLogger(c *conf.Conf, w io.Writer, level slog.Leveler) *slog.Logger {
 	if c.String("goosefs.logs.format") == "json" {
 		handler = func(w io.Writer) slog.Handler { return slog.NewJSONHandler(w, options) }
 	}
-	if journald.Reads(w, os.Getenv) {
+	if daemon.JournalReads(w, os.Getenv) {
 		options.ReplaceAttr = withoutTime
-		return slog.New(journald.Handler(w, handler))
+		return slog.New(daemon.JournalHandler(w, handler))
 	}
 	return slog.New(handler(w))
 }
@@ -170,8 +168,8 @@ func withoutTime(groups []string, a slog.Attr) slog.Attr {
 
 // warnings is where warnings about the configuration go, which is read before there is a log.
 func warnings(w io.Writer) io.Writer {
-	if journald.Reads(w, os.Getenv) {
-		return journald.At(w, journald.Warning)
+	if daemon.JournalReads(w, os.Getenv) {
+		return daemon.JournalAt(w, daemon.JournalWarning)
 	}
 	return w
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"goosefs/conf"
-	"goosefs/roles/web"
+	"goosefs/roles/daemon"
 	"goosefs/wire"
 )
 
@@ -30,7 +30,7 @@ func profile(cfg *conf.Conf, log *slog.Logger) (stop func(), err error) {
 		return nil, fmt.Errorf("%s: %w", profileProperty, err)
 	}
 	mux := http.NewServeMux()
-	web.Profiles(mux)
+	daemon.Profiles(mux)
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	ended := make(chan struct{})
 	go func() {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"goosefs/conf"
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 )
 
 func TestProfile(t *testing.T) {
@@ -36,7 +36,7 @@ func TestProfile(t *testing.T) {
 	} else {
 		stop()
 	}
-	log, stop, err := serve(ports.Address(t))
+	log, stop, err := serve(host.ReservedAddress(t))
 	if err != nil {
 		t.Fatal(err)
 	}

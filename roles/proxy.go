@@ -15,8 +15,8 @@ import (
 	"goosefs/conf"
 	"goosefs/internal/memory"
 	"goosefs/internal/pki"
+	"goosefs/roles/daemon"
 	"goosefs/roles/proxy"
-	"goosefs/roles/web"
 	"goosefs/wire"
 
 	"github.com/urfave/cli/v2"
@@ -57,7 +57,7 @@ func (e Env) runProxy(ctx context.Context) error {
 		return service{
 			ready: e.logReady(log, "proxy", "address", address.String(), "masters", cfg.MasterAddresses()),
 			does:  duty{needs: "a leading master", await: func(context.Context) error { return await() }},
-			pages: web.Service{Ready: p.Ready, Metrics: p.Metrics},
+			pages: daemon.PageService{Ready: p.Ready, Metrics: p.Metrics},
 			stop: func() error {
 				defer stopReports()
 				return p.Close()

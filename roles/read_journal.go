@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"goosefs/conf"
-	"goosefs/roles/master/journaldump"
+	"goosefs/roles/internal/offline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -42,7 +42,7 @@ func (e Env) readJournalCommand() *cli.Command {
 				return exit(err)
 			}
 			fmt.Fprintf(c.App.Writer, "Dumping journal of type EMBEDDED to %s\n", out)
-			n, err := journaldump.Write(journal, out, c.Uint64("start"), c.Uint64("end"))
+			n, err := offline.DumpJournal(journal, out, c.Uint64("start"), c.Uint64("end"))
 			if err == nil {
 				fmt.Fprintf(c.App.Writer, "%d commands\n", n)
 			}

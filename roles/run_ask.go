@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/internal/instant"
-	"goosefs/roles/standalone"
+	"goosefs/conf"
+	"goosefs/roles/mount"
 	"goosefs/ufs/scheme"
 )
 
 // askOf returns what runs must have in common to share a cache; see [job.Request]. Keys are no part of it: they are all the same user's.
-func askOf(r standalone.Request, ownCache bool, at string) map[string]string {
+func askOf(r mount.Request, ownCache bool, at string) map[string]string {
 	fuse := slices.DeleteFunc(slices.Clone(r.Fuse), func(option string) bool { return option == "ro" || option == "rw" })
 	slices.Sort(fuse)
 	ask := map[string]string{
@@ -32,7 +32,7 @@ func askOf(r standalone.Request, ownCache bool, at string) map[string]string {
 }
 
 // storeOf returns what the environment adds to the name of a source. It does not connect.
-func storeOf(r standalone.Request) string {
+func storeOf(r mount.Request) string {
 	if _, _, inCluster := r.Cluster(); inCluster {
 		return clusterVariables()
 	}
@@ -50,14 +50,14 @@ func storeOf(r standalone.Request) string {
 }
 
 // timeAsked returns the option at of a request. One such as "2h ago" is the same only within a job.
-func timeAsked(r standalone.Request, options []string, job string) string {
+func timeAsked(r mount.Request, options []string, job string) string {
 	typed := regexp.MustCompile(`(?:^|,)at=([^,]*)`).FindAllStringSubmatch(strings.Join(options, ","), -1)
 	if r.At.IsZero() || len(typed) == 0 {
 		return ""
 	}
 	text := typed[len(typed)-1][1]
-	if later, _ := instant.Parse(text, time.Now().Add(time.Hour)); later.Equal(r.At) || job == "" {
-		return instant.Format(r.At)
+	if later, _ := conf.ParseInstant(text, time.Now().Add(time.Hour)); later.Equal(r.At) || job == "" {
+		return conf.FormatInstant(r.At)
 	}
 	return text + "\x00" + job
 }

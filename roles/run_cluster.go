@@ -14,8 +14,8 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/ports"
-	"goosefs/roles/standalone"
+	"goosefs/internal/host"
+	"goosefs/roles/mount"
 	"goosefs/wire"
 )
 
@@ -25,7 +25,7 @@ const masterGoneAfter = 10 * time.Second
 // masterInfo is what the master's host gives the others.
 type masterInfo struct {
 	Address     string
-	Master      standalone.Master
+	Master      mount.Master
 	Root, Image string // see sourceMount
 }
 
@@ -48,9 +48,9 @@ func chooseMaster(journals []journal) (host int) {
 
 func (h *jobHost) takeFolder(ctx context.Context) (err error) {
 	if h.succession.resumes() {
-		h.folder, err = standalone.TakeAgain(ctx, h.succession.Folder, h.Request)
+		h.folder, err = mount.TakeAgain(ctx, h.succession.Folder, h.Request)
 	} else {
-		h.folder, err = standalone.Take(ctx, h.Request, h.identity, h.say)
+		h.folder, err = mount.Take(ctx, h.Request, h.identity, h.say)
 	}
 	if err != nil {
 		return h.explainOccupied(err)
@@ -96,7 +96,7 @@ func (h *jobHost) startMaster(ctx context.Context, e Env) (info masterInfo, err 
 	}
 	cluster, err := h.masters.Cluster(ctx)
 	host, _ := os.Hostname()
-	info.Master, info.Root, info.Image = standalone.Master{Cluster: cluster.ID, Host: host}, h.root, h.image
+	info.Master, info.Root, info.Image = mount.Master{Cluster: cluster.ID, Host: host}, h.root, h.image
 	return info, err
 }
 
@@ -156,7 +156,7 @@ func (h *jobHost) startCluster(ctx context.Context, e Env, masterAddress string)
 func (h *jobHost) networkProperties(masterAddress string) ([]string, error) {
 	var failed error
 	port := func() int {
-		port, release, err := ports.Hold()
+		port, release, err := host.HoldPort()
 		if failed = errors.Join(failed, err); err == nil {
 			h.atEnd(release)
 		}

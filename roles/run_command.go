@@ -13,11 +13,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"goosefs/roles/internal/background"
-	"goosefs/roles/internal/job"
-	"goosefs/roles/internal/launcher"
 	"goosefs/roles/master"
-	"goosefs/roles/standalone"
+	"goosefs/roles/mount"
+	"goosefs/roles/run"
 	"goosefs/shell"
 	"goosefs/wire"
 
@@ -32,10 +30,10 @@ const (
 
 // runRequest is what a task of goosefs run asks of its host's server.
 type runRequest struct {
-	Mount    standalone.Request // without a Point for --s3
-	S3Path   string             // /BUCKET/PREFIX, under which S3 clients find the source; empty: it is mounted
-	Task     job.Request
-	Handover *job.Handover // of the server's predecessor; nil: it has none
+	Mount    mount.Request // without a Point for --s3
+	S3Path   string        // /BUCKET/PREFIX, under which S3 clients find the source; empty: it is mounted
+	Task     run.Request
+	Handover *run.Handover // of the server's predecessor; nil: it has none
 }
 
 func (e Env) runCommand() *cli.Command {
@@ -109,7 +107,7 @@ func (e Env) runTask(c *cli.Context, flags, program []string) error {
 		t.say("%v", result.Err)
 	}
 	if result.Interrupted {
-		job.DieOfInterrupt()
+		run.DieOfInterrupt()
 	}
 	if result.Code != 0 {
 		return cli.Exit("", result.Code)
@@ -142,10 +140,10 @@ func (e Env) nestedRun(c *cli.Context, flags, program []string) ([]string, error
 // runRequestOf reads the command line and the launcher's variables.
 func (e Env) runRequestOf(c *cli.Context, source string) (r runRequest, err error) {
 	t := &r.Task
-	if t.Placement, t.Timeout = launcher.Alone(), c.Duration("join-timeout"); t.Timeout < time.Second {
+	if t.Placement, t.Timeout = run.Alone(), c.Duration("join-timeout"); t.Timeout < time.Second {
 		return r, errors.New("--join-timeout must be at least 1s")
 	}
-	switch p, err := launcher.Detect(os.Getenv); {
+	switch p, err := run.DetectLauncher(os.Getenv); {
 	case c.Bool("standalone"):
 		t.Job = p.Job // which still ends what it leaves behind
 	case err != nil:
@@ -161,7 +159,7 @@ func (e Env) runRequestOf(c *cli.Context, source string) (r runRequest, err erro
 	if c.Bool("s3") {
 		point = "/" // for Parse and Absolute, which want one
 	}
-	if r.Mount, err = standalone.Parse(source, point, options, e.Properties, false); err != nil {
+	if r.Mount, err = mount.Parse(source, point, options, e.Properties, false); err != nil {
 		return r, err
 	}
 	ownCache := r.Mount.Cache != ""
@@ -197,12 +195,12 @@ func (e Env) runRequestOf(c *cli.Context, source string) (r runRequest, err erro
 }
 
 // pendingInDefaultCache reports whether a killed mount or run has left changes of a source in the cache that is the default outside of jobs.
-func pendingInDefaultCache(r standalone.Request) bool {
+func pendingInDefaultCache(r mount.Request) bool {
 	if !strings.Contains(r.Source, "://") {
 		r.Source, _ = filepath.Abs(r.Source)
 	}
-	mounts, _ := standalone.List()
-	return slices.ContainsFunc(mounts, func(m standalone.Mount) bool { return m.Source == r.Shown() && m.Folder != "" && m.PID == 0 })
+	mounts, _ := mount.List()
+	return slices.ContainsFunc(mounts, func(m mount.Mount) bool { return m.Source == r.Shown() && m.Folder != "" && m.PID == 0 })
 }
 
 // serveRunCommand is what the first task of a host starts.
@@ -212,7 +210,7 @@ func (e Env) serveRunCommand() *cli.Command {
 		Description: "goosefs run runs this by itself.\n\nExamples:\n  goosefs serve-job s3://bucket /tmp/data",
 		Action: func(c *cli.Context) error {
 			var r runRequest
-			files, ok := background.Started(&r, syscall.S_IFSOCK)
+			files, ok := mount.StartedInBackground(&r, syscall.S_IFSOCK)
 			if !ok || len(files) < 2 {
 				return cli.Exit("goosefs run runs this by itself; see goosefs run --help", 2)
 			}

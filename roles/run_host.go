@@ -14,7 +14,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/job"
+	"goosefs/roles/run"
 )
 
 const (
@@ -29,33 +29,33 @@ const (
 // jobHost is one host's part of the cache of goosefs run: a worker, a mount unless it is for --s3, and on one of the hosts the master. It is
 // the cluster of goosefs mount, which a job of several hosts connects by TLS instead of Unix sockets.
 //
-// All hosts take the same steps, each of which ends with a [job.Exchange]:
+// All hosts take the same steps, each of which ends with a [run.Exchange]:
 //
 //  1. They choose the master's host.
 //  2. That host starts the master.
 //  3. The others start their workers.
 //  4. Each mounts. Only then do programs start, so every reader sees all workers.
-//  5. They wait for all programs, and until the source has what those have written ([job.Host.Run]). Then each unmounts.
+//  5. They wait for all programs, and until the source has what those have written ([run.Host.Run]). Then each unmounts.
 //  6. The master's host waits for the changes that came with that. Then all stop.
 type jobHost struct {
 	*sourceMount
 	request    runRequest
-	tasks      *job.Host
-	group      *job.Group
+	tasks      *run.Host
+	group      *run.Group
 	succession *succession
 
 	masterHost int
 	cluster    localCluster
 	masters    *client.FS
 	holder     Env
-	patience   time.Duration // see [job.Offer]
+	patience   time.Duration // see [run.Offer]
 	stuck      bool          // the latest flush of step 5 has failed
 	cleanups   []func()
 }
 
 // serveTasks is the life of a host's server.
 func (e Env) serveTasks(listener net.Listener, r runRequest, s *succession) error {
-	ctx, tasks := job.Serve(listener, r.Task, cmp.Or(r.Mount.Point, r.Mount.Shown()))
+	ctx, tasks := run.Serve(listener, r.Task, cmp.Or(r.Mount.Point, r.Mount.Shown()))
 	context.AfterFunc(ctx, func() { time.AfterFunc(abandonWithin, func() { os.Exit(1) }) })
 	tasks.AwaitStarter()
 	h := &jobHost{request: r, tasks: tasks, succession: s}
@@ -88,15 +88,15 @@ func (h *jobHost) Write(line []byte) (int, error) {
 
 // start takes the steps up to the start of the programs.
 func (h *jobHost) start(ctx context.Context, e Env) (offered, error) {
-	stop := job.Announce(h.say, "waiting for %s to answer", h.Shown())
+	stop := run.Announce(h.say, "waiting for %s to answer", h.Shown())
 	e, cfg, failure := h.probeSource(ctx, e)
 	stop()
-	o := job.Options{Placement: h.request.Task.Placement, Meeting: h.request.Task.Meeting, Token: pki.NewClusterToken(), Slots: h.tasks.Slots(), Say: h.say}
+	o := run.Options{Placement: h.request.Task.Placement, Meeting: h.request.Task.Meeting, Token: pki.NewClusterToken(), Slots: h.tasks.Slots(), Say: h.say}
 	if failure != nil {
 		o.Timeout = min(o.Timeout, reportWithin)
 	}
 	var err error
-	if h.group, err = job.Join(ctx, o); err != nil {
+	if h.group, err = run.Join(ctx, o); err != nil {
 		return nil, cmp.Or(failure, err)
 	}
 	h.atEnd(h.group.Close)
@@ -104,11 +104,11 @@ func (h *jobHost) start(ctx context.Context, e Env) (offered, error) {
 	if failure == nil {
 		own = journal{h.HasPending(h.identity), h.JournalTime(h.identity)}
 	}
-	journals, err := job.Exchange(ctx, h.group, own, failure)
+	journals, err := run.Exchange(ctx, h.group, own, failure)
 	if err != nil {
 		return nil, err
 	}
-	defer job.Announce(h.say, "waiting for the cache of %s to start", h.Shown())()
+	defer run.Announce(h.say, "waiting for the cache of %s to start", h.Shown())()
 	h.patience, h.quiet = cfg.Duration(unmountProperty), h.group.Host > 0 || h.resumed
 	if _, _, inCluster := h.Cluster(); inCluster {
 		err = h.openCluster(ctx, e, cfg)
@@ -135,7 +135,7 @@ func (h *jobHost) startRoles(ctx context.Context, e Env) (err error) {
 	if h.hasMaster() {
 		own, err = h.startMaster(ctx, e)
 	}
-	all, err := job.Exchange(ctx, h.group, own, err)
+	all, err := run.Exchange(ctx, h.group, own, err)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (h *jobHost) probeSource(ctx context.Context, e Env) (Env, *conf.Conf, erro
 }
 
 func (h *jobHost) barrier(ctx context.Context, err error) error {
-	_, err = job.Exchange(ctx, h.group, struct{}{}, err)
+	_, err = run.Exchange(ctx, h.group, struct{}{}, err)
 	return err
 }
 
@@ -178,8 +178,8 @@ func (h *jobHost) serve(ctx context.Context, offered offered) error {
 		}
 		return h.flush(ctx, runFailingFor, progressAfterASecond(say))
 	}
-	service := job.Service{
-		Offer: job.Offer{Folder: h.folder.Dir, Patience: h.patience},
+	service := run.Service{
+		Offer: run.Offer{Folder: h.folder.Dir, Patience: h.patience},
 		Flush: func(say func(string, ...any)) error {
 			err := flush(say)
 			if _, stuck := errors.AsType[*client.StuckError](err); err == nil || stuck { // the master answers
@@ -200,7 +200,7 @@ func (h *jobHost) serve(ctx context.Context, offered offered) error {
 	}
 	go h.hurry(running)
 	h.tasks.Run(h.group, service)
-	defer job.Announce(h.say, "waiting until the cache has ended")()
+	defer run.Announce(h.say, "waiting until the cache has ended")()
 	failure := offered.withdraw()
 	h.barrier(ctx, nil) // Run has warned of hosts that have left, and the next step fails without the master's
 	return errors.Join(failure, h.store(ctx))

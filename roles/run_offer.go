@@ -10,10 +10,9 @@ import (
 	"time"
 
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
-	"goosefs/roles/internal/covered"
-	"goosefs/roles/internal/job"
-	"goosefs/roles/internal/processes"
+	"goosefs/internal/proc"
+	"goosefs/roles/mount"
+	"goosefs/roles/run"
 )
 
 const (
@@ -53,7 +52,7 @@ func (noMount) withdraw() error              { return nil }
 // jobMount is the mount of a run.
 type jobMount struct {
 	*jobHost
-	below   covered.Folder
+	below   mount.CoveredFolder
 	release context.CancelFunc
 	ended   chan error
 	warned  sync.Once
@@ -85,17 +84,17 @@ func (h *jobHost) offerMount(ctx context.Context) (offered, error) {
 }
 
 // openCovered returns the folder that the mount is going to cover. The mount reports what is wrong with it.
-func (h *jobHost) openCovered() covered.Folder {
+func (h *jobHost) openCovered() mount.CoveredFolder {
 	s := h.succession
 	if !s.resumes() {
 		s.Since = time.Now()
 		if checkMounted(h.Point) != nil && makeMountPoint(h.Point) == nil {
-			if f, err := covered.Open(h.Point); err == nil {
+			if f, err := mount.OpenCovered(h.Point); err == nil {
 				s.covered, s.Since = f.Dir, f.Since
 			}
 		}
 	}
-	return covered.Folder{Point: h.Point, Dir: s.covered, Since: s.Since}
+	return mount.CoveredFolder{Point: h.Point, Dir: s.covered, Since: s.Since}
 }
 
 // explainOccupied replaces the error of a mount whose point has one of goosefs. The usual remedy is to unmount that, and a job may be using it.
@@ -103,14 +102,14 @@ func (h *jobHost) explainOccupied(err error) error {
 	if !errors.Is(err, syscall.EBUSY) && !errors.Is(err, syscall.EACCES) || checkMounted(h.Point) != nil {
 		return err
 	}
-	at, _, _ := mountinfo.At(h.Point)
+	at, _, _ := proc.MountAt(h.Point)
 	return fmt.Errorf("%s has a mount of %s that this run cannot share: that of goosefs mount, of another user, or of another container. "+
 		"Choose another mount point, such as %[1]s-$USER", h.Point, at.Source)
 }
 
 // checkMounted fails unless a mount of goosefs is at a point.
 func checkMounted(point string) error {
-	at, _, err := mountinfo.At(point)
+	at, _, err := proc.MountAt(point)
 	if image, _ := fuse.IsImage(at); err == nil && at.Type != fuse.Type && !image {
 		return unmountedError(point)
 	}
@@ -141,14 +140,14 @@ func (m *jobMount) checkCovered() error {
 
 func (m *jobMount) awaitWriters(ctx context.Context) {
 	if m.Writable {
-		job.AwaitWriters(ctx, m.Point, m.patience, m.say)
+		run.AwaitWriters(ctx, m.Point, m.patience, m.say)
 	}
 }
 
 func (m *jobMount) withdraw() error {
-	var users, writers processes.Table
+	var users, writers proc.ProcessTable
 	if m.Writable {
-		users = processes.List().Using(m.Point)
+		users = proc.Processes().Using(m.Point)
 		writers = users.Writing(m.Point)
 	}
 	m.release()

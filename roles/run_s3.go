@@ -17,13 +17,12 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/shorthand"
-	"goosefs/roles/internal/job"
-	"goosefs/roles/internal/processes"
-	"goosefs/roles/internal/s3env"
+	"goosefs/internal/proc"
 	"goosefs/roles/master"
+	"goosefs/roles/mount"
 	"goosefs/roles/proxy"
-	"goosefs/roles/standalone"
+	"goosefs/roles/run"
+	"goosefs/ufs"
 	"goosefs/ufs/s3"
 	"goosefs/wire/auth"
 )
@@ -32,7 +31,7 @@ import (
 const keysWithin = 10 * time.Second
 
 // s3Path returns the bucket and prefix under which S3 clients find a source: its URI's host and path, or the name of a folder.
-func s3Path(r standalone.Request) (string, error) {
+func s3Path(r mount.Request) (string, error) {
 	if _, _, cluster := r.Cluster(); cluster {
 		return "", errors.New("--s3 is not for a cluster, which serves S3 by goosefs proxy")
 	}
@@ -44,7 +43,7 @@ func s3Path(r standalone.Request) (string, error) {
 		at = filepath.Base(folder)
 	} else {
 		_, rest, _ := strings.Cut(r.Source, "://")
-		if shorthand.IsHubBucket(r.Source) { // clients name it without its owner
+		if ufs.IsHubBucket(r.Source) { // clients name it without its owner
 			_, rest, _ = strings.Cut(strings.TrimPrefix(rest, "buckets/"), "/")
 		}
 		authority, prefix, _ := strings.Cut(rest, "/")
@@ -59,17 +58,17 @@ func s3Path(r standalone.Request) (string, error) {
 
 // withEndpoint completes a program that gets an S3 endpoint. That runs in the task, which alone knows the program's keys and the sources of
 // outer runs. It is a client of each source's cache.
-func (t *runTask) withEndpoint(p job.Program, folder string) (job.Program, error) {
+func (t *runTask) withEndpoint(p run.Program, folder string) (run.Program, error) {
 	environ := t.undo.Apply(p.Environ)
-	variables := s3env.Parse(environ)
-	endpoint := s3env.Endpoint{Sources: []s3env.Source{{Scope: t.S3Path, Folder: folder, Writable: t.Mount.Writable, Properties: propertiesForClients(t.Mount.Properties)}}}
+	variables := run.ParseS3Source(environ)
+	endpoint := run.S3Endpoint{Sources: []run.S3Source{{Scope: t.S3Path, Folder: folder, Writable: t.Mount.Writable, Properties: propertiesForClients(t.Mount.Properties)}}}
 	for _, s := range t.outer {
 		if _, err := os.Stat(filepath.Join(s.Folder, conf.SiteFile)); err == nil && s.Scope != t.S3Path { // a container may not see it
 			endpoint.Sources = append(endpoint.Sources, s)
 		}
 	}
 	if endpoint.Keys, endpoint.Region = t.userKeys(variables); endpoint.Keys.ID == "" {
-		endpoint.Keys, endpoint.OnlyS3 = s3env.Keys{ID: "GFS" + rand.Text()[:17], Secret: rand.Text()}, !hasProfiles(variables)
+		endpoint.Keys, endpoint.OnlyS3 = run.S3Keys{ID: "GFS" + rand.Text()[:17], Secret: rand.Text()}, !hasProfiles(variables)
 	}
 	o, err := endpointOptions(endpoint)
 	if err != nil {
@@ -84,7 +83,7 @@ func (t *runTask) withEndpoint(p job.Program, folder string) (job.Program, error
 	if err != nil {
 		return p, err
 	}
-	if slices.ContainsFunc(endpoint.Sources, func(s s3env.Source) bool { return s.Writable }) {
+	if slices.ContainsFunc(endpoint.Sources, func(s run.S3Source) bool { return s.Writable }) {
 		p.Writes = endpointTarget{server}
 	}
 	running, stop := context.WithCancel(context.Background())
@@ -97,17 +96,17 @@ func (t *runTask) withEndpoint(p job.Program, folder string) (job.Program, error
 	return p, nil
 }
 
-// endpointTarget is the [job.Target] of an endpoint. Whose requests it gets is not known, so all processes count while there are some.
+// endpointTarget is the [run.Target] of an endpoint. Whose requests it gets is not known, so all processes count while there are some.
 type endpointTarget struct{ *proxy.Proxy }
 
-func (e endpointTarget) Using(t processes.Table) processes.Table {
+func (e endpointTarget) Using(t proc.ProcessTable) proc.ProcessTable {
 	if e.Idle() > time.Second {
 		return nil
 	}
 	return t
 }
 
-func (e endpointTarget) Writing(t processes.Table) processes.Table {
+func (e endpointTarget) Writing(t proc.ProcessTable) proc.ProcessTable {
 	if e.Idle() > 0 {
 		return nil
 	}
@@ -115,10 +114,10 @@ func (e endpointTarget) Writing(t processes.Table) processes.Table {
 }
 
 // userKeys returns the user's keys, which are empty if there are none, and region.
-func (t *runTask) userKeys(variables s3env.Variables) (keys s3env.Keys, region string) {
+func (t *runTask) userKeys(variables run.S3Variables) (keys run.S3Keys, region string) {
 	ctx, cancel := context.WithTimeout(context.Background(), keysWithin)
 	defer cancel()
-	defer job.Announce(t.say, "waiting up to %s for the keys of your profile or role", keysWithin)()
+	defer run.Announce(t.say, "waiting up to %s for the keys of your profile or role", keysWithin)()
 	found, region, err := s3.ProcessKeys(ctx)
 	if keys, has := variables.Keys(); has {
 		return keys, region
@@ -126,17 +125,17 @@ func (t *runTask) userKeys(variables s3env.Variables) (keys s3env.Keys, region s
 	if err != nil {
 		t.say("warning: the program gets no keys for other services of AWS: %v", err)
 	}
-	return s3env.Keys{ID: found.AccessKeyID, Secret: found.SecretAccessKey, Token: found.SessionToken}, region
+	return run.S3Keys{ID: found.AccessKeyID, Secret: found.SecretAccessKey, Token: found.SessionToken}, region
 }
 
 // hasProfiles reports whether the program could take keys from a profile that it names.
-func hasProfiles(variables s3env.Variables) bool {
+func hasProfiles(variables run.S3Variables) bool {
 	_, err := os.Stat(filepath.Join(variables["HOME"], ".aws"))
 	return err == nil || variables["AWS_CONFIG_FILE"] != "" || variables["AWS_SHARED_CREDENTIALS_FILE"] != ""
 }
 
 // endpointOptions returns those of a proxy for an endpoint. The first source's properties also set its limits.
-func endpointOptions(e s3env.Endpoint) (o proxy.Options, err error) {
+func endpointOptions(e run.S3Endpoint) (o proxy.Options, err error) {
 	for i, s := range e.Sources {
 		cfg, _, err := conf.Load(conf.Input{ConfDir: s.Folder, Env: func(string) string { return "" }, Args: slices.Clone(s.Properties), Role: conf.RoleUser})
 		if err != nil {

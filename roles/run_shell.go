@@ -9,7 +9,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/roles/standalone"
+	"goosefs/roles/mount"
 )
 
 // The variables by which goosefs fs, as the program of goosefs run, finds the job's cluster. GOOSEFS_CONF_DIR would also reconfigure the
@@ -20,7 +20,7 @@ const (
 )
 
 // folderVariable names the folder of a run's cache for its program. The mount of another cluster hides the folder of an outer run.
-func folderVariable(r standalone.Request, folder string) string {
+func folderVariable(r mount.Request, folder string) string {
 	if _, _, inCluster := r.Cluster(); inCluster {
 		folder = ""
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
-	"goosefs/roles/internal/job"
+	"goosefs/roles/run"
+	"goosefs/wire"
 )
 
 const (
@@ -76,7 +76,7 @@ func (h *jobHost) checkWrites(ctx context.Context) error {
 	if !h.Writable {
 		return nil
 	}
-	return h.checkDropped(ctx, h.masters, dropped.Query{Path: h.root})
+	return h.checkDropped(ctx, h.masters, wire.DroppedQuery{Path: h.root})
 }
 
 // checkCacheOnly fails if the job ends with files that were never meant for the source: its disks may be wiped now.
@@ -108,7 +108,7 @@ func (h *jobHost) store(ctx context.Context) error {
 			own.Dropped = err.Error()
 		}
 	}
-	all, err := job.Exchange(ctx, h.group, own, nil)
+	all, err := run.Exchange(ctx, h.group, own, nil)
 	if !h.hasMaster() {
 		own = all[h.masterHost]
 	}

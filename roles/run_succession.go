@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"goosefs/fuse"
-	"goosefs/roles/internal/job"
+	"goosefs/roles/run"
 )
 
-// succession is what a server of goosefs run gets from a killed predecessor, and leaves with its tasks for a successor; see [job.Handover].
+// succession is what a server of goosefs run gets from a killed predecessor, and leaves with its tasks for a successor; see [run.Handover].
 // It is the [connectionStore] of its mount.
 type succession struct {
 	successionState
@@ -23,8 +23,8 @@ type successionState struct {
 	Since  time.Time // see [covered.Folder]
 }
 
-// newSuccession reads a [job.Launch]. Behind the lock and the socket come the two files of a connection, and the covered folder.
-func newSuccession(files []*os.File, from *job.Handover) (*succession, error) {
+// newSuccession reads a [run.Launch]. Behind the lock and the socket come the two files of a connection, and the covered folder.
+func newSuccession(files []*os.File, from *run.Handover) (*succession, error) {
 	s := &succession{lock: files[0], socket: files[1]}
 	if len(files) > 3 {
 		s.connection = &fuse.Connection{Device: files[2], Kept: files[3]}
@@ -44,7 +44,7 @@ func (s *succession) resumes() bool { return s.Folder != "" }
 func (s *succession) hasConnection() bool { return s.connection != nil && s.connection.Resumable() }
 
 // handover returns what the tasks are to hold.
-func (s *succession) handover(folder string) (*job.Handover, []*os.File) {
+func (s *succession) handover(folder string) (*run.Handover, []*os.File) {
 	state, _ := json.Marshal(successionState{folder, s.Since}) // it has only a string and a time
 	files := []*os.File{s.socket}
 	if s.connection != nil {
@@ -52,7 +52,7 @@ func (s *succession) handover(folder string) (*job.Handover, []*os.File) {
 			files = append(files, s.covered)
 		}
 	}
-	return &job.Handover{State: state}, files
+	return &run.Handover{State: state}, files
 }
 
 func (s *succession) take(mountpoint string) *fuse.Connection {

@@ -8,9 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"goosefs/roles/internal/background"
-	"goosefs/roles/internal/job"
-	"goosefs/roles/internal/s3env"
+	"goosefs/roles/mount"
+	"goosefs/roles/run"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,15 +21,15 @@ type runTask struct {
 	say     func(format string, args ...any)
 
 	environ []string        // of the program
-	undo    s3env.Variables // takes back what an outer run with --s3 has changed in it
-	outer   []s3env.Source  // those of that run
+	undo    run.S3Variables // takes back what an outer run with --s3 has changed in it
+	outer   []run.S3Source  // those of that run
 }
 
 // newRunTask keeps the environment for the program. This process and its server then see the user's own store again, and not the endpoint of an
 // outer run.
 func newRunTask(program []string, say func(string, ...any)) *runTask {
 	t := &runTask{program: program, say: say, environ: append(os.Environ(), runConfVariable+"="+clusterVariables())}
-	t.undo, t.outer = s3env.Parse(t.environ).Undo()
+	t.undo, t.outer = run.ParseS3Source(t.environ).Undo()
 	for name, value := range t.undo {
 		if os.Unsetenv(name); value != "" {
 			os.Setenv(name, value)
@@ -39,24 +38,24 @@ func newRunTask(program []string, say func(string, ...any)) *runTask {
 	return t
 }
 
-func (t *runTask) run() job.Result {
+func (t *runTask) run() run.Result {
 	if t.Task.Apart != "" {
-		t.say("%s: %s", job.Apart, t.Task.Apart)
+		t.say("%s: %s", run.Apart, t.Task.Apart)
 	}
-	history := job.History(filepath.Join(t.Mount.Cache, fmt.Sprint(".jobs-", os.Geteuid())))
+	history := run.History(filepath.Join(t.Mount.Cache, fmt.Sprint(".jobs-", os.Geteuid())))
 	t.Task = history.Adjust(t.Task)
-	return job.Task{
-		Request: t.Task, Socket: job.SocketFor(cmp.Or(t.Mount.Point, fmt.Sprint(t.Task.Ask))), Say: t.say,
-		StartServer: func(l job.Launch) (*exec.Cmd, error) {
+	return run.Task{
+		Request: t.Task, Socket: run.SocketFor(cmp.Or(t.Mount.Point, fmt.Sprint(t.Task.Ask))), Say: t.say,
+		StartServer: func(l run.Launch) (*exec.Cmd, error) {
 			r := t.runRequest
 			r.Handover = l.Handover
-			return background.Start([]string{serveRun, r.Mount.Shown(), r.Mount.Point}, r, l.Files...)
+			return mount.StartInBackground([]string{serveRun, r.Mount.Shown(), r.Mount.Point}, r, l.Files...)
 		},
-		Prepare: func(offer job.Offer) (job.Program, error) {
+		Prepare: func(offer run.Offer) (run.Program, error) {
 			if history.Note(t.Task); offer.Shared {
 				t.say("sharing the cache of %s that an earlier run has started in %s", t.Mount.Shown(), offer.Folder)
 			}
-			p := job.Program{Args: t.program, Environ: append(t.environ, folderVariable(t.Mount, offer.Folder))}
+			p := run.Program{Args: t.program, Environ: append(t.environ, folderVariable(t.Mount, offer.Folder))}
 			if t.S3Path != "" {
 				return t.withEndpoint(p, offer.Folder)
 			}
@@ -66,7 +65,7 @@ func (t *runTask) run() job.Result {
 }
 
 // inMount completes a program that gets a mount. If its working folder is one that the mount covers, it gets the mount's of that name.
-func (t *runTask) inMount(p job.Program) (job.Program, error) {
+func (t *runTask) inMount(p run.Program) (run.Program, error) {
 	point := t.Mount.Point
 	if err := checkMounted(point); err != nil {
 		return p, err
@@ -78,7 +77,7 @@ func (t *runTask) inMount(p job.Program) (job.Program, error) {
 		p.Dir = dir
 	}
 	if t.Mount.Writable {
-		p.Writes = job.MountPoint(point)
+		p.Writes = run.MountPoint(point)
 	}
 	p.Ended = func() { leaveFiles(point) }
 	return p, nil

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/roles/standalone"
+	"goosefs/roles/mount"
 )
 
 func TestChooseMaster(t *testing.T) {
@@ -22,7 +22,7 @@ func TestWhichRunsAskTheSame(t *testing.T) {
 	type run struct{ source, options, job string }
 	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
 	ask := func(of run) map[string]string {
-		r, err := standalone.Parse(of.source, "/data", []string{of.options}, nil, false)
+		r, err := mount.Parse(of.source, "/data", []string{of.options}, nil, false)
 		if err != nil {
 			t.Fatal(err)
 		}

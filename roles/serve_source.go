@@ -10,7 +10,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/roles/master"
-	"goosefs/roles/standalone"
+	"goosefs/roles/mount"
 )
 
 // ServeSource runs the cluster of goosefs mount for one command: in a temporary folder, and without a mount. [Env.OpenFolder] reaches it.
@@ -18,14 +18,14 @@ func (e Env) ServeSource(ctx context.Context, source string) (folder string, sto
 	if folder, err = os.MkdirTemp("", "goosefs-"); err != nil {
 		return "", nil, err
 	}
-	c, err := e.startSource(ctx, standalone.Request{Source: source, Refresh: standalone.Never, Cache: folder})
+	c, err := e.startSource(ctx, mount.Request{Source: source, Refresh: mount.Never, Cache: folder})
 	if err != nil {
 		return "", nil, errors.Join(err, os.RemoveAll(folder))
 	}
 	return folder, func() error { return errors.Join(c.stop(), os.RemoveAll(folder)) }, nil
 }
 
-func (e Env) startSource(ctx context.Context, r standalone.Request) (c localCluster, err error) {
+func (e Env) startSource(ctx context.Context, r mount.Request) (c localCluster, err error) {
 	const cacheSize = 1 << 30
 	forgetConfiguration()
 	common, own := sourceProperties(r, r.Cache, cacheSize, socketProperties(r.Cache))

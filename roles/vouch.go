@@ -7,17 +7,17 @@ import (
 	"os"
 	"strconv"
 
-	"goosefs/accounts"
 	"goosefs/conf"
-	"goosefs/internal/owneronly"
+	"goosefs/internal/host"
 	"goosefs/roles/certs"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 )
 
 // vouch has a process that was given a token vouch for the users of its host, until ctx ends. Where certificates are handed out otherwise, as
 // on Kubernetes, the host's users need not be the cluster's.
 func vouch(ctx context.Context, c *conf.Conf, network wire.Network, log *slog.Logger) {
-	if c.String(tokenFileProperty) != "" && c.Bool("goosefs.security.authentication.kernel.enabled") && !c.Bool(owneronly.Property) {
+	if c.String(tokenFileProperty) != "" && c.Bool("goosefs.security.authentication.kernel.enabled") && !c.Bool(auth.OwnerOnlyProperty) {
 		certs.Vouch(ctx, network, vouchedName, log)
 	}
 }
@@ -27,6 +27,6 @@ func vouchedName(uid int) string {
 	if uid == 0 || uid == os.Geteuid() {
 		return ""
 	}
-	name, _ := accounts.UserName(strconv.Itoa(uid))
+	name, _ := host.UserName(strconv.Itoa(uid))
 	return cmp.Or(name, strconv.Itoa(uid))
 }

@@ -9,7 +9,7 @@ import (
 	"goosefs/conf"
 	"goosefs/internal/memory"
 	"goosefs/internal/pki"
-	"goosefs/roles/web"
+	"goosefs/roles/daemon"
 	"goosefs/roles/worker"
 
 	"github.com/urfave/cli/v2"
@@ -55,7 +55,7 @@ func (e Env) runWorker(ctx context.Context) error {
 		return service{
 			ready:  e.logReady(log, "worker", "host", o.Host, "port", o.Port, "id", w.ID(), "masters", o.Masters, "tiers", len(o.Cache.Tiers)),
 			does:   duty{"a master", w.AwaitRegistration, w.Alive},
-			pages:  web.Service{Ready: w.Ready, Leader: w.Leader, Metrics: w.Metrics},
+			pages:  daemon.PageService{Ready: w.Ready, Leader: w.Leader, Metrics: w.Metrics},
 			reload: w.Reload,
 			stop:   func() error { return stopWorker(w, cfg, log) },
 		}, nil

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/linkscope"
+	"goosefs/wire"
 
 	"github.com/urfave/cli/v2"
 )
@@ -55,7 +55,7 @@ func runChmod(ctx context.Context, s *session) error {
 			return err
 		}
 		recursive := s.flags.Bool("R") && info.Dir
-		ctx := linkscope.With(ctx, path)
+		ctx := wire.WithLinkScope(ctx, path)
 		if err := set(ctx, info, recursive && (absolute || info.FollowedLink != "")); err != nil { // which the masters refuse for a link
 			return err
 		}

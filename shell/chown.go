@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"goosefs/client"
-	"goosefs/internal/linkscope"
+	"goosefs/wire"
 )
 
 func chownVerb() verb {
@@ -63,7 +63,7 @@ func (s *session) setAttributes(ctx context.Context, a client.Attributes, what, 
 		return err
 	}
 	return s.each(ctx, 1, func(path string) error {
-		if err := c.SetAttributes(linkscope.With(ctx, path), path, a); err != nil {
+		if err := c.SetAttributes(wire.WithLinkScope(ctx, path), path, a); err != nil {
 			return err
 		}
 		return s.sayf("Changed %s of %s to %s\n", what, s.name(path), s.name(to))

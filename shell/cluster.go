@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 )
 
 // cluster is what the commands use of a client. See client.FS for what the methods do.
@@ -28,7 +28,7 @@ type cluster interface {
 	Backlog(ctx context.Context, path string, most int) (client.Backlog, error)
 	Drain(ctx context.Context, path string, patience time.Duration, progress func(client.Backlog)) error
 	Unstored(ctx context.Context, path string) (client.Unstored, error)
-	Dropped(ctx context.Context, q dropped.Query) (dropped.Files, error)
+	Dropped(ctx context.Context, q wire.DroppedQuery) (wire.DroppedFiles, error)
 	Resolve(ctx context.Context, path string, keep client.Keep) (first []client.LoggedChange, count int64, err error)
 	DiscardMount(ctx context.Context, path string) (changes, bytes int64, err error)
 

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"goosefs/conf"
-	"goosefs/shell/redact"
 )
 
 func collectInfoVerb() verb {
@@ -75,7 +74,7 @@ type archive struct {
 	tar    *tar.Writer
 	prefix string
 	now    time.Time
-	redact *redact.Redactor
+	redact *redactor
 }
 
 func (a *archive) add(name string, text string) error {
@@ -110,7 +109,7 @@ func (s *session) collect(ctx context.Context, kind, dir string, fill func(*arch
 		err = s.printf("%s\n", f.Name())
 	}()
 	packed := gzip.NewWriter(f)
-	a := &archive{tar: tar.NewWriter(packed), prefix: name, now: now, redact: redact.New(conf.IsSecret)}
+	a := &archive{tar: tar.NewWriter(packed), prefix: name, now: now, redact: newRedactor(conf.IsSecret)}
 	s.learnSecrets(a.redact)
 	if err := fill(a); err != nil {
 		return err
@@ -126,7 +125,7 @@ const mostConfig = 1 << 20
 
 // learnSecrets tells the redactor the secrets of this host's configuration: logs may repeat them. What cannot be read has no effect
 // on it, and is reported when it is collected.
-func (s *session) learnSecrets(r *redact.Redactor) {
+func (s *session) learnSecrets(r *redactor) {
 	c, err := s.conf()
 	if err != nil {
 		return

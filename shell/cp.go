@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/linkscope"
 	"goosefs/internal/rights"
+	"goosefs/wire"
 
 	"github.com/urfave/cli/v2"
 )
@@ -177,5 +177,5 @@ func (x clusterCopy) preserve(ctx context.Context, c cluster) error {
 	if x.rule.Exposed {
 		like.Mode, like.ACL = like.Mode&^0o077, nil
 	}
-	return giveRights(linkscope.With(ctx, x.to), c, like, x.to)
+	return giveRights(wire.WithLinkScope(ctx, x.to), c, like, x.to)
 }

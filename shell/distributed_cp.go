@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/linkscope"
+	"goosefs/wire"
 
 	"github.com/urfave/cli/v2"
 )
@@ -98,7 +98,7 @@ func (s *session) copyAsJob(ctx context.Context, c cluster, src, dst string, o c
 		return s.sayf("%s: %d files, %s would be %s to %s\n", s.name(src), t.files, humanSize(t.bytes), done, s.name(dst))
 	}
 	if o.Move {
-		err := c.Rename(linkscope.With(ctx, src), src, dst)
+		err := c.Rename(wire.WithLinkScope(ctx, src), src, dst)
 		if err == nil {
 			return s.sayf("Renamed %s to %s\n", s.name(src), s.name(dst))
 		}

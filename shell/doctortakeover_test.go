@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/fuse/servers"
+	"goosefs/internal/proc"
 )
 
 // upgradedCluster has a leader of release 2.
@@ -50,7 +50,7 @@ func TestPrintTakeovers(t *testing.T) {
 	} {
 		var out strings.Builder
 		s := &session{out: bufio.NewWriter(&out)}
-		s.env.fallbacks = func() []servers.Fallback { return []servers.Fallback{{PID: 7, Point: "/failed"}} }
+		s.env.fallbacks = func() []proc.Fallback { return []proc.Fallback{{PID: 7, Point: "/failed"}} }
 		healthy, err := s.printTakeovers(t.Context(), c.upgradedCluster)
 		if s.out.Flush(); healthy != c.healthy || err != c.err || !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 {
 			t.Errorf("%s: healthy: %t, %v\n%s", name, healthy, err, &out)

@@ -6,12 +6,12 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 )
 
 const droppedRemedy = "Remove the cause and write the files again, or remove them. To accept the loss: goosefs fs resolve --keep store PATH"
 
-func (s *session) printDropped(files dropped.Files) error {
+func (s *session) printDropped(files wire.DroppedFiles) error {
 	s.printf("Writes to %d file(s) were dropped, because a mount could not publish them:\n", len(files))
 	for _, line := range files.Lines() {
 		s.printf("    %s\n", line)
@@ -21,7 +21,7 @@ func (s *session) printDropped(files dropped.Files) error {
 
 // checkNothingDropped names the files at and below a path whose writes were dropped, and fails if there are any.
 func (s *session) checkNothingDropped(ctx context.Context, c cluster, at string) error {
-	files, err := c.Dropped(ctx, dropped.Query{Path: at})
+	files, err := c.Dropped(ctx, wire.DroppedQuery{Path: at})
 	if err != nil || len(files) == 0 {
 		return err
 	}
@@ -30,7 +30,7 @@ func (s *session) checkNothingDropped(ctx context.Context, c cluster, at string)
 }
 
 // droppedChanges gives dropped writes the form of parked changes.
-func droppedChanges(files dropped.Files) (changes []client.LoggedChange) {
+func droppedChanges(files wire.DroppedFiles) (changes []client.LoggedChange) {
 	for _, f := range files {
 		changes = append(changes, client.LoggedChange{Kind: "write", Path: f.Path, Bytes: f.Bytes, Parked: "dropped", Reason: f.Reason})
 	}
@@ -38,7 +38,7 @@ func droppedChanges(files dropped.Files) (changes []client.LoggedChange) {
 }
 
 // addDropped lists the dropped writes of a mount by their paths on this host. They are its problem unless it has another.
-func (st *mountStatus) addDropped(m HostMount, files dropped.Files) {
+func (st *mountStatus) addDropped(m HostMount, files wire.DroppedFiles) {
 	for i := range files {
 		files[i].Path = path.Join(m.Point, files[i].Path)
 	}

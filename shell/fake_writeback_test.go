@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 
 	"github.com/cockroachdb/datadriven"
 )
@@ -100,7 +100,7 @@ func (f *fakeCluster) Unstored(context.Context, string) (client.Unstored, error)
 	return client.Unstored{}, nil
 }
 
-func (f *fakeCluster) Dropped(context.Context, dropped.Query) (dropped.Files, error) {
+func (f *fakeCluster) Dropped(context.Context, wire.DroppedQuery) (wire.DroppedFiles, error) {
 	return nil, nil
 }
 

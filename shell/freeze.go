@@ -9,10 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/accounts"
 	"goosefs/client"
 	"goosefs/internal/history"
-	"goosefs/shell/internal/freeze"
+	"goosefs/internal/host"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -89,7 +88,7 @@ func (s *session) freeze(ctx context.Context, c cluster, tree, at, flag string) 
 	if err != nil {
 		return err
 	}
-	image, err := freeze.Build(entries)
+	image, err := buildImage(entries)
 	if err != nil {
 		return err
 	}
@@ -122,14 +121,14 @@ func FreezeForHost(ctx context.Context, f *client.FS, tree, at string, public bo
 	if err != nil {
 		return err
 	}
-	entries := []frozen.Entry{freeze.EntryOf(tree, top)}
+	entries := []frozen.Entry{frozenEntryOf(tree, top)}
 	if !public {
 		entries[0].Kind &^= 0o077
 	}
-	if err := visit(ctx, c, tree, client.StatOptions{}, func(i client.Info) { entries = append(entries, freeze.EntryOf(tree, i)) }); err != nil {
+	if err := visit(ctx, c, tree, client.StatOptions{}, func(i client.Info) { entries = append(entries, frozenEntryOf(tree, i)) }); err != nil {
 		return err
 	}
-	image, err := freeze.Build(entries)
+	image, err := buildImage(entries)
 	if err != nil {
 		return err
 	}
@@ -142,8 +141,8 @@ func treeEntries(ctx context.Context, c cluster, tree string, top client.Info, o
 	if !top.Dir {
 		return nil, nil, faultf("freeze", tree, syscall.ENOTDIR, "%s is not a directory: a single file needs no freezing", tree)
 	}
-	owners := accountNumbers{of: accounts.UserID, known: make(map[string]uint32)}
-	groups := accountNumbers{of: accounts.GroupID, known: make(map[string]uint32)}
+	owners := accountNumbers{of: host.UserID, known: make(map[string]uint32)}
+	groups := accountNumbers{of: host.GroupID, known: make(map[string]uint32)}
 	add := func(i client.Info) {
 		switch {
 		case i.Path == frozen.Dir || strings.HasPrefix(i.Path, frozen.Dir+"/"), tree == "/" && strings.HasPrefix(i.Path+"/", frozen.SnapshotDir+"/"):
@@ -152,7 +151,7 @@ func treeEntries(ctx context.Context, c cluster, tree string, top client.Info, o
 			skipped = append(skipped, i.Path)
 			return
 		}
-		e := freeze.EntryOf(tree, i)
+		e := frozenEntryOf(tree, i)
 		e.UID, e.GID = owners.number(i.Owner), groups.number(i.Group)
 		entries = append(entries, e)
 	}
@@ -169,7 +168,7 @@ type accountNumbers struct {
 func (n accountNumbers) number(name string) uint32 {
 	id, known := n.known[name]
 	if !known {
-		id = accounts.Number(name, n.of)
+		id = host.AccountNumber(name, n.of)
 		n.known[name] = id
 	}
 	return id

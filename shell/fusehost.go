@@ -13,9 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/mountinfo"
-	"goosefs/fuse/servers"
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
@@ -26,7 +25,7 @@ type thisFuseHost struct{ properties []string }
 func realFuseHost(properties []string) fuseHost { return thisFuseHost{properties} }
 
 func (h thisFuseHost) list() (list []fuseMount, err error) {
-	found, err := glob.In("/proc", "[0-9]*/cmdline")
+	found, err := host.FindIn("/proc", "[0-9]*/cmdline")
 	if err != nil {
 		return nil, err
 	}
@@ -38,9 +37,9 @@ func (h thisFuseHost) list() (list []fuseMount, err error) {
 		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 		dir, _ := os.Readlink(filepath.Join(filepath.Dir(file), "cwd"))
 		if m, ok := fuseMountOf(strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00"), dir); ok {
-			m.mountPoint = mountinfo.Resolve(m.mountPoint)
+			m.mountPoint = proc.ResolvePoint(m.mountPoint)
 			m.pid, m.elsewhere = pid, servesElsewhere(pid, m.mountPoint)
-			m.started, _, _ = servers.Stat(pid)
+			m.started, _, _ = proc.ProcessStat(pid)
 			list = append(list, m)
 		}
 	}
@@ -49,8 +48,8 @@ func (h thisFuseHost) list() (list []fuseMount, err error) {
 
 // servesElsewhere says whether the mount point of a process does not show its mount: that is in a container, covered or replaced.
 func servesElsewhere(pid int, point string) bool {
-	top, mounted, _ := mountinfo.At(point)
-	return mountinfo.Differs(pid, point) || mounted && (!isOurs(top) || top.Type == fuseType && !servers.MayServe(pid, top))
+	top, mounted, _ := proc.MountAt(point)
+	return proc.Differs(pid, point) || mounted && (!isOurs(top) || top.Type == fuseType && !proc.MayServe(pid, top))
 }
 
 // fuseMountOf reads the command line of goosefs fuse, which was run in dir.
@@ -87,7 +86,7 @@ func fuseMountOf(args []string, dir string) (fuseMount, bool) {
 const mountPoll = 100 * time.Millisecond
 
 func (h thisFuseHost) start(ctx context.Context, m fuseMount, options []string, log string) (fuseMount, error) {
-	if top, mounted, _ := mountinfo.At(m.mountPoint); mounted && top.Type != fuseType { // goosefs fuse tells a dead mount from a live one
+	if top, mounted, _ := proc.MountAt(m.mountPoint); mounted && top.Type != fuseType { // goosefs fuse tells a dead mount from a live one
 		return m, fmt.Errorf("something is mounted at %s already, of type %s; unmount it, or choose another mount point", m.mountPoint, top.Type)
 	}
 	if err := os.MkdirAll(filepath.Dir(log), 0o755); err != nil {
@@ -140,23 +139,23 @@ func (h thisFuseHost) start(ctx context.Context, m fuseMount, options []string, 
 
 // showsMountOf says whether a mount point shows the mount of a process.
 func showsMountOf(pid int, point string) bool {
-	top, mounted, _ := mountinfo.At(point)
-	return mounted && top.Type == fuseType && servers.MayServe(pid, top)
+	top, mounted, _ := proc.MountAt(point)
+	return mounted && top.Type == fuseType && proc.MayServe(pid, top)
 }
 
 const fuseType = "fuse.goosefs-fuse"
 
 // isOurs says whether goosefs has made a mount: through FUSE, or as the image of a frozen state.
-func isOurs(m mountinfo.Mount) bool {
+func isOurs(m proc.Mount) bool {
 	return m.Type == fuseType || m.Type == "erofs" && strings.Contains(m.Source, "/goosefs-frozen-")
 }
 
 func (h thisFuseHost) signal(pid int, what syscall.Signal) error { return syscall.Kill(pid, what) }
 
-func (h thisFuseHost) users(mountPoint string) []mountinfo.User { return mountinfo.Users(mountPoint) }
+func (h thisFuseHost) users(mountPoint string) []proc.MountUser { return proc.MountUsers(mountPoint) }
 
 func (h thisFuseHost) detach(mountPoint string) error {
-	m, mounted, err := mountinfo.At(mountPoint)
+	m, mounted, err := proc.MountAt(mountPoint)
 	switch {
 	case err != nil:
 		return err
@@ -165,7 +164,7 @@ func (h thisFuseHost) detach(mountPoint string) error {
 	case !isOurs(m):
 		return fmt.Errorf("the mount there has type %s and is not from goosefs", m.Type)
 	}
-	servers.AbortUnserved(m) // or programs that wait for it would wait for ever
+	proc.AbortUnserved(m) // or programs that wait for it would wait for ever
 	err = unix.Unmount(mountPoint, unix.MNT_DETACH)
 	if errors.Is(err, syscall.EPERM) {
 		err = exec.Command("fusermount3", "-u", "-z", mountPoint).Run()

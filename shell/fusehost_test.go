@@ -3,11 +3,11 @@ package shell
 import (
 	"testing"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 )
 
 func TestOnlyOurMountsAreDetached(t *testing.T) {
-	for m, want := range map[mountinfo.Mount]bool{
+	for m, want := range map[proc.Mount]bool{
 		{Type: "fuse.goosefs-fuse", Source: "any name"}:                    true,
 		{Type: "erofs", Source: "/tmp/goosefs-frozen-7-12/files/metadata"}: true,
 		{Type: "erofs", Source: "/dev/loop0"}:                              false,

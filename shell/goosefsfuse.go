@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 
 	"github.com/urfave/cli/v2"
 )
@@ -33,7 +33,7 @@ type fuseHost interface {
 	// signal tells a process something.
 	signal(pid int, what syscall.Signal) error
 	// users lists the programs that use a mount.
-	users(mountPoint string) []mountinfo.User
+	users(mountPoint string) []proc.MountUser
 	// detach removes a mount that nobody serves any more.
 	detach(mountPoint string) error
 }
@@ -59,7 +59,7 @@ func serverAt(list []fuseMount, at string) (server fuseMount, found bool) {
 // mountPointOf returns a user's path as the table of mounts has it.
 func mountPointOf(path string) (string, error) {
 	abs, err := filepath.Abs(path)
-	return mountinfo.Resolve(abs), err
+	return proc.ResolvePoint(abs), err
 }
 
 func fuseMountVerb() verb {

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 )
 
 // fakeFuseHost has mounts without processes.
@@ -27,7 +27,7 @@ func (h *fakeFuseHost) start(_ context.Context, m fuseMount, options []string, _
 
 func (h *fakeFuseHost) signal(int, syscall.Signal) error { return syscall.EPERM }
 
-func (h *fakeFuseHost) users(string) []mountinfo.User { return nil }
+func (h *fakeFuseHost) users(string) []proc.MountUser { return nil }
 
 func (h *fakeFuseHost) detach(at string) error {
 	if at != "/mnt/left" {
@@ -66,8 +66,8 @@ func (h *endingFuseHost) list() ([]fuseMount, error) {
 	return h.fakeFuseHost.list()
 }
 
-func (h *endingFuseHost) users(at string) []mountinfo.User {
-	return []mountinfo.User{{PID: 7, Name: "vi", Path: at + "/notes"}}
+func (h *endingFuseHost) users(at string) []proc.MountUser {
+	return []proc.MountUser{{PID: 7, Name: "vi", Path: at + "/notes"}}
 }
 
 func (h *endingFuseHost) signal(_ int, what syscall.Signal) error {

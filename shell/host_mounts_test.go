@@ -14,9 +14,9 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/hits"
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/roles/rolestest"
+	"goosefs/wire"
 )
 
 // withHostMount makes the stage's cluster the mount at /host, which is also the working directory.
@@ -45,7 +45,7 @@ func (r *realStage) withHostMount() {
 func TestCommandsTakePathsInsideAMount(t *testing.T) {
 	r := newRealStage(t, rolestest.Options{})
 	r.withHostMount()
-	master, err := net.Listen("tcp", ports.Address(t)) // stands for one at the default address
+	master, err := net.Listen("tcp", host.ReservedAddress(t)) // stands for one at the default address
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestStatusOfABacklog(t *testing.T) {
 			t.Errorf("%s, want %q", text, says)
 		}
 	}
-	u := usageOfMount([]client.Worker{{Live: true, Traffic: hits.Counts{Read: 20, Misses: 10}, Tiers: []client.Tier{{Quota: 9, Used: 4}}}}, hits.Counts{Read: 20})
+	u := usageOfMount([]client.Worker{{Live: true, Traffic: wire.Hits{Read: 20, Misses: 10}, Tiers: []client.Tier{{Quota: 9, Used: 4}}}}, wire.Hits{Read: 20})
 	if *u.HitRatio != 0.75 || u.Used != 4 || u.Size != 9 {
 		t.Errorf("%+v, hit ratio %v", u, *u.HitRatio)
 	}

@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/shares"
+	"goosefs/wire/paths"
 )
 
 const (
@@ -57,31 +57,31 @@ func checkLoaded(ctx context.Context, s *session, paths []string, reload bool) e
 }
 
 // checkShares fails if the files below some paths exceed a share of the cache that workers enforce.
-func checkShares(ctx context.Context, s *session, paths ...string) error {
+func checkShares(ctx context.Context, s *session, roots ...string) error {
 	c, err := s.cluster()
 	if err != nil {
 		return err
 	}
 	workers, _ := c.Workers(ctx) // if the masters do not answer, the load says so
-	var list []shares.Share
+	var list []paths.Share
 	for _, u := range client.SumShares(workers) {
 		if u.Ignoring > 0 {
 			u.Max = 100
 		}
-		list = append(list, shares.Share{Path: u.Path, Max: u.Max})
+		list = append(list, paths.Share{Path: u.Path, Max: u.Max})
 	}
-	demand := shares.NewDemand(list)
+	demand := paths.NewDemand(list)
 	if demand == nil {
 		return nil
 	}
-	for _, path := range paths {
+	for _, path := range roots {
 		err := eachLoadable(ctx, c, path, func(context.Context, client.Info) error { return nil }, func(i client.Info) { demand.Add(i.Path, i.Length) })
 		if err != nil {
 			return err
 		}
 	}
 	if err := demand.Check(liveQuota(workers)); err != nil {
-		return faultf("load", paths[0], syscall.ENOSPC, "%v", err)
+		return faultf("load", roots[0], syscall.ENOSPC, "%v", err)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/pathlist"
+	"goosefs/wire/paths"
 
 	"github.com/urfave/cli/v2"
 )
@@ -90,12 +90,12 @@ func (s *session) loadLists(ctx context.Context, o client.LoadOptions) error {
 }
 
 // loadList loads normalized paths as one job, or in halves if they are too many.
-func (s *session) loadList(ctx context.Context, paths []string, o client.LoadOptions) (jobs int, err error) {
-	o.Only = &client.LoadSelection{Paths: paths, Hosts: cmp.Or(o.Only, &client.LoadSelection{}).Hosts}
-	if err := s.distributedLoad(ctx, pathlist.Root(paths), o); !errors.Is(err, pathlist.ErrTooLong) || len(paths) == 1 {
+func (s *session) loadList(ctx context.Context, selected []string, o client.LoadOptions) (jobs int, err error) {
+	o.Only = &client.LoadSelection{Paths: selected, Hosts: cmp.Or(o.Only, &client.LoadSelection{}).Hosts}
+	if err := s.distributedLoad(ctx, paths.Root(selected), o); !errors.Is(err, paths.ErrListTooLong) || len(selected) == 1 {
 		return 1, err
 	}
-	for half := range slices.Chunk(paths, (len(paths)+1)/2) {
+	for half := range slices.Chunk(selected, (len(selected)+1)/2) {
 		n, err := s.loadList(ctx, half, o)
 		if jobs += n; stops(err) {
 			return jobs, err
@@ -107,7 +107,7 @@ func (s *session) loadList(ctx context.Context, paths []string, o client.LoadOpt
 }
 
 // readLists returns the listed paths, normalized.
-func (s *session) readLists(ctx context.Context, o client.StatOptions) (paths []string, err error) {
+func (s *session) readLists(ctx context.Context, o client.StatOptions) (selected []string, err error) {
 	c, err := s.cluster()
 	if err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (s *session) readLists(ctx context.Context, o client.StatOptions) (paths []
 		if err != nil {
 			return nil, err
 		}
-		listed, err := pathlist.Parser{
+		listed, err := paths.ListParser{
 			Resolve: func(entry string) (string, error) {
 				if inner, ok := strings.CutPrefix(entry, s.mount.Point+"/"); ok {
 					entry = "/" + inner
@@ -140,12 +140,12 @@ func (s *session) readLists(ctx context.Context, o client.StatOptions) (paths []
 		if err != nil {
 			return nil, faultf("load", name, syscall.EINVAL, "--index: %s: %v", oneLine(name), err)
 		}
-		paths = append(paths, listed...)
+		selected = append(selected, listed...)
 	}
-	if len(paths) == 0 {
+	if len(selected) == 0 {
 		return nil, usagef("--index: %s lists no paths", oneLine(s.arg(0)))
 	}
-	return pathlist.Normalize(paths), nil
+	return paths.Normalize(selected), nil
 }
 
 // listedPath reads an entry of a list: a path, or the URI of an object in a mounted source.

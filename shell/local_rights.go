@@ -7,8 +7,7 @@ import (
 	"sync"
 	"syscall"
 
-	"goosefs/accounts"
-	"goosefs/internal/hostmode"
+	"goosefs/internal/host"
 	"goosefs/internal/rights"
 )
 
@@ -21,12 +20,12 @@ func (l *localRights) of(path string, info fs.FileInfo) rights.File {
 	if !known {
 		number := strconv.FormatUint(uint64(stat.Gid), 10)
 		group = number
-		if name, err := accounts.GroupName(number); err == nil {
+		if name, err := host.GroupName(number); err == nil {
 			group = name
 		}
 		l.groups.Store(stat.Gid, group)
 	}
-	return rights.File{Dir: info.IsDir(), Mode: stat.Mode & 0o7777, Group: group.(string), ACL: hostmode.ACL(path)}
+	return rights.File{Dir: info.IsDir(), Mode: stat.Mode & 0o7777, Group: group.(string), ACL: rights.HostACL(path)}
 }
 
 // widen gives a new local copy its final mode.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/listing"
+	"goosefs/ufs"
 
 	"github.com/urfave/cli/v2"
 )
@@ -141,7 +141,7 @@ func ls(ctx context.Context, s *session, c cluster, path string, o client.StatOp
 			}
 		}
 	default:
-		for info, err := range c.List(listing.InPages(ctx), path, o) {
+		for info, err := range c.List(ufs.InPages(ctx), path, o) {
 			if err == nil {
 				err = show(info)
 			}

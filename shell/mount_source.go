@@ -6,7 +6,7 @@ import (
 	"maps"
 	"strings"
 
-	"goosefs/internal/shorthand"
+	"goosefs/ufs"
 
 	"github.com/urfave/cli/v2"
 )
@@ -28,7 +28,7 @@ func (s *session) sourceOptions(ctx context.Context, uri string) (map[string]str
 		if !s.flags.IsSet(flag) {
 			continue
 		}
-		more, _, err := shorthand.Expand(uri, strings.TrimSuffix(flag, "-url"), s.flags.String(flag))
+		more, _, err := ufs.ExpandShortOptions(uri, strings.TrimSuffix(flag, "-url"), s.flags.String(flag))
 		if err != nil {
 			return nil, usagef("--%s: %v", flag, err)
 		}
@@ -39,7 +39,7 @@ func (s *session) sourceOptions(ctx context.Context, uri string) (map[string]str
 	if !s.flags.Bool("store-credentials") {
 		return all, nil
 	}
-	if shorthand.SchemeOf(uri) != "s3" || s.env.withCredentials == nil {
+	if ufs.SchemeOf(uri) != "s3" || s.env.withCredentials == nil {
 		return nil, usagef("--store-credentials is for s3:// sources; give the credentials of others by --option")
 	}
 	all, temporary, err := s.env.withCredentials(ctx, all)

@@ -7,7 +7,7 @@ import (
 	"path"
 	"syscall"
 
-	"goosefs/internal/linkscope"
+	"goosefs/wire"
 )
 
 func mvVerb() verb {
@@ -30,7 +30,7 @@ func mvVerb() verb {
 			if err != nil {
 				return err
 			}
-			switch err := c.Rename(linkscope.With(ctx, src), src, dst); {
+			switch err := c.Rename(wire.WithLinkScope(ctx, src), src, dst); {
 			case errors.Is(err, syscall.EXDEV):
 				return fmt.Errorf("%w; goosefs fs distributedMv does it", err)
 			case errnoOf(err) == syscall.EEXIST:

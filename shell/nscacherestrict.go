@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 
 	"goosefs/client"
-	"goosefs/internal/shares"
+	"goosefs/wire/paths"
 
 	"github.com/urfave/cli/v2"
 )
@@ -38,7 +38,7 @@ func runCacheRestrict(ctx context.Context, s *session) error {
 		}
 		text = string(content)
 	}
-	list, err := shares.Parse(text)
+	list, err := paths.ParseShares(text)
 	switch {
 	case err != nil:
 		return usagef("-apply: %s", oneLine(err.Error()))
@@ -50,9 +50,9 @@ func runCacheRestrict(ctx context.Context, s *session) error {
 		return err
 	}
 	for _, share := range list {
-		change, said := client.SettingsChange{Properties: map[string]string{shares.Property: share.Terms()}}, share.Terms()
+		change, said := client.SettingsChange{Properties: map[string]string{paths.SharesProperty: share.Terms()}}, share.Terms()
 		if share.Plain() {
-			change, said = client.SettingsChange{Remove: []string{shares.Property}}, "no share of its own"
+			change, said = client.SettingsChange{Remove: []string{paths.SharesProperty}}, "no share of its own"
 		}
 		if err := c.ChangeSettings(ctx, share.Path, change); stops(err) {
 			return err
@@ -93,7 +93,7 @@ func runCacheRestrictList(ctx context.Context, s *session) error {
 	table := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "PATH\tMIN\tMAX\tPRIORITY\tUSED\tHITS")
 	for _, u := range withSet(client.SumShares(workers), settings) {
-		if shares.Of(below, u.Path) == "" && !s.flags.Bool("all") {
+		if paths.ShareOf(below, u.Path) == "" && !s.flags.Bool("all") {
 			continue
 		}
 		hits := "-"
@@ -111,8 +111,8 @@ func runCacheRestrictList(ctx context.Context, s *session) error {
 // withSet completes the shares that workers have reported by those that are set for paths, which they may not know yet.
 func withSet(list []client.ShareUsage, settings client.PathSettings) []client.ShareUsage {
 	for _, set := range settings.List() {
-		terms, found := set.GetProperties()[shares.Property]
-		share, err := shares.ParseTerms(set.GetPath(), terms)
+		terms, found := set.GetProperties()[paths.SharesProperty]
+		share, err := paths.ParseShareTerms(set.GetPath(), terms)
 		if !found || err != nil {
 			continue
 		}

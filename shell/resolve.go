@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 
 	"github.com/urfave/cli/v2"
 )
@@ -77,7 +77,7 @@ func (s *session) listParked(ctx context.Context, c cluster, path string) error 
 	if err != nil {
 		return err
 	}
-	lost, err := c.Dropped(ctx, dropped.Query{Path: path})
+	lost, err := c.Dropped(ctx, wire.DroppedQuery{Path: path})
 	if err != nil {
 		return err
 	}

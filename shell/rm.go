@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/linkscope"
+	"goosefs/wire"
 
 	"github.com/urfave/cli/v2"
 )
@@ -53,7 +53,7 @@ func runRm(ctx context.Context, s *session) error {
 				return faultf("remove", path, syscall.EISDIR, "%s is a directory, to remove it, please use \"rm -R\" instead.", path)
 			}
 		}
-		if err := c.Remove(linkscope.With(ctx, path), path, o); err != nil {
+		if err := c.Remove(wire.WithLinkScope(ctx, path), path, o); err != nil {
 			return err
 		}
 		return s.sayf("%s has been removed\n", s.name(path))

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"goosefs/client"
-	"goosefs/internal/linkscope"
+	"goosefs/wire"
 
 	"github.com/urfave/cli/v2"
 )
@@ -45,7 +45,7 @@ func runSetfacl(ctx context.Context, s *session) error {
 		return err
 	}
 	return s.each(ctx, 0, func(path string) error {
-		return c.SetACL(linkscope.With(ctx, path), path, action, entries, s.flags.Bool("R"))
+		return c.SetACL(wire.WithLinkScope(ctx, path), path, action, entries, s.flags.Bool("R"))
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/instant"
+	"goosefs/conf"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -45,7 +45,7 @@ func runSnapshotCreate(ctx context.Context, s *session) error {
 	}
 	o := client.SnapshotOptions{Sync: fresh.Sync}
 	if s.flags.IsSet("at") {
-		if o.At, err = instant.Parse(s.flags.String("at"), time.Now().In(s.env.zone)); err != nil {
+		if o.At, err = conf.ParseInstant(s.flags.String("at"), time.Now().In(s.env.zone)); err != nil {
 			return usagef("--at: %v", err)
 		}
 	}
@@ -101,7 +101,7 @@ func (s *session) createSnapshot(ctx context.Context, c clientCluster, p snapsho
 		s.printf("The snapshot %s of %s has %d files, %s\n", name, s.name(p.shown(tree)), one.Files, humanSize(one.Bytes))
 	}
 	if !one.Instant.IsZero() {
-		s.printf("It shows the bucket at %s. Versions that a lifecycle rule has removed cannot be seen\n", instant.Format(one.Instant))
+		s.printf("It shows the bucket at %s. Versions that a lifecycle rule has removed cannot be seen\n", conf.FormatInstant(one.Instant))
 		s.printf("A file that another program was still uploading in parts can show as finished, since Amazon dates it by the start of its upload\n")
 	}
 	if made.GetPrivate() {

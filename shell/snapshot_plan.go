@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/instant"
+	"goosefs/conf"
 	"goosefs/ufs/frozen"
 )
 
@@ -182,12 +182,12 @@ func checkExtra(ctx context.Context, one snapshot, plan restorePlan, force bool,
 	}
 	if expiry != "" && !force {
 		conflicts = append(conflicts, faultf("restore", plan.to, syscall.ESTALE, "nothing is deleted, because %s. So %s may lack files that existed at %s "+
-			"and were rewritten since: see what --dry-run --force would delete, and add --force if that is right", oneLine(expiry), one.Name, instant.Format(one.Instant)))
+			"and were rewritten since: see what --dry-run --force would delete, and add --force if that is right", oneLine(expiry), one.Name, conf.FormatInstant(one.Instant)))
 	}
 	for _, rel := range omitted {
 		p := path.Join(plan.to, rel)
 		conflicts = append(conflicts, faultf("restore", p, syscall.EEXIST, "%s existed at the time of %s, which lacks it, so nothing is deleted: "+
-			"remove it yourself, or make a new snapshot with --at %s", p, one.Name, instant.Format(cmp.Or(one.Instant, one.Created))))
+			"remove it yourself, or make a new snapshot with --at %s", p, one.Name, conf.FormatInstant(cmp.Or(one.Instant, one.Created))))
 	}
 	return conflicts
 }

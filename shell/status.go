@@ -10,10 +10,9 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/mountinfo"
-	"goosefs/internal/dropped"
-	"goosefs/internal/hits"
-	"goosefs/internal/proof"
+	"goosefs/internal/proc"
+	"goosefs/ufs"
+	"goosefs/wire"
 )
 
 // statusWait is how long a mount may take to answer.
@@ -38,20 +37,20 @@ func statusVerb() verb {
 
 // mountStatus is what goosefs status reports of one mount.
 type mountStatus struct {
-	Point    string          `json:"mountPoint"`
-	Source   string          `json:"source"`
-	State    string          `json:"state"` // mounted, detached, unmounted, dead or unresponsive
-	ReadOnly bool            `json:"readOnly"`
-	Folder   string          `json:"folder,omitempty"`
-	PID      int             `json:"pid,omitempty"`
-	Usage    *mountUsage     `json:"cache,omitempty"`
-	Requests []busyDirectory `json:"busiestDirectories,omitempty"`
-	Pending  *mountWrites    `json:"pending,omitempty"`
-	Unstored []unstoredFiles `json:"unstored,omitempty"`
-	Dropped  dropped.Files   `json:"dropped,omitempty"`
-	Problem  string          `json:"problem,omitempty"`
-	Remedy   []string        `json:"remedy,omitempty"`
-	Note     string          `json:"note,omitempty"`
+	Point    string            `json:"mountPoint"`
+	Source   string            `json:"source"`
+	State    string            `json:"state"` // mounted, detached, unmounted, dead or unresponsive
+	ReadOnly bool              `json:"readOnly"`
+	Folder   string            `json:"folder,omitempty"`
+	PID      int               `json:"pid,omitempty"`
+	Usage    *mountUsage       `json:"cache,omitempty"`
+	Requests []busyDirectory   `json:"busiestDirectories,omitempty"`
+	Pending  *mountWrites      `json:"pending,omitempty"`
+	Unstored []unstoredFiles   `json:"unstored,omitempty"`
+	Dropped  wire.DroppedFiles `json:"dropped,omitempty"`
+	Problem  string            `json:"problem,omitempty"`
+	Remedy   []string          `json:"remedy,omitempty"`
+	Note     string            `json:"note,omitempty"`
 
 	named []client.LoggedChange // parked or failing, by their paths on this host
 }
@@ -83,7 +82,7 @@ func runStatus(ctx context.Context, s *session) error {
 	}
 	chosen := s.flags.NArg() > 0
 	if chosen {
-		if mounts = mountsAround(mounts, mountinfo.Resolve(s.arg(0))); len(mounts) == 0 {
+		if mounts = mountsAround(mounts, proc.ResolvePoint(s.arg(0))); len(mounts) == 0 {
 			return faultf("status", s.arg(0), syscall.ENOENT, "%s is in no mount of goosefs", s.arg(0))
 		}
 	}
@@ -173,7 +172,7 @@ func (s *session) askCluster(ctx context.Context, m HostMount, st *mountStatus) 
 	st.Requests = askBusiest(ctx, c, "/")
 	state, _ := c.Cluster(ctx)
 	st.addFullDisk(state.Full, "the masters' journal")
-	st.Dropped, _ = c.Dropped(ctx, dropped.Query{Path: "/", Point: m.Point})
+	st.Dropped, _ = c.Dropped(ctx, wire.DroppedQuery{Path: "/", Point: m.Point})
 	if len(st.Dropped) > 0 {
 		st.Problem, st.Remedy = st.Dropped.Problem(), []string{droppedRemedy}
 	}
@@ -202,7 +201,7 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	if err != nil {
 		return err
 	}
-	lost, err := c.Dropped(ctx, dropped.Query{Path: "/"})
+	lost, err := c.Dropped(ctx, wire.DroppedQuery{Path: "/"})
 	if err != nil {
 		return err
 	}
@@ -210,7 +209,7 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 		*example = path.Join(m.Point, *example)
 	}
 	st.Unstored = allUnstoredFiles(lacking)
-	st.Usage = usageOfMount(workers, hits.OfClients(metrics))
+	st.Usage = usageOfMount(workers, wire.HitsOfClients(metrics))
 	st.addDisks(workers)
 	st.addBacklog(m, pending)
 	state, _ := c.Cluster(ctx) // the rest is of use without it
@@ -259,7 +258,7 @@ func (st *mountStatus) addDisks(workers []client.Worker) {
 }
 
 // usageOfMount sums up the cache. traffic is what was read from its disk without the worker.
-func usageOfMount(workers []client.Worker, traffic hits.Counts) *mountUsage {
+func usageOfMount(workers []client.Worker, traffic wire.Hits) *mountUsage {
 	u := new(mountUsage)
 	live, _ := byLife(workers)
 	for _, w := range live {
@@ -295,7 +294,7 @@ func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
 		}
 		refusedOnly = refusedOnly && (c.Parked == "refused" || c.Parked == "")
 		c.Reason, _, _ = strings.Cut(c.Reason, ": to choose one, run ") // that command has the path within the mount
-		if _, advice := proof.CutAdvice(c.Reason); advice != "" && !slices.Contains(grants, advice) {
+		if _, advice := ufs.CutAdvice(c.Reason); advice != "" && !slices.Contains(grants, advice) {
 			grants = append(grants, advice)
 		}
 		if c.Lost() { // by name: a command for the whole mount would drop changes that can be saved

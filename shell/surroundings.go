@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"goosefs/conf"
-	"goosefs/fuse/servers"
 	"goosefs/hostcheck"
+	"goosefs/internal/proc"
 )
 
 // surroundings are the host that a command runs on. Tests have others.
@@ -25,7 +25,7 @@ type surroundings struct {
 	pages     string // the file that has the kernel drop its pages
 	now       func() time.Time
 	fuse      fuseHost
-	fallbacks func() []servers.Fallback  // nil: the mounts of this host are of no interest
+	fallbacks func() []proc.Fallback     // nil: the mounts of this host are of no interest
 	isHere    func(host string) bool     // whether an address is one of this host
 	resolve   func(host string) []string // nil: names are not resolved
 	listens   func(addr string) bool     // whether a connection to it succeeds; nil: none does
@@ -51,7 +51,7 @@ func thisHost(properties []string) surroundings {
 		pages:     "/proc/sys/vm/drop_caches",
 		now:       time.Now,
 		fuse:      realFuseHost(properties),
-		fallbacks: servers.Fallbacks,
+		fallbacks: proc.Fallbacks,
 		isHere:    isHere,
 		resolve:   resolve,
 		listens: func(addr string) bool {

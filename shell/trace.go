@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/mountinfo"
 	"goosefs/internal/activity"
+	"goosefs/internal/proc"
 )
 
 func traceVerb() verb {
@@ -42,12 +42,12 @@ func traceVerb() verb {
 
 // watchMount prints the activity of the mount that the first argument is in: one line of it, or all.
 func (s *session) watchMount(ctx context.Context, period time.Duration, all bool, show func(activity.Line) error) error {
-	mounts, err := mountinfo.Read()
+	mounts, err := proc.Mounts()
 	if err != nil {
 		return err
 	}
-	var found mountinfo.Mount
-	at := mountinfo.Resolve(s.arg(0))
+	var found proc.Mount
+	at := proc.ResolvePoint(s.arg(0))
 	for _, m := range mounts {
 		if len(m.Point) >= len(found.Point) && strings.HasPrefix(at+"/", m.Point+"/") {
 			found = m

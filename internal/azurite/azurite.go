@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/ufs/ufstest"
@@ -47,7 +47,7 @@ func Start(t testing.TB) *Server {
 	if _, err = os.Stat(script); err != nil {
 		program.Need(t, fmt.Errorf("no Azurite: run make prepare: %w", err))
 	}
-	s := &Server{Address: ports.Address(t), Key: base64.StdEncoding.EncodeToString([]byte("the key of the team"))}
+	s := &Server{Address: host.ReservedAddress(t), Key: base64.StdEncoding.EncodeToString([]byte("the key of the team"))}
 	host, port, _ := strings.Cut(s.Address, ":")
 	cmd := exec.Command("node", script, "--blobHost", host, "--blobPort", port, "--silent", "--disableTelemetry", "--skipApiVersionCheck", "--inMemoryPersistence")
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "AZURITE_ACCOUNTS="+Account+":"+s.Key)

@@ -10,12 +10,10 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
-
-	"goosefs/internal/blockcodec"
 )
 
 func sumsOf(content []byte) (sums []uint32) {
-	for chunk := range slices.Chunk(content, blockcodec.CheckedSize) {
+	for chunk := range slices.Chunk(content, CheckedSize) {
 		sums = append(sums, crc32.Checksum(chunk, crc32.MakeTable(crc32.Castagnoli)))
 	}
 	return sums
@@ -23,7 +21,7 @@ func sumsOf(content []byte) (sums []uint32) {
 
 // Only a bare socket takes chunks. Damaged ones fail the call, and the next call does without.
 func TestChunksAreChecked(t *testing.T) {
-	const n = 40 * blockcodec.CheckedSize
+	const n = 40 * CheckedSize
 	content := contentOf(0, n)
 	flipped := slices.Clone(content)
 	flipped[n-7] ^= 1
@@ -33,15 +31,15 @@ func TestChunksAreChecked(t *testing.T) {
 				file, err := os.Create(t.TempDir() + "/data")
 				if err == nil {
 					defer file.Close()
-					_, err = file.WriteAt(stored, blockcodec.CheckedSize)
+					_, err = file.WriteAt(stored, CheckedSize)
 				}
 				if err != nil {
 					t.Fatal(err)
 				}
-				r.blocks.chunks.Store(&blockcodec.FileRange{File: file, Off: blockcodec.CheckedSize, Sums: sumsOf(content)})
+				r.blocks.chunks.Store(&FileRange{File: file, Off: CheckedSize, Sums: sumsOf(content)})
 				var first error
 				if name != "intact" && strings.HasSuffix(t.Name(), "tcp") {
-					first = blockcodec.ErrMismatch
+					first = ErrMismatch
 				}
 				for _, want := range []error{first, nil} {
 					r.awaitLane()
@@ -55,12 +53,12 @@ func TestChunksAreChecked(t *testing.T) {
 }
 
 func TestChunksAreReadInAnyPieces(t *testing.T) {
-	content, got := contentOf(0, 3*blockcodec.CheckedSize), make([]byte, 3*blockcodec.CheckedSize)
+	content, got := contentOf(0, 3*CheckedSize), make([]byte, 3*CheckedSize)
 	sums, _ := binary.Append(nil, binary.BigEndian, sumsOf(content))
 	content[len(content)-1]++
-	r, _ := blockcodec.Checked(bytes.NewReader(content), sums)
+	r, _ := Checked(bytes.NewReader(content), sums)
 	n, err := io.ReadFull(iotest.OneByteReader(r), got)
-	if err != blockcodec.ErrMismatch || !bytes.Equal(got[:n], content[:2*blockcodec.CheckedSize]) {
+	if err != ErrMismatch || !bytes.Equal(got[:n], content[:2*CheckedSize]) {
 		t.Errorf("%d bytes, %v", n, err)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"io"
 	"time"
 
-	"goosefs/internal/blockcodec"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -49,7 +48,7 @@ func (c *clientStream) SendMsg(m any) (err error) {
 	req, l := m.(*pb.ReadRequest), c.lane
 	md, _ := metadata.FromOutgoingContext(c.ctx)
 	c.left = req.GetLength()
-	if c.left > 2*blockcodec.CheckedSize && time.Since(time.Unix(0, c.pool.mismatch.Load())) > refusedPause {
+	if c.left > 2*CheckedSize && time.Since(time.Unix(0, c.pool.mismatch.Load())) > refusedPause {
 		md = metadata.Join(md, metadata.Pairs(checksKey, "1"))
 	}
 	if l.request, err = appendCall(l.request[:0], req, md, c.pool.header); err == nil {
@@ -72,7 +71,7 @@ func (c *clientStream) RecvMsg(m any) error {
 		if c.frame = c.lane.conn; kind == checksumsBit {
 			var sums []byte
 			sums, err = readMessage(c.lane.conn, n)
-			c.frame, n = blockcodec.Checked(c.lane.conn, sums)
+			c.frame, n = Checked(c.lane.conn, sums)
 		}
 		switch {
 		case err != nil:
@@ -127,7 +126,7 @@ func (c *clientStream) fail(cause error) error {
 	c.lane, c.err = nil, status.Error(codes.Unavailable, "lost the connection: "+cause.Error())
 	if c.ctx.Err() != nil {
 		c.err = status.FromContextError(c.ctx.Err()).Err()
-	} else if cause == blockcodec.ErrMismatch {
+	} else if cause == ErrMismatch {
 		c.err = cause
 		c.pool.mismatch.Store(time.Now().UnixNano())
 	}

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/blockcodec"
 	"goosefs/internal/pki"
 	"goosefs/internal/pki/pkitest"
 	"goosefs/test/wait"
@@ -47,7 +46,7 @@ func contentOf(off, n int64) []byte {
 type blocks struct {
 	pb.UnimplementedBlockWorkerServer
 	stalled atomic.Int32
-	chunks  atomic.Pointer[blockcodec.FileRange]
+	chunks  atomic.Pointer[FileRange]
 }
 
 func (b *blocks) ReadBlock(stream grpc.BidiStreamingServer[pb.ReadRequest, pb.ReadResponse]) error {

@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/blockcodec"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -111,7 +110,7 @@ func (s *Server) greet(ctx context.Context, conn net.Conn) bool {
 
 type takesFiles struct{}
 
-// TakesFiles reports whether a call can be answered with a [blockcodec.FileRange]. With TLS it cannot.
+// TakesFiles reports whether a call can be answered with a [FileRange]. With TLS it cannot.
 func TakesFiles(call context.Context) bool { return call.Value(takesFiles{}) != nil }
 
 // serverStream is one call on a lane.
@@ -155,18 +154,18 @@ func (c *serverStream) RecvMsg(m any) error {
 	return nil
 }
 
-// SendMsg takes [blockcodec.FileRange], a [blockcodec.Chunk] or a [pb.ReadResponse].
+// SendMsg takes [FileRange], a [Chunk] or a [pb.ReadResponse].
 func (c *serverStream) SendMsg(m any) error {
 	var data []byte
 	switch m := m.(type) {
-	case blockcodec.FileRange:
+	case FileRange:
 		c.left -= m.Len()
 		err := m.Send(c.conn.(syscall.Conn), func(sums []byte) error { return c.write(sums, checksumsBit) })
 		if err != nil {
 			c.conn.Close() // a status would be taken for bytes
 		}
 		return err
-	case blockcodec.Chunk:
+	case Chunk:
 		defer m.Data.Free()
 		data = m.Data.ReadOnlyData()
 	default:

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/internal/hotspots"
+	"goosefs/internal/meter"
 	"goosefs/ufs"
 )
 
@@ -24,7 +24,7 @@ type Meter struct {
 	bytes                       [directions]atomic.Int64
 	errors, throttled           atomic.Int64
 
-	directories atomic.Pointer[hotspots.Counter]
+	directories atomic.Pointer[meter.Hotspots]
 }
 
 // Counts returns what was counted so far.
@@ -36,9 +36,9 @@ func (m *Meter) Counts() Counts {
 }
 
 // Directories returns the counts by directory.
-func (m *Meter) Directories() *hotspots.Counter {
+func (m *Meter) Directories() *meter.Hotspots {
 	if m.directories.Load() == nil {
-		m.directories.CompareAndSwap(nil, new(hotspots.Counter))
+		m.directories.CompareAndSwap(nil, new(meter.Hotspots))
 	}
 	return m.directories.Load()
 }

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/hotspots"
+	"goosefs/internal/meter"
 	"goosefs/ufs"
 )
 
@@ -75,7 +75,7 @@ func (p *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func (p *Transport) countByDirectory(r *http.Request) {
 	dir, known := p.Directory(r)
-	one := hotspots.Directory{Path: dir, Requests: 1}
+	one := meter.BusyDirectory{Path: dir, Requests: 1}
 	if r.Method == http.MethodGet && p.Listing(r) {
 		one.Listings = 1
 	}

@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 )
 
 // Backs reports whether a folder is on a memory file system, or will be once it is made.
@@ -12,5 +12,5 @@ func Backs(folder string) bool {
 	if _, err := os.Stat(folder); err != nil && folder != filepath.Dir(folder) {
 		return Backs(filepath.Dir(folder))
 	}
-	return diskspace.InMemory(folder)
+	return host.InMemory(folder)
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/namesonly"
+	"goosefs/wire"
 )
 
 // codec encodes the attributes of one directory's entries, in some 15 bytes each. It stores once what neighbours have in common. It leaves
@@ -48,7 +48,7 @@ func encodable(dir string, info client.Info) bool {
 			return false
 		}
 	}
-	return info.Path == Child(dir, info.Name) && !namesonly.Placeholder(info.ID) && !info.ReadPolicy.Consistent()
+	return info.Path == Child(dir, info.Name) && !wire.NamePlaceholder(info.ID) && !info.ReadPolicy.Consistent()
 }
 
 // size is about how many bytes the common parts take.

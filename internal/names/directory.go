@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/listing"
+	"goosefs/ufs"
 )
 
 // directory has the records of one directory. The value of a record is its state, then its date unless it is unknown, then its attributes
@@ -34,7 +34,7 @@ func (d *directory) find(name string) Record {
 }
 
 // next moves a cursor past the next names that may exist, and returns them.
-func (d *directory) next(cursor *listing.Cursor, most int) (records []Record) {
+func (d *directory) next(cursor *ufs.Cursor, most int) (records []Record) {
 	take := func(name string, value []byte) {
 		if State(value[0]&^ownDate) != Missed && cursor.Admit(name) {
 			records = append(records, d.decode(name, value))

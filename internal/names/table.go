@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/listing"
+	"goosefs/ufs"
 )
 
 // Moment is a point in the order of invalidations: a question asked at moment m saw everything pushed before m.
@@ -126,7 +126,7 @@ type Page struct {
 
 // Read moves a cursor past the next names of a directory, about so many. A page without records is the end. It reports whether all names
 // of the directory are known.
-func (t *Table) Read(in Dir, cursor *listing.Cursor, most int) (Page, bool) {
+func (t *Table) Read(in Dir, cursor *ufs.Cursor, most int) (Page, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	d := t.useLocked(in)

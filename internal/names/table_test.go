@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/listing"
-	"goosefs/internal/namesonly"
+	"goosefs/ufs"
+	"goosefs/wire"
 )
 
 func someFile(dir, name string, id int64) client.Info {
@@ -49,7 +49,7 @@ func (t *Table) level(in Dir) Level {
 }
 
 func (t *Table) readAll(in Dir) (all []Record) {
-	for cursor := (listing.Cursor{}); ; {
+	for cursor := (ufs.Cursor{}); ; {
 		page, _ := t.Read(in, &cursor, 7)
 		if len(page.Records) == 0 {
 			return all
@@ -90,7 +90,7 @@ func TestListingWithAnOddEntryIsNotKept(t *testing.T) {
 		"a block of another":        func(i *client.Info) { i.Blocks[1].ID++ },
 		"a block with a gap":        func(i *client.Info) { i.Blocks[1].Offset++ },
 		"in a consistent namespace": func(i *client.Info) { i.ReadPolicy = client.CacheConsistent },
-		"a placeholder":             func(i *client.Info) { i.ID, i.Blocks = namesonly.Typed, nil },
+		"a placeholder":             func(i *client.Info) { i.ID, i.Blocks = wire.TypedName, nil },
 	} {
 		table, in, files := New(1<<20), Dir{"/d", 2}, someFiles("/d", 3)
 		change(&files[1])

@@ -4,15 +4,13 @@ import (
 	"io"
 	"sync"
 	"time"
-
-	"goosefs/internal/seekahead"
 )
 
 // Reader reads files from a pack that another process writes. It is safe for concurrent use.
 type Reader struct {
 	pack    io.ReaderAt
 	file    io.ReaderAt // the pack through the page cache
-	disk    *seekahead.Disk
+	disk    *SeekAhead
 	header  Header
 	buffers sync.Pool // of *[]byte
 }
@@ -23,11 +21,11 @@ func NewReader(pack io.ReaderAt) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return h.Reader(pack, new(seekahead.Disk)), nil
+	return h.Reader(pack, new(SeekAhead)), nil
 }
 
 // Reader returns a reader of the pack that has this header, and lies on a disk.
-func (h Header) Reader(pack io.ReaderAt, disk *seekahead.Disk) *Reader {
+func (h Header) Reader(pack io.ReaderAt, disk *SeekAhead) *Reader {
 	return &Reader{pack: pack, file: pack, disk: disk, header: h}
 }
 

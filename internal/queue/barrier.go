@@ -7,8 +7,7 @@ import (
 	"slices"
 	"syscall"
 
-	"goosefs/internal/coherence"
-	"goosefs/internal/grant"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -17,7 +16,7 @@ var errClosed = fmt.Errorf("the mount has ended before the masters had its chang
 // Await implements [client.Barrier].
 func (q *Queue) Await(ctx context.Context, reads string) (context.Context, error) {
 	err := q.awaitLast(ctx, func(c *Change) bool { return reads == "" || shows(c, reads) })
-	return grant.AsHolder(ctx, q.id), err
+	return wire.AsHolder(ctx, q.id), err
 }
 
 // AwaitVersion implements [client.Barrier].
@@ -44,7 +43,7 @@ func pathsOf(c *Change) []string {
 }
 
 func within(p, dir string) bool {
-	_, is := coherence.Relative(p, dir)
+	_, is := wire.RelativePath(p, dir)
 	return is
 }
 

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
 	"golang.org/x/sys/unix"
@@ -33,10 +33,10 @@ type Parked struct {
 const mostParkedReports = 100
 
 // Reports name the directories that lack changes.
-func (p Parked) Reports() dropped.Parked {
-	all, dirs := dropped.Parked{Folder: p.Folder, Cluster: p.Cluster}, slices.Sorted(maps.Keys(p.Bytes))
+func (p Parked) Reports() wire.Parked {
+	all, dirs := wire.Parked{Folder: p.Folder, Cluster: p.Cluster}, slices.Sorted(maps.Keys(p.Bytes))
 	for _, dir := range dirs[:min(len(dirs), mostParkedReports)] {
-		all.Writes = append(all.Writes, dropped.Write{Path: dir, Bytes: p.Bytes[dir], Reason: p.String()})
+		all.Writes = append(all.Writes, wire.DroppedWrite{Path: dir, Bytes: p.Bytes[dir], Reason: p.String()})
 	}
 	return all
 }
@@ -110,7 +110,7 @@ func (q *Queue) removeLocked(n int, why error) {
 // one goes into the folder.
 func (q *Queue) park(j *journal, changes []*entry, cause error) Parked {
 	p := Parked{
-		Folder:  dropped.ParkedFolder(q.options.Dir, fmt.Sprintf("%016x-%d", q.id, changes[0].GetSequence())),
+		Folder:  wire.ParkedFolder(q.options.Dir, fmt.Sprintf("%016x-%d", q.id, changes[0].GetSequence())),
 		Changes: len(changes), Cause: cause, Bytes: map[string]int64{}, Cluster: j.history.Cluster(),
 	}
 	for _, e := range changes {

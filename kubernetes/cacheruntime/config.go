@@ -13,7 +13,6 @@ import (
 
 	"goosefs/conf"
 	"goosefs/manifest"
-	"goosefs/manifest/properties"
 )
 
 // config is the file that Fluid gives each pod.
@@ -123,9 +122,9 @@ func (c config) properties(role, pod, address string) (map[string]string, error)
 		if err != nil {
 			return nil, err
 		}
-		root, _ := properties.OfRoot(mounts)
+		root, _ := manifest.RootProperties(mounts)
 		maps.Copy(site, root)
-		maps.Copy(site, properties.OfExpected(mounts))
+		maps.Copy(site, manifest.ExpectedProperties(mounts))
 	case "worker":
 		of = c.Worker
 		site["goosefs.worker.hostname"] = address
@@ -133,7 +132,7 @@ func (c config) properties(role, pod, address string) (map[string]string, error)
 		if err != nil {
 			return nil, err
 		}
-		maps.Copy(site, properties.OfTiers(levels))
+		maps.Copy(site, manifest.TierProperties(levels))
 	}
 	maps.Copy(site, of.Options)
 	return site, nil

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/internal/hits"
+	"goosefs/wire"
 )
 
 func TestProperties(t *testing.T) {
@@ -67,14 +67,14 @@ func TestRunRefuses(t *testing.T) {
 
 func TestSummary(t *testing.T) {
 	workers := []client.Worker{
-		{Live: true, Traffic: hits.Counts{Read: 1, Misses: 1}, Tiers: []client.Tier{{Quota: 4 << 30, Used: 1 << 30}}}, {Tiers: []client.Tier{{Quota: 1 << 40}}},
+		{Live: true, Traffic: wire.Hits{Read: 1, Misses: 1}, Tiers: []client.Tier{{Quota: 4 << 30, Used: 1 << 30}}}, {Tiers: []client.Tier{{Quota: 1 << 40}}},
 	}
 	want := map[string]string{"cached": "1GiB", "cacheCapacity": "4GiB", "cacheHitRatio": "75.0%", "cachedPercentage": "50.0%"}
-	if got := summary(workers, hits.Counts{Read: 3}, 2<<30, true); !reflect.DeepEqual(got, want) {
+	if got := summary(workers, wire.Hits{Read: 3}, 2<<30, true); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v", got)
 	}
 	want["cachedPercentage"] = ""
-	if got := summary(workers, hits.Counts{Read: 3}, 2<<30, false); !reflect.DeepEqual(got, want) {
+	if got := summary(workers, wire.Hits{Read: 3}, 2<<30, false); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v", got)
 	}
 }

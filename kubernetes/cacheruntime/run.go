@@ -16,9 +16,9 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/hits"
-	"goosefs/manifest/properties"
+	"goosefs/manifest"
 	"goosefs/roles/apply"
+	"goosefs/wire"
 	"goosefs/wire/auth"
 
 	"github.com/docker/go-units"
@@ -94,7 +94,7 @@ func (c config) mount(ctx context.Context, fs *client.FS, out io.Writer) error {
 			ours = append(ours, apply.Record{Path: m.Path, UFS: apply.WithoutPassword(m.UFS)})
 		}
 	}
-	_, mounts := properties.OfRoot(all)
+	_, mounts := manifest.RootProperties(all)
 	if err := apply.Perform(ctx, fs, apply.Decide(have, mounts, ours), func(string, ...any) {}); err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (c config) report(ctx context.Context, fs *client.FS, out io.Writer) error 
 		n, err := size(limited, fs, cmp.Or(m.Path, "/"+m.Name))
 		total, counted = total+n, counted && err == nil
 	}
-	return json.NewEncoder(out).Encode(summary(workers, hits.OfClients(metrics), total, counted))
+	return json.NewEncoder(out).Encode(summary(workers, wire.HitsOfClients(metrics), total, counted))
 }
 
 // size adds up the files below a folder.
@@ -146,7 +146,7 @@ func size(ctx context.Context, fs *client.FS, folder string) (sum int64, err err
 }
 
 // summary are the texts that Fluid shows as they are. traffic is what passed no worker. total counts only if all was counted.
-func summary(workers []client.Worker, traffic hits.Counts, total int64, counted bool) map[string]string {
+func summary(workers []client.Worker, traffic wire.Hits, total int64, counted bool) map[string]string {
 	var capacity, cached int64
 	for _, w := range workers {
 		if !w.Live {

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/internal/bucketvolume"
 	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/kubernetes/internal/sidecar"
 	"goosefs/kubernetes/plan"
+	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -43,18 +43,18 @@ const (
 // They are in the operator's namespace: there the pods may be privileged, and no tenant gets the keys. The volume is not their owner, since a
 // deletion in the foreground would then take them from running pods.
 //
-// A pod gets the volume only by a [bucketvolume.Grant], or by the Secret of its sidecar. Both are given only if the runtime has accepted the
+// A pod gets the volume only by a [manifest.VolumeGrant], or by the Secret of its sidecar. Both are given only if the runtime has accepted the
 // volume and its Secret as they were read after the pod was. An edit that running mounts cannot follow makes a further runtime.
 type buckets struct{ *Operator }
 
 func namesBucket(volume *corev1.PersistentVolume) bool {
 	source := volume.Spec.CSI
-	return source != nil && source.Driver == plan.Provisioner && bucketvolume.Bucket(source.VolumeAttributes) != ""
+	return source != nil && source.Driver == plan.Provisioner && manifest.VolumeBucket(source.VolumeAttributes) != ""
 }
 
-func parseBucket(volume *corev1.PersistentVolume) (bucketvolume.Volume, error) {
+func parseBucket(volume *corev1.PersistentVolume) (manifest.BucketVolume, error) {
 	source := volume.Spec.CSI
-	b, err := bucketvolume.Parse(source.VolumeHandle, source.VolumeAttributes, volume.Spec.MountOptions)
+	b, err := manifest.ParseBucketVolume(source.VolumeHandle, source.VolumeAttributes, volume.Spec.MountOptions)
 	writable := slices.ContainsFunc(volume.Spec.AccessModes, func(mode corev1.PersistentVolumeAccessMode) bool { return mode != corev1.ReadOnlyMany })
 	b.ReadOnly = b.ReadOnly || source.ReadOnly || !writable
 	return b, err
@@ -171,7 +171,7 @@ func (b buckets) serveBucket(ctx context.Context, volume *corev1.PersistentVolum
 	if err != nil {
 		return "", err
 	}
-	dataset, runtime := bucketObjects(r.Volume, b.namespace(), volume.Name, slices.Sorted(maps.Keys(r.keys)))
+	dataset, runtime := bucketObjects(r.BucketVolume, b.namespace(), volume.Name, slices.Sorted(maps.Keys(r.keys)))
 	if err = b.applyForBucket(ctx, volume, dataset); err == nil && len(r.keys) > 0 {
 		err = b.copyKeys(ctx, volume, dataset, r.keys)
 	}

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 
-	"goosefs/internal/bucketvolume"
 	"goosefs/kubernetes/internal/demand"
+	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -23,9 +23,9 @@ func (b buckets) grant(ctx context.Context, volume, dataset string, pods []user)
 			byNode[u.Spec.NodeName] = append(byNode[u.Spec.NodeName], string(u.UID))
 		}
 	}
-	key := bucketvolume.GrantKey(volume)
+	key := manifest.VolumeGrantKey(volume)
 	for _, driver := range drivers.Items {
-		text := bucketvolume.Grant{Dataset: dataset, Pods: byNode[driver.Spec.NodeName]}.String()
+		text := manifest.VolumeGrant{Dataset: dataset, Pods: byNode[driver.Spec.NodeName]}.String()
 		if driver.Annotations[key] == text {
 			continue
 		}

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"goosefs/internal/bucketvolume"
 	"goosefs/kubernetes/internal/demand"
+	"goosefs/manifest"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
@@ -31,7 +31,7 @@ func texts(m map[string]string) fields {
 	return all
 }
 
-func accessMode(b bucketvolume.Volume) string {
+func accessMode(b manifest.BucketVolume) string {
 	if b.ReadOnly {
 		return "ReadOnlyMany"
 	}
@@ -39,7 +39,7 @@ func accessMode(b bucketvolume.Volume) string {
 }
 
 // bucketMount is the only entry in spec.mounts of a volume's Dataset.
-func bucketMount(b bucketvolume.Volume, keys []string) fields {
+func bucketMount(b manifest.BucketVolume, keys []string) fields {
 	secrets := []any{}
 	for _, key := range keys {
 		secrets = append(secrets, fields{"name": key, "valueFrom": fields{"secretKeyRef": fields{"name": keysOf(b.Dataset), "key": key}}})
@@ -48,7 +48,7 @@ func bucketMount(b bucketvolume.Volume, keys []string) fields {
 }
 
 // bucketObjects returns the Dataset and the runtime of a volume. keys are the options that are in its Secret.
-func bucketObjects(b bucketvolume.Volume, namespace, volume string, keys []string) (dataset, runtime *unstructured.Unstructured) {
+func bucketObjects(b manifest.BucketVolume, namespace, volume string, keys []string) (dataset, runtime *unstructured.Unstructured) {
 	named := func(kind string, spec fields) *unstructured.Unstructured {
 		u := object(kind)
 		u.SetNamespace(namespace)

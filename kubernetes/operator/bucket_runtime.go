@@ -9,7 +9,7 @@ import (
 	"maps"
 	"slices"
 
-	"goosefs/internal/bucketvolume"
+	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -25,21 +25,21 @@ const (
 	wantedNote = "goosefs.io/wanted"
 	// acceptedNote has the value of wantedNote with which the masters have last taken the source.
 	acceptedNote = "goosefs.io/accepted"
-	// mountNote, of the pod of a mount, has the [bucketvolume.Volume.MountSum] that it began with.
+	// mountNote, of the pod of a mount, has the [manifest.BucketVolume.MountSum] that it began with.
 	mountNote = "goosefs.io/mount-options"
 )
 
 // A bucketRequest is what a volume and its Secret ask for.
 type bucketRequest struct {
-	bucketvolume.Volume // its Dataset is the runtime that was chosen
-	keys                map[string][]byte
-	unused              []string // keys of the Secret
-	version             string   // see [wantedNote]
+	manifest.BucketVolume // its Dataset is the runtime that was chosen
+	keys                  map[string][]byte
+	unused                []string // keys of the Secret
+	version               string   // see [wantedNote]
 }
 
 // request reads a volume and its Secret, and chooses its runtime.
 func (b buckets) request(ctx context.Context, volume *corev1.PersistentVolume) (r bucketRequest, err error) {
-	if r.Volume, err = parseBucket(volume); err != nil {
+	if r.BucketVolume, err = parseBucket(volume); err != nil {
 		return r, refusal(err.Error())
 	}
 	secret, err := b.secretOf(ctx, volume)
@@ -51,9 +51,9 @@ func (b buckets) request(ctx context.Context, volume *corev1.PersistentVolume) (
 			return r, refusal(fmt.Sprintf("Secret %s in namespace %s: %s", secret.Name, secret.Namespace, err))
 		}
 	}
-	sum := sha256.Sum256(fmt.Append(nil, volume.UID, r.Volume, secret.UID, secret.ResourceVersion))
+	sum := sha256.Sum256(fmt.Append(nil, volume.UID, r.BucketVolume, secret.UID, secret.ResourceVersion))
 	r.version = fmt.Sprintf("%x", sum[:8])
-	r.Dataset, err = b.chooseRuntime(ctx, volume, r.Volume)
+	r.Dataset, err = b.chooseRuntime(ctx, volume, r.BucketVolume)
 	return r, err
 }
 
@@ -70,7 +70,7 @@ func (b buckets) secretOf(ctx context.Context, volume *corev1.PersistentVolume) 
 }
 
 // chooseRuntime returns the name of a runtime of the volume that can follow its options, or else the name for a new one.
-func (b buckets) chooseRuntime(ctx context.Context, volume *corev1.PersistentVolume, bucket bucketvolume.Volume) (string, error) {
+func (b buckets) chooseRuntime(ctx context.Context, volume *corev1.PersistentVolume, bucket manifest.BucketVolume) (string, error) {
 	datasets := &unstructured.UnstructuredList{}
 	datasets.SetGroupVersionKind(kind("DatasetList"))
 	if err := b.cached().List(ctx, datasets, client.InNamespace(b.namespace())); err != nil {
@@ -107,7 +107,7 @@ func notMadeForVolume(there *unstructured.Unstructured) refusal {
 }
 
 // canFollow reports whether a dataset can take the options of a volume. A mount keeps those that it began with, and all pods of its node share it.
-func (b buckets) canFollow(ctx context.Context, dataset *unstructured.Unstructured, bucket bucketvolume.Volume) (bool, error) {
+func (b buckets) canFollow(ctx context.Context, dataset *unstructured.Unstructured, bucket manifest.BucketVolume) (bool, error) {
 	if modes, _, _ := unstructured.NestedStringSlice(dataset.Object, "spec", "accessModes"); !slices.Equal(modes, []string{accessMode(bucket)}) {
 		return false, nil
 	}
@@ -148,7 +148,7 @@ func (b buckets) passKeys(ctx context.Context, volume *corev1.PersistentVolume, 
 	mount, _ := mounts[0].(map[string]any)
 	bucket, err := parseBucket(volume)
 	if err != nil || !slices.Contains(bucket.Names(), dataset.GetName()) {
-		bucket = bucketvolume.Volume{}
+		bucket = manifest.BucketVolume{}
 		bucket.Source, _ = mount["mountPoint"].(string)
 		bucket.Options, _, _ = unstructured.NestedStringMap(mount, "options")
 	}

@@ -11,7 +11,7 @@ import (
 	"goosefs/conf"
 	"goosefs/kubernetes/internal/sidecar"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest/properties"
+	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -138,7 +138,7 @@ func (s sidecars) runtimeFor(ctx context.Context, t *target, secret *corev1.Secr
 
 // settingsOf are those of the mounts of a cluster.
 func settingsOf(c plan.Cluster, path string) sidecar.Settings {
-	s := sidecar.Settings{Path: path, Options: properties.FuseOptions(c.Dataset, c.Runtime, true), Env: map[string]string{}, Properties: map[string]string{}}
+	s := sidecar.Settings{Path: path, Options: manifest.FuseOptions(c.Dataset, c.Runtime, true), Env: map[string]string{}, Properties: map[string]string{}}
 	if chosen := c.Runtime.Properties[sidecar.WriteTypeProperty]; strings.TrimSpace(chosen) != "" {
 		s.Properties[sidecar.WriteTypeProperty] = chosen
 	}

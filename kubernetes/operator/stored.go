@@ -8,10 +8,10 @@ import (
 	"time"
 
 	goosefs "goosefs/client"
-	"goosefs/internal/dropped"
 	"goosefs/kubernetes/plan"
 	"goosefs/manifest"
 	"goosefs/roles/apply"
+	"goosefs/wire"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
@@ -21,7 +21,7 @@ type storer interface {
 	CheckWrites(ctx context.Context, path string) (refusal string, err error)
 	Backlog(ctx context.Context, path string, most int) (goosefs.Backlog, error)
 	RetryRefused(ctx context.Context, path string) (count int64, err error)
-	Dropped(ctx context.Context, q dropped.Query) (dropped.Files, error)
+	Dropped(ctx context.Context, q wire.DroppedQuery) (wire.DroppedFiles, error)
 }
 
 // retries decides when the changes that a source has refused are tried again: with other keys, and after a refusal of writes has ended. The masters
@@ -67,7 +67,7 @@ func checkStored(ctx context.Context, masters storer, r *retries, keys [sha256.S
 	case refusal != "":
 		return "the source refuses writes, so they fail: " + refusal
 	}
-	if files, _ := masters.Dropped(ctx, dropped.Query{Path: "/"}); len(files) > 0 {
+	if files, _ := masters.Dropped(ctx, wire.DroppedQuery{Path: "/"}); len(files) > 0 {
 		return fmt.Sprintf("%s, such as %s. Write them again, or accept the loss by goosefs fs resolve --keep store in a master's pod", files.Problem(), files[0])
 	}
 	return ""

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	goosefs "goosefs/client"
-	"goosefs/internal/bucketvolume"
-	"goosefs/internal/dropped"
 	"goosefs/kubernetes/plan"
+	"goosefs/manifest"
+	"goosefs/wire"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -70,8 +70,8 @@ func grants(t *testing.T, i *installation) {
 		if n.must(err); !n.has(driver) || !n.has(user) {
 			t.Fatal("no pod")
 		}
-		key := bucketvolume.GrantKey(volume)
-		return bucketvolume.Granted(fmt.Sprintf("%s=%q\n", key, driver.Annotations[key]), volume, string(user.UID))
+		key := manifest.VolumeGrantKey(volume)
+		return manifest.VolumeGranted(fmt.Sprintf("%s=%q\n", key, driver.Annotations[key]), volume, string(user.UID))
 	}
 	accepted := func(why string) string {
 		t.Helper()
@@ -191,10 +191,10 @@ type refusingStore struct {
 	left    goosefs.MountBacklog
 	checks  int
 	retries int
-	lost    dropped.Files
+	lost    wire.DroppedFiles
 }
 
-func (s *refusingStore) Dropped(context.Context, dropped.Query) (dropped.Files, error) {
+func (s *refusingStore) Dropped(context.Context, wire.DroppedQuery) (wire.DroppedFiles, error) {
 	return s.lost, nil
 }
 
@@ -240,7 +240,7 @@ func TestCheckStored(t *testing.T) {
 	if s.checks != 6 {
 		t.Errorf("%d tests of the source: the last round needs none", s.checks)
 	}
-	s = refusingStore{lost: dropped.Files{{Path: "/result"}}}
+	s = refusingStore{lost: wire.DroppedFiles{{Path: "/result"}}}
 	if why := checkStored(t.Context(), &s, &r, r.keys); !strings.Contains(why, `"/result"`) {
 		t.Errorf("of a dropped write it says %q", why)
 	}

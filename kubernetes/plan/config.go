@@ -14,7 +14,6 @@ import (
 	"goosefs/conf"
 	"goosefs/kubernetes/internal/backupfile"
 	"goosefs/manifest"
-	"goosefs/manifest/properties"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -45,7 +44,7 @@ func (c Cluster) ports() (p ports, err error) {
 		{&p.proxy, r.Proxy.Process, "goosefs.proxy.web.port", proxyPort},
 		{&p.proxyWeb, r.Proxy.Process, "goosefs.proxy.metrics.port", proxyWebPort},
 	} {
-		port, wrong := properties.Port(r, of.role, of.property, of.standard)
+		port, wrong := manifest.PortProperty(r, of.role, of.property, of.standard)
 		*of.into, err = port, errors.Join(err, wrong)
 	}
 	return p, err
@@ -56,7 +55,7 @@ func (c Cluster) site(p ports) (map[string]string, error) {
 	site := map[string]string{"goosefs.work.dir": workFolder}
 	maps.Copy(site, c.copies())
 	maps.Copy(site, securityDefaults())
-	maps.Copy(site, properties.OfExpected(c.Dataset.Mounts))
+	maps.Copy(site, manifest.ExpectedProperties(c.Dataset.Mounts))
 	maps.Copy(site, c.restoreProperties())
 	if c.Isolated && !c.Writable() {
 		site["goosefs.master.readonly"] = "true"
@@ -66,7 +65,7 @@ func (c Cluster) site(p ports) (map[string]string, error) {
 	if c.NeedsKey() {
 		site[keyProperty] = keyFolder + "/" + keyFile
 	}
-	maps.Copy(site, properties.OfTiers(c.fittedLevels()))
+	maps.Copy(site, manifest.TierProperties(c.fittedLevels()))
 	if c.Pods.Hadoop != "" {
 		site["goosefs.underfs.hdfs.configuration"] = hadoopFolder
 	}

@@ -7,7 +7,7 @@ import (
 	"goosefs/kubernetes/internal/defaults"
 	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/internal/nodelabel"
-	"goosefs/manifest/properties"
+	"goosefs/manifest"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -25,7 +25,7 @@ func (c Cluster) mountSet(p ports, config string) *appsv1.DaemonSet {
 	driver := path.Join(c.NodeFolder, driverFolder)
 	container := corev1.Container{
 		Command: []string{
-			"goosefs", "fuse", "--driver", c.NodeFolder, "-o", strings.Join(properties.FuseOptions(c.Dataset, c.Runtime, true), ","), c.namespace() + "/" + c.name(),
+			"goosefs", "fuse", "--driver", c.NodeFolder, "-o", strings.Join(manifest.FuseOptions(c.Dataset, c.Runtime, true), ","), c.namespace() + "/" + c.name(),
 		},
 		Env:            javaOptions("GOOSEFS_FUSE_JAVA_OPTS", c.Runtime.Fuse.Process),
 		Ports:          []corev1.ContainerPort{port("web", p.mountWeb)},

@@ -5,13 +5,12 @@ import (
 
 	"goosefs/conf"
 	"goosefs/manifest"
-	"goosefs/manifest/properties"
 )
 
 // RootOf are the properties that make a mount the root, and the mounts that the operator makes when the masters serve. A root with
 // secrets is among the latter: properties are in a ConfigMap.
 func RootOf(mounts []manifest.Mount) (root map[string]string, rest []manifest.Mount) {
-	root, rest = properties.OfRoot(mounts)
+	root, rest = manifest.RootProperties(mounts)
 	for name, value := range root {
 		if (conf.Entry{Value: value}).Shown() != value || conf.IsSecret(name) {
 			return nil, mounts

@@ -126,7 +126,7 @@ func (r *run) failover(ctx context.Context, f *client.FS, work layout, workers [
 	var ms []float64
 	for i := range int64(failoverTries) {
 		leader, err := f.Leader(ctx)
-		at := slices.IndexFunc(r.masters.hosts, func(h *host) bool { return wire.HostPort(h.name, h.rpc) == leader })
+		at := slices.IndexFunc(r.masters.hosts, func(h *masterHost) bool { return wire.HostPort(h.name, h.rpc) == leader })
 		if at < 0 {
 			return 0, cmp.Or(err, fmt.Errorf("%s leads, which this run has not started", leader))
 		}

@@ -82,7 +82,7 @@ func createIn(dir string) operation {
 }
 
 // follower is a master of this run that does not lead.
-func (r *run) follower(ctx context.Context, f *client.FS) (*host, error) {
+func (r *run) follower(ctx context.Context, f *client.FS) (*masterHost, error) {
 	leader, err := f.Leader(ctx)
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func (r *run) follower(ctx context.Context, f *client.FS) (*host, error) {
 const nearly = 2000
 
 // awaitFollower returns when the follower has a vote, and nearly all that the leader has.
-func (r *run) awaitFollower(ctx context.Context, f *client.FS, h *host) error {
+func (r *run) awaitFollower(ctx context.Context, f *client.FS, h *masterHost) error {
 	addr := wire.HostPort(h.name, h.rpc)
 	for until := time.Now().Add(catchUpLimit); time.Now().Before(until) && ctx.Err() == nil; time.Sleep(catchUpLook) {
 		if err := r.masters.lost(); err != nil {
@@ -126,7 +126,7 @@ func (r *run) awaitFollower(ctx context.Context, f *client.FS, h *host) error {
 }
 
 // kill ends one master.
-func (m *masters) kill(h *host) {
+func (m *masters) kill(h *masterHost) {
 	h.cmd.Process.Signal(syscall.SIGKILL)
 	<-h.ended
 	h.cmd = nil

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 
 	"golang.org/x/sys/unix"
 )
@@ -147,7 +147,7 @@ func (l FilesLayout) fill(ctx context.Context, root string, p *progress) error {
 
 // enough says whether the files fit.
 func (l FilesLayout) enough(root string) error {
-	free, _, err := diskspace.Free(root)
+	free, _, err := host.FreeSpace(root)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
@@ -278,7 +278,7 @@ func eachEntry(dir string, buffer []byte, do func(fd int, name []byte) error) (n
 
 // fileSystem names the kind of file system a folder is on, as /proc/self/mountinfo does.
 func fileSystem(dir string) string {
-	mounts, err := mountinfo.Read()
+	mounts, err := proc.Mounts()
 	var st unix.Stat_t
 	if err != nil || unix.Stat(dir, &st) != nil {
 		return "unknown"

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/wire"
 )
 
@@ -24,13 +24,13 @@ type masters struct {
 	dir        string
 	common     []string // properties that clients need too, as -Dkey=value
 	own        []string // properties as the user typed them
-	hosts      []*host
+	hosts      []*masterHost
 	spawn      chan func() // to the one thread that starts children
 	grace      time.Duration
 }
 
-// host is one master.
-type host struct {
+// masterHost is one master.
+type masterHost struct {
 	name          string
 	rpc, journal  int // ports
 	cmd           *exec.Cmd
@@ -58,7 +58,7 @@ func newMasters(executable, dir string, n int, properties []string) (*masters, e
 	}
 	table, rpc := map[string]string{}, []string{}
 	for i := range n {
-		h := &host{name: fmt.Sprintf("bench-master-%d", i), rpc: ports[2*i], journal: ports[2*i+1]}
+		h := &masterHost{name: fmt.Sprintf("bench-master-%d", i), rpc: ports[2*i], journal: ports[2*i+1]}
 		state := filepath.Join(dir, h.name)
 		h.journalDir, h.metaDir, h.logs = filepath.Join(state, "journal"), filepath.Join(state, "metastore"), filepath.Join(dir, h.name+".log")
 		if err := os.MkdirAll(state, 0o700); err != nil {
@@ -116,7 +116,7 @@ func portsOf(name string, n int) ([]int, error) {
 func freePorts(n int) ([]int, error) {
 	var reserved []int
 	for range n {
-		port, _, err := ports.Hold()
+		port, _, err := host.HoldPort()
 		if err != nil {
 			return nil, err
 		}
@@ -126,7 +126,7 @@ func freePorts(n int) ([]int, error) {
 }
 
 // args is the command line of a master.
-func (m *masters) args(h *host) []string {
+func (m *masters) args(h *masterHost) []string {
 	var journal []string
 	for _, other := range m.hosts {
 		journal = append(journal, wire.HostPort(other.name, other.journal))

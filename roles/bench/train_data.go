@@ -12,7 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 
 	"golang.org/x/sys/unix"
 )
@@ -40,7 +40,7 @@ func laySamples(ctx context.Context, m model, root string, total int64, p *progr
 	if len(others) > 0 {
 		return 0, 0, fmt.Errorf("%s holds other files: name a new folder", root)
 	}
-	free, _, err := diskspace.Free(root)
+	free, _, err := host.FreeSpace(root)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
 )
 
 // reportPage is how many blocks one report of a simulated worker names.
@@ -67,7 +67,7 @@ func (w simulatedWorker) report(ctx context.Context, conn *grpc.ClientConn, hear
 }
 
 // reportTo has all workers report to a master until ctx ends, and returns when that master has their files.
-func (m *masters) reportTo(ctx context.Context, h *host, workers []simulatedWorker) error {
+func (m *masters) reportTo(ctx context.Context, h *masterHost, workers []simulatedWorker) error {
 	conn, err := auth.Self().Dial(m.network(), wire.HostPort(h.name, h.rpc))
 	if err != nil {
 		return err

@@ -10,9 +10,9 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/discovery"
-	"goosefs/roles/internal/ident"
+	"goosefs/roles/daemon"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 )
 
 // NeedsAuthority reports whether a cluster without a token has certificates. It needs none if all masters are on this host's loopback,
@@ -29,7 +29,7 @@ func NeedsAuthority(c *conf.Conf) bool {
 // uses the folder that a master of its cluster, or a process with a token, has filled on this host, once there is one.
 func automatic(c *conf.Conf, below wire.TCP, role pki.Role, log *slog.Logger) wire.Network {
 	n := wire.NewTLS(below, pki.Empty(log), wire.Automatic, log)
-	n.CheckWorker = ident.Asker{Network: n, Masters: c.MasterAddresses}.CheckWorker
+	n.CheckWorker = auth.IdentAsker{Network: n, Masters: c.MasterAddresses}.CheckWorker
 	switch dir := c.String(folderProperty); {
 	case role == pki.Master && NeedsAuthority(c), role != pki.Master && isOfCluster(dir, c):
 		n.Folder.Follow(dir)
@@ -46,7 +46,7 @@ func hostsFolder(c *conf.Conf) string {
 	if dir := c.String(folderProperty); isOfCluster(dir, c) {
 		return dir
 	}
-	records, _ := discovery.Host.List(discovery.Trusted) // a process that hangs is asked again later
+	records, _ := daemon.HostRegistry.List(daemon.Trusted) // a process that hangs is asked again later
 	for _, r := range records {
 		if dir := r.Properties[folderProperty]; dir != "" && isOfCluster(dir, c) {
 			return dir
@@ -64,7 +64,7 @@ func isOfCluster(dir string, c *conf.Conf) bool {
 		return addrs
 	}
 	return len(listed) > 0 &&
-		discovery.SameCluster(discovery.Record{Masters: listed, Hosts: c.HostTable()}, discovery.Record{Masters: c.MasterAddresses(), Hosts: c.HostTable()}, lookup)
+		daemon.SameCluster(daemon.Record{Masters: listed, Hosts: c.HostTable()}, daemon.Record{Masters: c.MasterAddresses(), Hosts: c.HostTable()}, lookup)
 }
 
 // searchEvery is how often a process looks for its host's folder.

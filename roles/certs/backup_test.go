@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/backup"
+	"goosefs/roles/internal/offline"
 	"goosefs/secrets"
 )
 
@@ -16,14 +16,14 @@ func TestBackupHasTheAuthority(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
 	s.check(s.process("m0", pki.Master, s.token("m0")).Run(t.Context()))
-	write := func() backup.Authority {
+	write := func() offline.BackupAuthority {
 		s.start("m0", "REQUIRED")
 		f := s.client("m0", "REQUIRED")
 		s.awaitVotes(f)
 		s.token("m0", "--revoke")
 		b, err := f.Backup(t.Context(), t.TempDir())
 		s.check(err)
-		sealed, err := backup.Check(b.Path)
+		sealed, err := offline.CheckBackup(b.Path)
 		s.check(err)
 		s.restore = b.Path
 		return sealed

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/discovery"
+	"goosefs/roles/daemon"
 	"goosefs/wire"
 )
 
@@ -19,7 +19,7 @@ func Vouch(ctx context.Context, network wire.Network, nameOf func(uid int) strin
 	if !ok || !n.Folder.Load().Name.Vouches() {
 		return
 	}
-	stop, err := discovery.Vouchers.Serve(func(uid int) []byte {
+	stop, err := daemon.Vouchers.Serve(func(uid int) []byte {
 		user := nameOf(uid)
 		if user == "" {
 			return nil
@@ -71,7 +71,7 @@ func (v *voucher) get() *tls.Certificate {
 		return v.mu.held
 	}
 	own := v.folder.Load()
-	for text := range discovery.Vouchers.Ask(v.trusted) { // several clusters may run here
+	for text := range daemon.Vouchers.Ask(v.trusted) { // several clusters may run here
 		if given, err := own.ParseVoucher(text, now); err == nil {
 			v.mu.held, v.mu.got = given, now
 			break

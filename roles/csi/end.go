@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 )
 
 // driverWait outlasts the replacement of a driver's pod.
@@ -26,7 +26,7 @@ func endMount(ctx context.Context, folder, name string) error {
 		if err == nil || ctx.Err() != nil || time.Now().After(until) {
 			return err
 		}
-		if at, there, _ := mountinfo.At(filepath.Join(folder, name, mountFolder)); !there || at.Type != fuse.Type {
+		if at, there, _ := proc.MountAt(filepath.Join(folder, name, mountFolder)); !there || at.Type != fuse.Type {
 			return err
 		}
 		if !said {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"goosefs/internal/bucketvolume"
+	"goosefs/manifest"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -17,7 +17,7 @@ import (
 // grantEvery is how often a request that waits for its grant reads the file.
 const grantEvery = 100 * time.Millisecond
 
-// awaitGrant returns the mount that the operator has accepted for the pod and the volume of a request. See [bucketvolume.Grant].
+// awaitGrant returns the mount that the operator has accepted for the pod and the volume of a request. See [manifest.VolumeGrant].
 func (d *Driver) awaitGrant(ctx context.Context, r *spec.NodePublishVolumeRequest) (mount string, err error) {
 	volume := filepath.Base(filepath.Dir(r.TargetPath)) // the kubelet's targets end in NAME/mount
 	for {
@@ -25,7 +25,7 @@ func (d *Driver) awaitGrant(ctx context.Context, r *spec.NodePublishVolumeReques
 		if err != nil {
 			return "", status.Error(codes.Internal, err.Error())
 		}
-		if dataset := bucketvolume.Granted(string(text), volume, r.VolumeContext["csi.storage.k8s.io/pod.uid"]); dataset != "" {
+		if dataset := manifest.VolumeGranted(string(text), volume, r.VolumeContext["csi.storage.k8s.io/pod.uid"]); dataset != "" {
 			return d.Namespace + "/" + dataset, nil
 		}
 		select {

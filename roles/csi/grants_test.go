@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/internal/bucketvolume"
+	"goosefs/manifest"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 )
@@ -16,8 +16,8 @@ import (
 // A grant is for one volume and some pods, whatever handle another volume has.
 func TestGrants(t *testing.T) {
 	d := &Driver{Options: Options{Namespace: "system", Grants: filepath.Join(t.TempDir(), "annotations")}}
-	grant := bucketvolume.Grant{Dataset: "bucket-lake", Pods: []string{"two", "one"}}
-	if err := os.WriteFile(d.Grants, fmt.Appendf(nil, "other=%q\n%s=%q", "x one", bucketvolume.GrantKey("lake"), grant), 0o644); err != nil {
+	grant := manifest.VolumeGrant{Dataset: "bucket-lake", Pods: []string{"two", "one"}}
+	if err := os.WriteFile(d.Grants, fmt.Appendf(nil, "other=%q\n%s=%q", "x one", manifest.VolumeGrantKey("lake"), grant), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	ended, cancel := context.WithCancel(t.Context())

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 )
 
 // groupFolder lies beside a mount point. It has an empty file GROUP.TARGET for each volume, with a hash for the target path.
@@ -30,7 +30,7 @@ func noteGroup(point, target, group string) error {
 }
 
 func forgetGroup(mounts, target string) error {
-	notes, err := glob.In(mounts, "*/*/"+groupFolder+"/*"+noteSuffix(target))
+	notes, err := host.FindIn(mounts, "*/*/"+groupFolder+"/*"+noteSuffix(target))
 	for _, note := range notes {
 		err = errors.Join(err, os.Remove(note))
 	}

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"goosefs/roles/csi/internal/loop"
 	"goosefs/ufs/frozen"
 
 	"golang.org/x/sys/unix"
@@ -43,7 +42,7 @@ func openImage(root, dir int, snapshot string) (*os.File, error) {
 		if size == 0 && name == frozen.Data { // all files are empty
 			break
 		}
-		device, err := loop.Open(file, name == frozen.Data)
+		device, err := openLoop(file, name == frozen.Data)
 		if err != nil {
 			return nil, err
 		}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
@@ -189,7 +189,7 @@ func (t *mounts) awaitAnswer(m *mount, gone <-chan struct{}, readAhead int) {
 	if unix.Statfs(m.point, new(unix.Statfs_t)) != nil {
 		return
 	}
-	if at, ok, err := mountinfo.At(m.point); err == nil && ok && readAhead > 0 {
+	if at, ok, err := proc.MountAt(m.point); err == nil && ok && readAhead > 0 {
 		// The kernel reads ahead 128 KiB by itself, and servers have no right to change that.
 		if err := os.WriteFile("/sys/class/bdi/"+at.Dev+"/read_ahead_kb", []byte(strconv.Itoa(readAhead/1024)), 0); err != nil {
 			t.log.Warn("cannot change the read-ahead of the kernel", "err", err)
@@ -232,7 +232,7 @@ func (t *mounts) await(ctx context.Context, name string) (point string, err erro
 
 // endUnused ends a mount that no pod uses. It is for whose turn it is.
 func (t *mounts) endUnused(m *mount) {
-	all, err := mountinfo.Read()
+	all, err := proc.Mounts()
 	if err != nil {
 		t.log.Error("cannot tell whether pods use a mount", "mount", m.name, "err", err)
 		return
@@ -245,7 +245,7 @@ func (t *mounts) endUnused(m *mount) {
 }
 
 // usersOf are the places where a mount is shown to pods.
-func usersOf(point string, all []mountinfo.Mount) (users []string) {
+func usersOf(point string, all []proc.Mount) (users []string) {
 	dev := ""
 	for _, m := range all {
 		if m.Point == point && m.Type == fuse.Type {
@@ -262,7 +262,7 @@ func usersOf(point string, all []mountinfo.Mount) (users []string) {
 
 // end takes a mount away. Programs that use it get errors.
 func (t *mounts) end(m *mount) {
-	at, mounted, err := mountinfo.At(m.point)
+	at, mounted, err := proc.MountAt(m.point)
 	if mounted = err == nil && mounted && at.Type == fuse.Type; !mounted && m.connection == nil {
 		return
 	}
@@ -316,7 +316,7 @@ func (t *mounts) servesDevice(dev string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.all {
-		if at, there, err := mountinfo.At(m.point); m.serves && err == nil && there && at.Dev == dev {
+		if at, there, err := proc.MountAt(m.point); m.serves && err == nil && there && at.Dev == dev {
 			return true
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
-	"goosefs/internal/bucketvolume"
+	"goosefs/internal/proc"
+	"goosefs/manifest"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
@@ -22,7 +22,7 @@ const servedWithin = 10 * time.Second
 
 // NodePublishVolume shows a mount, or a part of it, to a pod.
 func (d *Driver) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolumeRequest) (*spec.NodePublishVolumeResponse, error) {
-	granted := d.Grants != "" && bucketvolume.Bucket(r.VolumeContext) != ""
+	granted := d.Grants != "" && manifest.VolumeBucket(r.VolumeContext) != ""
 	if granted {
 		r = withoutSourceOptions(r)
 	}
@@ -75,7 +75,7 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolum
 
 // requireReadOnly refuses a volume unless the mount at a point is read-only.
 func requireReadOnly(point string, v volume) error {
-	mount, _, err := mountinfo.At(point)
+	mount, _, err := proc.MountAt(point)
 	switch {
 	case err != nil:
 		return status.Error(codes.Internal, err.Error())
@@ -134,8 +134,8 @@ func (d *Driver) imageOf(v volume, root, dir int) *os.File {
 }
 
 // volumeAt returns the mount of a dataset at a target, which an image may cover.
-func volumeAt(target string) (at mountinfo.Mount, there bool, err error) {
-	all, err := mountinfo.Read()
+func volumeAt(target string) (at proc.Mount, there bool, err error) {
+	all, err := proc.Mounts()
 	for _, m := range all {
 		if m.Point == target && m.Type == fuse.Type {
 			at, there = m, true
@@ -146,7 +146,7 @@ func volumeAt(target string) (at mountinfo.Mount, there bool, err error) {
 
 // ready says whether the mount is shown at the target already. What else is there, such as a mount that has died, is taken away.
 func ready(point, target string) (bool, error) {
-	mount, _, err := mountinfo.At(point)
+	mount, _, err := proc.MountAt(point)
 	if err != nil {
 		return false, err
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
@@ -54,7 +54,7 @@ func (t *mounts) answers(dev string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.all {
-		if at, ok, err := mountinfo.At(m.point); m.serves && err == nil && ok && at.Dev == dev {
+		if at, ok, err := proc.MountAt(m.point); m.serves && err == nil && ok && at.Dev == dev {
 			return true
 		}
 	}

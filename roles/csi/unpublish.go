@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
@@ -42,7 +42,7 @@ const syncWithin = 30 * time.Second
 
 // syncChanges waits for the queue of the writable mount at a path, if that has a server.
 func (d *Driver) syncChanges(ctx context.Context, target string) error {
-	shown, there, err := mountinfo.At(target)
+	shown, there, err := proc.MountAt(target)
 	if err != nil || !there || shown.ReadOnly || !d.mounts.servesDevice(shown.Dev) {
 		return err
 	}
@@ -67,7 +67,7 @@ func (d *Driver) syncChanges(ctx context.Context, target string) error {
 // hide unmounts all that is mounted at a path, without asking what is there: it may have no server.
 func hide(target string) error {
 	for {
-		_, there, err := mountinfo.At(target)
+		_, there, err := proc.MountAt(target)
 		if err != nil || !there {
 			return err
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"goosefs/internal/bucketvolume"
+	"goosefs/manifest"
 	"goosefs/ufs/frozen"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -49,13 +49,13 @@ func volumeOf(r *spec.NodePublishVolumeRequest, operator string) (v volume, err 
 	}
 	about, flags := r.VolumeContext, r.VolumeCapability.GetMount().GetMountFlags()
 	namespace, dataset := about[ofNamespace], about[ofDataset]
-	switch inline, bucket := about["csi.storage.k8s.io/ephemeral"] == "true", bucketvolume.Bucket(about) != ""; {
+	switch inline, bucket := about["csi.storage.k8s.io/ephemeral"] == "true", manifest.VolumeBucket(about) != ""; {
 	case inline && bucket:
 		return refuse("a pod cannot name a bucket itself: write a PersistentVolume for it")
 	case inline:
 		namespace = about["csi.storage.k8s.io/pod.namespace"]
 	case bucket:
-		b, err := bucketvolume.Parse(r.VolumeId, about, flags)
+		b, err := manifest.ParseBucketVolume(r.VolumeId, about, flags)
 		if err != nil {
 			return refuse(err.Error())
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -65,7 +65,7 @@ func TestReferenceToWritableMountIsRefused(t *testing.T) {
 }
 
 func TestUsersOf(t *testing.T) {
-	all := []mountinfo.Mount{
+	all := []proc.Mount{
 		{Dev: "0:7", Point: "/run/goosefs/default/hbase/goosefs-fuse", Type: fuse.Type},
 		{Dev: "0:8", Point: "/run/goosefs/default/other/goosefs-fuse", Type: fuse.Type},
 		{Dev: "0:7", Point: "/var/lib/kubelet/pods/1/mount", Type: fuse.Type},

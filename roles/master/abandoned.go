@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sleep"
 )
 
 // collectAbandoned removes files that were created and neither completed nor removed, once nobody has written them for as
@@ -15,7 +15,7 @@ import (
 func collectAbandoned(co *core.Core, t *core.Term) {
 	began := co.Now()
 	touched := make(map[int64]time.Time) // by file: when it was seen to be written
-	for sleep.For(t.Ctx, co.Options.AbandonedAfter/8) {
+	for retry.For(t.Ctx, co.Options.AbandonedAfter/8) {
 		files, err := co.Store.Unfinished(t.Ctx)
 		if err != nil {
 			continue

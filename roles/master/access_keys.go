@@ -6,8 +6,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/sealing"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/secrets"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
@@ -33,17 +32,17 @@ func (s *accessKeysService) IssueAccessKey(ctx context.Context, req *clusterpb.I
 	}
 	k := metastore.AccessKey{ID: req.GetKey().GetId(), User: req.GetKey().GetUser(), Secret: req.GetKey().GetSecret()}
 	if err := auth.CheckUser(k.User); err != nil {
-		return nil, fserr.New("issue", "", syscall.EINVAL, "%.64q cannot be a user: %v", k.User, err)
+		return nil, metastore.NewError("issue", "", syscall.EINVAL, "%.64q cannot be a user: %v", k.User, err)
 	}
 	if len(k.Secret) < leastSecret || len(k.Secret) > mostSecret || secrets.HoldsSealed(k.Secret) {
-		return nil, fserr.New("issue", "", syscall.EINVAL, "The secret of an access key has %d to %d bytes, and is not encrypted", leastSecret, mostSecret)
+		return nil, metastore.NewError("issue", "", syscall.EINVAL, "The secret of an access key has %d to %d bytes, and is not encrypted", leastSecret, mostSecret)
 	}
 	if s.core.Keys.Configured() {
 		own, err := s.core.Keys.Held()
 		if err != nil {
-			return nil, fserr.New("issue", "", syscall.EIO, "cannot store the secret: master %s cannot read its key (%v); see goosefs fsadmin doctor masters", s.core.Options.Address, err)
+			return nil, metastore.NewError("issue", "", syscall.EIO, "cannot store the secret: master %s cannot read its key (%v); see goosefs fsadmin doctor masters", s.core.Options.Address, err)
 		}
-		id, _ := sealing.ChooseKey(own, s.core.KeyHolders())
+		id, _ := sources.ChooseKey(own, s.core.KeyHolders())
 		k, _ = s.core.Keys.SealAccessKey(k, id)
 	}
 	_, err := s.core.Propose(ctx, metastore.AddAccessKey{Header: core.WithOperation(s.core.Header(), req.GetOperation()), Key: k})
@@ -89,13 +88,13 @@ func (s *accessKeysService) FindAccessKey(ctx context.Context, req *clusterpb.Ac
 	}
 	k, opened := s.core.Keys.OpenAccessKey(k)
 	if !opened {
-		return nil, fserr.New("accesskey", k.ID, syscall.ENOENT, "The secret of the access key %s is encrypted with a key that the leading master does not have. "+
-			"Add that key to the file that %s names, or issue another access key", k.ID, sealing.Property)
+		return nil, metastore.NewError("accesskey", k.ID, syscall.ENOENT, "The secret of the access key %s is encrypted with a key that the leading master does not have. "+
+			"Add that key to the file that %s names, or issue another access key", k.ID, sources.SealingProperty)
 	}
 	return &clusterpb.AccessKey{Id: k.ID, User: k.User, Secret: k.Secret, CreatedMs: k.Created}, nil
 }
 
 // keysInUse are the ids of the keys that stored secrets are sealed with.
 func keysInUse(co *core.Core) []string {
-	return sealing.KeysInUse(co.Store.Mounts(), co.Store.AccessKeys())
+	return sources.KeysInUse(co.Store.Mounts(), co.Store.AccessKeys())
 }

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
+	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -42,7 +42,7 @@ func (s *adminService) ChangeQuorum(ctx context.Context, req *clusterpb.QuorumCh
 	case clusterpb.QuorumChange_ELECT:
 		addr, err = s.elect(ctx, addr)
 	default:
-		err = fserr.Path("change the quorum", addr, syscall.ENOTSUP)
+		err = metastore.PathError("change the quorum", addr, syscall.ENOTSUP)
 	}
 	if err != nil {
 		return nil, s.core.Redirect(err)
@@ -69,7 +69,7 @@ func (s *adminService) elect(ctx context.Context, addr string) (string, error) {
 		id = member.ID
 	}
 	err := s.core.Raft.TransferLeadership(ctx, id)
-	for try := 1; try < electTries && errors.Is(err, syscall.ETIMEDOUT) && sleep.For(ctx, electPause); try++ {
+	for try := 1; try < electTries && errors.Is(err, syscall.ETIMEDOUT) && retry.For(ctx, electPause); try++ {
 		err = s.core.Raft.TransferLeadership(ctx, id)
 	}
 	if role, _ := s.core.Raft.Watch(); err == nil && role.Leader != 0 {

@@ -9,11 +9,10 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
+	"goosefs/internal/retry"
 	"goosefs/roles/internal/enroll"
-	"goosefs/roles/internal/ident"
-	"goosefs/roles/master/internal/aside"
+	"goosefs/roles/internal/offline"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
@@ -39,7 +38,7 @@ type admission struct {
 	options Options
 	network *wire.TLS       // nil: all masters are on this host, or in this process
 	meeting *enroll.Meeting // nil unless the masters get their certificates by themselves
-	hosts   *ident.Master
+	hosts   *auth.IdentMaster
 
 	upgrading atomic.Bool
 }
@@ -47,7 +46,7 @@ type admission struct {
 func newAdmission(co *core.Core, o Options, self Member) *admission {
 	a := &admission{core: co, options: o}
 	a.network, _ = o.Network.(*wire.TLS)
-	a.hosts = ident.NewMaster(o.Auth, o.Network, a.servers, a.open)
+	a.hosts = auth.NewIdentMaster(o.Auth, o.Network, a.servers, a.open)
 	if a.network != nil && a.network.Mode == wire.Automatic {
 		tcp, _ := a.network.Network.(wire.TCP)
 		a.meeting = &enroll.Meeting{Network: tcp, Folder: a.network.Folder, Own: self.Journal, Privileged: os.Geteuid() == 0, Standing: a.standing, Log: o.Log}
@@ -132,7 +131,7 @@ func (a *admission) begin() (upgrading bool) {
 // awaitUpgrade closes this master when the journal is raised.
 func (a *admission) awaitUpgrade(ctx context.Context) {
 	for a.core.Store.Format() < Format {
-		if !sleep.For(ctx, closeWithin) {
+		if !retry.For(ctx, closeWithin) {
 			return
 		}
 	}
@@ -209,7 +208,7 @@ func (a *admission) standing() (s enroll.Standing) {
 		s.Joined = append(s.Joined, member.Address)
 	}
 	if len(members) == 1 && len(s.Listed) > 1 {
-		if s.Stake = enroll.Alone; aside.Unused(a.core.Store, a.options.User, a.options.RootUFS) {
+		if s.Stake = enroll.Alone; offline.Unused(a.core.Store, a.options.User, a.options.RootUFS) {
 			s.Stake = enroll.Unused
 		}
 	}

@@ -14,20 +14,20 @@ import (
 	"strings"
 	"time"
 
-	"github.com/klauspost/compress/gzip"
-
-	"goosefs/internal/glob"
 	"goosefs/internal/hidden"
+	"goosefs/internal/host"
 	"goosefs/internal/pki"
+	"goosefs/internal/retry"
 	"goosefs/metastore"
-	"goosefs/roles/internal/backup"
+	"goosefs/roles/internal/offline"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/membership"
-	"goosefs/roles/master/internal/sealing"
-	"goosefs/roles/master/internal/sleep"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/wire"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // A backup is an image of the namespace in one compressed file. A new cluster can begin with it. That has another cluster id, and
@@ -80,11 +80,11 @@ func (m *Master) writeBackup(ctx context.Context, w io.Writer) (entries int64, e
 	}
 	image := snapshot.(*metastore.Image)
 	defer image.Close()
-	return image.Entries, backup.Write(&contextWriter{ctx, w}, image, sealAuthority(m.options, m.core.Store))
+	return image.Entries, offline.WriteBackup(&contextWriter{ctx, w}, image, sealAuthority(m.options, m.core.Store))
 }
 
 // sealAuthority returns what a restored cluster needs so that the hosts of this one accept it.
-func sealAuthority(o Options, store *metastore.Store) (a backup.Authority) {
+func sealAuthority(o Options, store *metastore.Store) (a offline.BackupAuthority) {
 	network, secured := o.Network.(*wire.TLS)
 	if !secured || network.Folder.Dir() == "" || network.Folder.Load().Authority == nil {
 		return ""
@@ -92,12 +92,12 @@ func sealAuthority(o Options, store *metastore.Store) (a backup.Authority) {
 	files, err := pki.Read(network.Folder.Dir())
 	keys, bad := secrets.ReadKeys(o.KeyFile)
 	if o.KeyFile == "" {
-		bad = errors.New(sealing.Property + " is not set")
+		bad = errors.New(sources.SealingProperty + " is not set")
 	}
 	if err = cmp.Or(err, bad); err == nil {
 		revoked, _ := pki.ParseRevoked([]byte(rootXattr(store, core.RevokedXattr))) // the folder follows this list, and logs if it cannot
 		files[pki.RevokedFile] = network.Folder.Load().Revoked.With(revoked).Encode()
-		a, err = backup.Seal(files, keys)
+		a, err = offline.SealBackup(files, keys)
 	}
 	if err != nil {
 		o.Log.Warn("this backup lacks the certificate authority: keep a copy of its folder", "folder", network.Folder.Dir(), "err", err)
@@ -128,7 +128,7 @@ func syncFolder(dir string) error {
 
 // backupToRestore returns the backup that a new cluster is to begin with, or "".
 func backupToRestore(o Options) string {
-	staged := backup.Staged(o.JournalDir)
+	staged := offline.StagedBackup(o.JournalDir)
 	if _, err := os.Stat(staged); errors.Is(err, fs.ErrNotExist) {
 		return o.Restore
 	}
@@ -137,7 +137,7 @@ func backupToRestore(o Options) string {
 
 // dropStaged removes the copy that goosefs join has made of a backup, so that it is restored only once.
 func dropStaged(journal string) error {
-	err := os.Remove(backup.Staged(journal))
+	err := os.Remove(offline.StagedBackup(journal))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -218,7 +218,7 @@ func logParked(store *metastore.Store, log *slog.Logger) {
 
 // backUpDaily makes a backup every day at the configured time, for as long as this master leads, and deletes old ones.
 func (m *Master) backUpDaily(t *core.Term) {
-	for sleep.For(t.Ctx, nextDaily(m.core.Now(), m.options.DailyBackup).Sub(m.core.Now())) {
+	for retry.For(t.Ctx, nextDaily(m.core.Now(), m.options.DailyBackup).Sub(m.core.Now())) {
 		done, err := m.backup(t.Ctx, "")
 		if err != nil {
 			m.log.Error("daily backup failed", "dir", m.options.BackupDir, "err", err)
@@ -242,7 +242,7 @@ func nextDaily(now time.Time, after time.Duration) time.Time {
 
 // retain deletes all but the n newest backups in dir.
 func retain(dir string, n int) error {
-	paths, err := glob.In(dir, backupPrefix+"*"+backupSuffix)
+	paths, err := host.FindIn(dir, backupPrefix+"*"+backupSuffix)
 	if err != nil || n <= 0 {
 		return err
 	}

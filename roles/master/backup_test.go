@@ -66,7 +66,7 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 	b, err := f.Backup(t.Context(), filepath.Join(q.dir, "backups"))
 	must(t, err)
-	if b.Host != host(1) || b.Entries != 50+4 || !regexp.MustCompile(`/backups/goosefs-backup-\d{4}-\d\d-\d\d-\d+\.gz$`).MatchString(b.Path) {
+	if b.Host != hostOf(1) || b.Entries != 50+4 || !regexp.MustCompile(`/backups/goosefs-backup-\d{4}-\d\d-\d\d-\d+\.gz$`).MatchString(b.Path) {
 		t.Errorf("backup: %+v", b) // besides the 50: the root, its mount, /dir, /dir/file
 	}
 	before, old, mounts := tree(t, f, "/"), leading(t, f).ID, table(t, f)

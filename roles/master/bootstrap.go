@@ -5,12 +5,12 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/aside"
+	"goosefs/roles/internal/offline"
 	"goosefs/roles/master/internal/jobs"
 	"goosefs/roles/master/internal/membership"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -20,9 +20,9 @@ func (m *Master) newQuorum() *membership.Quorum {
 		Self: membership.Member(m.self), Release: o.Release, Election: o.Election, Heartbeat: o.Heartbeat, Network: o.Network, Log: o.Log,
 		Describe: m.describe, Fence: m.fence, Admit: func(p *clusterpb.Peer) error { return admitMaster(m.core, &m.releases, p) },
 		Diverged: func(how string) { m.fail(m.takeOutOfService(how)) },
-		Unused:   func() bool { return aside.Unused(m.core.Store, o.User, o.RootUFS) },
+		Unused:   func() bool { return offline.Unused(m.core.Store, o.User, o.RootUFS) },
 		Leave: func() {
-			m.fail(cmp.Or(aside.Order(o.JournalDir, membership.ClusterName(m.core.Identity.ClusterID), time.Now()), ErrRestart))
+			m.fail(cmp.Or(offline.OrderAside(o.JournalDir, membership.ClusterName(m.core.Identity.ClusterID), time.Now()), ErrRestart))
 		},
 		Lead: func(work func(context.Context)) bool {
 			t := m.core.CurrentTerm()
@@ -60,7 +60,7 @@ func (m *Master) describe(p *clusterpb.Peer, open bool) {
 
 // loadIdentity finds out whether this master's folder belongs to a cluster.
 func (m *Master) loadIdentity() (bool, error) {
-	kept, err := aside.Finish(m.options.JournalDir, m.options.MetaDir)
+	kept, err := offline.FinishAside(m.options.JournalDir, m.options.MetaDir)
 	if err != nil {
 		return false, err
 	}
@@ -167,7 +167,7 @@ func (m *Master) waitForVoters(ctx context.Context) bool {
 		if !said {
 			m.log.Info("new cluster: waiting for more masters before serving", "configured", len(m.options.Masters))
 		}
-		if !sleep.For(ctx, m.options.Heartbeat) {
+		if !retry.For(ctx, m.options.Heartbeat) {
 			return false
 		}
 	}

@@ -4,21 +4,21 @@ import (
 	"context"
 	"net/http"
 
+	"goosefs/internal/link"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/events"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/ufs"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/scheme"
 	"goosefs/wire/clusterpb"
 )
 
-func eventQueues(co *core.Core, t *core.Term) events.Queues {
-	return events.Queues{
+func eventQueues(co *core.Core, t *core.Term) metasync.EventQueues {
+	return metasync.EventQueues{
 		Mounts: co.Store.Mounts, Apply: t.Hints.Apply, Failures: &t.QueueFailures, Log: co.Log,
 		Source: func(mount metastore.Mount) (string, map[string]string) {
 			uri, options, _ := co.Sources.ForWorkers(mount)
-			if limit.Allowed(uri, options) != nil {
+			if link.Allowed(uri, options) != nil {
 				return uri, nil
 			}
 			return uri, options
@@ -31,10 +31,10 @@ func eventQueues(co *core.Core, t *core.Term) events.Queues {
 
 // Events returns the HTTP endpoint for the notifications of buckets. A master that does not lead forwards them.
 func (m *Master) Events() http.Handler {
-	return events.Endpoint{Token: m.options.EventsToken, Take: m.takeEvents}
+	return metasync.EventEndpoint{Token: m.options.EventsToken, Take: m.takeEvents}
 }
 
-func (m *Master) takeEvents(ctx context.Context, keys []events.Key) error {
+func (m *Master) takeEvents(ctx context.Context, keys []metasync.EventKey) error {
 	if t := m.core.CurrentTerm(); t != nil {
 		return t.Hints.Add(keys)
 	}
@@ -56,9 +56,9 @@ func (s *standbyService) ForwardEvents(_ context.Context, req *clusterpb.Forward
 	if err != nil {
 		return nil, err
 	}
-	var keys []events.Key
+	var keys []metasync.EventKey
 	for _, k := range req.GetKeys() {
-		keys = append(keys, events.Key{Bucket: k.GetBucket(), Name: k.GetName()})
+		keys = append(keys, metasync.EventKey{Bucket: k.GetBucket(), Name: k.GetName()})
 	}
 	return &clusterpb.ForwardEventsReply{}, t.Hints.Add(keys)
 }

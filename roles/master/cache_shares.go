@@ -4,16 +4,16 @@ import (
 	"fmt"
 
 	"goosefs/conf"
-	"goosefs/internal/shares"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/paths"
 )
 
 // configuredShares reads the shares of the cache that the configuration has.
-func configuredShares(c *conf.Conf) ([]shares.Share, error) {
-	list, err := shares.Parse(c.String("goosefs.master.cache.shares"))
+func configuredShares(c *conf.Conf) ([]paths.Share, error) {
+	list, err := paths.ParseShares(c.String("goosefs.master.cache.shares"))
 	if err == nil {
-		err = shares.Check(shares.Merge(list...))
+		err = paths.CheckShares(paths.MergeShares(list...))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("goosefs.master.cache.shares: %w", err)

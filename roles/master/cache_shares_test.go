@@ -10,10 +10,10 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/shares"
 	"goosefs/roles/master"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
+	"goosefs/wire/paths"
 )
 
 // Shares hold for what was cached before they were set, for what comes later, and after a worker's restart.
@@ -34,7 +34,7 @@ func TestCacheShares(t *testing.T) {
 		}
 	}
 	set := func(path, terms string) error {
-		return f.ChangeSettings(ctx, path, client.SettingsChange{Properties: map[string]string{shares.Property: terms}})
+		return f.ChangeSettings(ctx, path, client.SettingsChange{Properties: map[string]string{paths.SharesProperty: terms}})
 	}
 	await := func(want string) {
 		t.Helper()
@@ -62,9 +62,9 @@ func TestCacheShares(t *testing.T) {
 	c.StopWorker(0)
 	c.StartWorker(0)
 	c.WaitForWorkers(1)
-	must(t, f.ChangeSettings(ctx, "/capped", client.SettingsChange{Remove: []string{shares.Property}}))
+	must(t, f.ChangeSettings(ctx, "/capped", client.SettingsChange{Remove: []string{paths.SharesProperty}}))
 	await("/sure 4")
-	must(t, f.ChangeSettings(ctx, "/sure", client.SettingsChange{Remove: []string{shares.Property}}))
+	must(t, f.ChangeSettings(ctx, "/sure", client.SettingsChange{Remove: []string{paths.SharesProperty}}))
 	await("")
 }
 
@@ -84,7 +84,7 @@ func TestLoadFailsBeyondItsShare(t *testing.T) {
 	root := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(root, "f"), make([]byte, 2<<20), 0o644))
 	f := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Root: root, Quota: 16 << 20}).Client()
-	must(t, f.ChangeSettings(t.Context(), "/", client.SettingsChange{Properties: map[string]string{shares.Property: "max=10%"}}))
+	must(t, f.ChangeSettings(t.Context(), "/", client.SettingsChange{Properties: map[string]string{paths.SharesProperty: "max=10%"}}))
 	job, err := f.StartLoad(t.Context(), "/", client.LoadOptions{})
 	must(t, err)
 	wait.Until(t, "the job has ended", func() bool {

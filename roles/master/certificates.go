@@ -9,18 +9,17 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"goosefs/internal/pki"
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/roles/internal/enroll"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // revokedEvery is how often a master looks at it.
@@ -60,7 +59,7 @@ func (m *Master) serveCertificates(server *grpc.Server) *certificatesService {
 	m.wg.Go(func() { m.issuing.awaitQuorum(m.ctx) })
 	known := s.follow(nil)
 	m.wg.Go(func() {
-		for sleep.For(m.ctx, revokedEvery) {
+		for retry.For(m.ctx, revokedEvery) {
 			known = s.follow(known)
 		}
 	})
@@ -211,7 +210,7 @@ func (s *certificatesService) Revoke(ctx context.Context, req *clusterpb.RevokeC
 	list := c.Revoked.With(pki.Revoked{name: c.Revoked.Next(name, time.Now())}).Encode()
 	connected := s.network.RolesOf(name.User)
 	err = s.record(ctx, core.RevokedXattr, list)
-	if fserr.Errno(err) == syscall.E2BIG || fserr.Errno(err) == syscall.ENOSPC {
+	if metastore.ErrnoOf(err) == syscall.E2BIG || metastore.ErrnoOf(err) == syscall.ENOSPC {
 		err = status.Error(codes.ResourceExhausted, "too many names are revoked: replace the authority")
 	}
 	if err != nil {

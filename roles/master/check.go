@@ -7,14 +7,13 @@ import (
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/internal/offline"
-	"goosefs/roles/master/internal/aside"
 	"goosefs/roles/master/internal/membership"
 )
 
 // Check returns the error with which [Start] would refuse the folders, and what they hold. It changes nothing: a master may be at work there.
 func Check(o Options) (j offline.Journal, err error) {
 	self, err := o.self()
-	if err != nil || aside.Ordered(o.JournalDir) {
+	if err != nil || offline.AsideOrdered(o.JournalDir) {
 		return j, err
 	}
 	id, born, err := raftlog.Inspect(o.JournalDir)
@@ -29,7 +28,7 @@ func Check(o Options) (j offline.Journal, err error) {
 	j.Unused = func(users ...string) bool {
 		return offline.Small(o.JournalDir, o.MetaDir, func(store *metastore.Store) (unused bool) {
 			for _, user := range append(users, o.User) {
-				unused = unused || aside.Unused(store, user, o.RootUFS)
+				unused = unused || offline.Unused(store, user, o.RootUFS)
 			}
 			return unused
 		})

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"syscall"
 
-	"goosefs/roles/master/internal/fserr"
+	"goosefs/metastore"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire/pb"
 )
@@ -29,7 +29,7 @@ func (s *fileService) CheckConsistency(ctx context.Context, req *pb.CheckConsist
 	var wrong []string
 	err = s.core.Metadata.Check(ctx, r, func(p string) error {
 		if len(wrong) == mostInconsistent {
-			return fserr.New("check", p, syscall.E2BIG,
+			return metastore.NewError("check", p, syscall.E2BIG,
 				"More than 10000 paths are inconsistent: check smaller directories, or bring all up to date by goosefs fs loadMetadata -R -F")
 		}
 		wrong = append(wrong, p)

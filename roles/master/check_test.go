@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/roles/internal/backup"
+	"goosefs/roles/internal/offline"
 	"goosefs/roles/master"
 )
 
@@ -18,11 +18,11 @@ func TestCheck(t *testing.T) {
 	q, f := three(t)
 	at := func(name string) master.Options {
 		return master.Options{
-			Name: name, Masters: []master.Member{{Journal: name + journal(0)[len(host(0)):]}},
+			Name: name, Masters: []master.Member{{Journal: name + journal(0)[len(hostOf(0)):]}},
 			JournalDir: filepath.Join(q.folder(0), "journal"), MetaDir: filepath.Join(q.folder(0), "meta"),
 		}
 	}
-	j, err := master.Check(at(host(0)))
+	j, err := master.Check(at(hostOf(0)))
 	if slices.Sort(j.Members); err != nil || j.Cluster != leading(t, f).ID || !slices.Equal(j.Members, []string{journal(0), journal(1), journal(2)}) {
 		t.Errorf("%+v: %v", j, err)
 	}
@@ -31,7 +31,7 @@ func TestCheck(t *testing.T) {
 		t.Errorf("%+v", j)
 	}
 	must(t, os.WriteFile(filepath.Join(q.folder(0), "journal", "OUT-OF-SERVICE"), nil, 0o600))
-	_, err = master.Check(at(host(0)))
+	_, err = master.Check(at(hostOf(0)))
 	want(t, err, syscall.EBADMSG, "out of service")
 }
 
@@ -64,9 +64,9 @@ func TestStagedBackup(t *testing.T) {
 		t.Errorf("without its journal: %+v, %v", j, err)
 	}
 	must(t, os.Mkdir(o.JournalDir, 0o700))
-	must(t, os.Rename(b.Path, backup.Staged(o.JournalDir)))
+	must(t, os.Rename(b.Path, offline.StagedBackup(o.JournalDir)))
 	q.start(0, nil, 0)
 	stat(t, q.client(0), "/d")
-	_, err = os.Stat(backup.Staged(o.JournalDir))
+	_, err = os.Stat(offline.StagedBackup(o.JournalDir))
 	want(t, err, syscall.ENOENT, "")
 }

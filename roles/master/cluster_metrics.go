@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"time"
 
-	"goosefs/internal/hits"
 	"goosefs/roles/metrics"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -38,10 +38,10 @@ func (m *Master) clusterMetrics(p *metrics.Page) {
 	counter("BytesReadUfsAll", "Bytes that workers fetched from under file systems.", sum.fetched)
 	gauge("BytesReadUfsThroughput", "The same, a minute, on average since each worker began to count.", sum.fetchedRate)
 	reported := make(map[string]int64)
-	for _, name := range []string{"Client." + hits.LocalMetric, "Client." + hits.PassthroughMetric} {
+	for _, name := range []string{"Client." + wire.LocalMetric, "Client." + wire.PassthroughMetric} {
 		reported[name] = int64(m.clientMetrics.counter(name))
 	}
-	trafficMetrics(p, sum.traffic.Plus(hits.OfClients(reported)))
+	trafficMetrics(p, sum.traffic.Plus(wire.HitsOfClients(reported)))
 	files := m.core.Store.Stats()
 	p.Gauge("Master_TotalPaths", "Files and directories in the namespace.", float64(files.Files+files.Dirs))
 	p.Gauge("Master_FilesCompleted", "Files in the namespace.", float64(files.Files))
@@ -62,7 +62,7 @@ func (m *Master) clusterMetrics(p *metrics.Page) {
 	}
 }
 
-func trafficMetrics(p *metrics.Page, c hits.Counts) {
+func trafficMetrics(p *metrics.Page, c wire.Hits) {
 	p.Counter("goosefs_cluster_read_bytes_total", "Bytes that programs read. Those beyond the missed ones are hits.", float64(c.Read))
 	p.Counter("goosefs_cluster_missed_bytes_total", "Bytes that sources sent for readers, on demand or ahead of them.", float64(c.Misses))
 	p.Counter("goosefs_cluster_wasted_bytes_total", "Bytes of readahead that their readers left.", float64(c.Wasted))
@@ -82,7 +82,7 @@ type clusterSum struct {
 	quota, used                          int64 // bytes
 	cached, fetched                      int64 // bytes that readers got from the cache, and that were fetched
 	cachedRate, fetchedRate              int64 // a minute
-	traffic                              hits.Counts
+	traffic                              wire.Hits
 }
 
 func (s *clusterSum) add(w *clusterpb.WorkerStatus, now time.Time, tiers map[string]*clusterpb.TierUsage) {
@@ -94,7 +94,7 @@ func (s *clusterSum) add(w *clusterpb.WorkerStatus, now time.Time, tiers map[str
 	s.blocks += w.GetBlocks()
 	c := w.GetCounters()
 	age := now.Sub(time.UnixMilli(max(w.GetStartTimeMs(), c.GetSinceMs())))
-	s.traffic = s.traffic.Plus(hits.OfWorker(c))
+	s.traffic = s.traffic.Plus(wire.HitsOfWorker(c))
 	s.evicted += c.GetBlocksEvicted()
 	s.damaged += c.GetChunksDamaged()
 	s.cached += c.GetBytesFromCache()

@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -24,11 +23,11 @@ func (s *fileService) CommitLocation(ctx context.Context, req *pb.CommitLocation
 	case r.Inode == nil:
 		return nil, r.Absent("write")
 	case r.Inode.Dir:
-		return nil, &metastore.Error{Text: r.Path + " has no blocks: it is not a file", Err: fserr.Path("write", r.Path, syscall.EINVAL)}
+		return nil, &metastore.Error{Text: r.Path + " has no blocks: it is not a file", Err: metastore.PathError("write", r.Path, syscall.EINVAL)}
 	case req.InodeId != nil && req.GetInodeId() != r.Inode.ID:
-		return nil, fserr.Path("write", r.Path, syscall.ESTALE)
+		return nil, metastore.PathError("write", r.Path, syscall.ESTALE)
 	case req.BlockId != nil && wire.FileID(req.GetBlockId()) != r.Inode.ID:
-		return nil, &metastore.Error{Text: fmt.Sprintf("Block %d does not belong to %s", req.GetBlockId(), r.Path), Err: fserr.Path("write", r.Path, syscall.EINVAL)}
+		return nil, &metastore.Error{Text: fmt.Sprintf("Block %d does not belong to %s", req.GetBlockId(), r.Path), Err: metastore.PathError("write", r.Path, syscall.EINVAL)}
 	}
 	return &pb.CommitLocationPResponse{}, nil
 }

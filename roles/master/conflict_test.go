@@ -18,12 +18,12 @@ import (
 // with the name of its host.
 func (q *quorum) runAlone(i int, used bool) string {
 	q.t.Helper()
-	q.start(i, func(o *master.Options) { o.Masters[0].Journal = host(i) + ":1" }, i)
+	q.start(i, func(o *master.Options) { o.Masters[0].Journal = hostOf(i) + ":1" }, i)
 	defer q.stop(i)
 	must(q.t, q.running[i].AwaitService(q.t.Context()))
 	f := q.client(i)
 	if used {
-		must(q.t, f.Mkdir(q.t.Context(), "/"+host(i), client.MkdirOptions{CacheOnly: true}))
+		must(q.t, f.Mkdir(q.t.Context(), "/"+hostOf(i), client.MkdirOptions{CacheOnly: true}))
 	}
 	return leading(q.t, f).ID
 }
@@ -31,14 +31,14 @@ func (q *quorum) runAlone(i int, used bool) string {
 // restartToJoin restarts a master when it asks for that, as its process does.
 func (q *quorum) restartToJoin(i int) {
 	q.t.Helper()
-	wait.Until(q.t, host(i)+" asks for a restart", func() bool { return errors.Is(q.running[i].Err(), master.ErrRestart) })
+	wait.Until(q.t, hostOf(i)+" asks for a restart", func() bool { return errors.Is(q.running[i].Err(), master.ErrRestart) })
 	q.stop(i)
 	q.start(i, nil, 0, 1, 2)
 }
 
 func (q *quorum) wantNamespaceOf(f *client.FS, i int) {
 	q.t.Helper()
-	_, err := f.Stat(q.t.Context(), "/"+host(i), client.StatOptions{})
+	_, err := f.Stat(q.t.Context(), "/"+hostOf(i), client.StatOptions{})
 	must(q.t, err)
 }
 
@@ -47,7 +47,7 @@ func (q *quorum) awaitAdvice(f *client.FS, i, stray int) string {
 	q.t.Helper()
 	command := regexp.MustCompile("goosefs fsadmin journal rejoin -address " + address(stray) + ` -cluster (\w+)`)
 	var found []string
-	wait.Until(q.t, host(i)+" names "+host(stray), func() bool {
+	wait.Until(q.t, hostOf(i)+" names "+hostOf(stray), func() bool {
 		s, _ := f.ClusterOf(q.t.Context(), address(i))
 		found = command.FindStringSubmatch(strings.Join(s.Problems, "\n"))
 		return found != nil
@@ -97,7 +97,7 @@ func TestUsedMastersConflict(t *testing.T) {
 	q.wantNamespaceOf(q.client(0, 1, 2), 2)
 	for i := range 2 {
 		if q.running[i].Ready(t.Context()) == nil || q.running[i].Leader(t.Context()) != "" {
-			t.Errorf("%s serves", host(i))
+			t.Errorf("%s serves", hostOf(i))
 		}
 		must(t, f.Rejoin(t.Context(), address(i), q.awaitAdvice(f, 2, i)))
 		q.restartToJoin(i)

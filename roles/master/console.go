@@ -4,21 +4,20 @@ import (
 	"context"
 
 	"goosefs/internal/pki"
-	"goosefs/internal/visitors"
 	"goosefs/roles/master/internal/core"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 )
 
-func (m *Master) newDesk() *visitors.Desk {
+func (m *Master) newDesk() *auth.Desk {
 	gate := m.admission.gateOptions()
 	supers := auth.Superusers{User: gate.Superuser, Group: gate.Supergroup, Groups: gate.Groups}
-	return visitors.NewDesk(visitors.Rules{Superusers: supers, Permissions: m.core.Permissions.Load, OwnerOnly: m.options.OwnerOnly}, m.options.Network)
+	return auth.NewDesk(auth.DeskRules{Superusers: supers, Permissions: m.core.Permissions.Load, OwnerOnly: m.options.OwnerOnly}, m.options.Network)
 }
 
 // Visitors knows who visits this master's console.
-func (m *Master) Visitors() *visitors.Desk { return m.visitors }
+func (m *Master) Visitors() *auth.Desk { return m.visitors }
 
 // Reach is how this master's console calls the cluster. The master's own address is the first.
 func (m *Master) Reach() (masters []string, network wire.Network, login auth.Login) {
@@ -35,7 +34,7 @@ func (m *Master) Reach() (masters []string, network wire.Network, login auth.Log
 type consoleService struct {
 	clusterpb.UnimplementedConsoleServer
 	pager    pager
-	visitors *visitors.Desk
+	visitors *auth.Desk
 	leads    func() (*core.Term, error)
 }
 
@@ -50,7 +49,7 @@ func (m *Master) newConsoleService() *consoleService {
 func (s *consoleService) Login(ctx context.Context, _ *clusterpb.ConsoleLoginRequest) (*clusterpb.ConsoleLink, error) {
 	id, _ := auth.Of(ctx)
 	url, err := s.visitors.Link(id, pki.PeerOf(ctx).Revocable())
-	return &clusterpb.ConsoleLink{Url: url, User: id.User, ValidMs: visitors.LinkLife.Milliseconds()}, err
+	return &clusterpb.ConsoleLink{Url: url, User: id.User, ValidMs: auth.LinkLife.Milliseconds()}, err
 }
 
 // ListPage lists a part of a directory.

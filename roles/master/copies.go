@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/jobs"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -24,7 +24,7 @@ type copyKeeper struct {
 // keepCopies sees to it that workers keep as many copies of blocks as is set for paths. It looks at large trees less often, and
 // so takes a tenth of the time at most.
 func (p copyKeeper) keepCopies(t *core.Term) {
-	for took := time.Duration(0); sleep.For(t.Ctx, max(p.core.Options.CopiesEvery, 9*took)); {
+	for took := time.Duration(0); retry.For(t.Ctx, max(p.core.Options.CopiesEvery, 9*took)); {
 		began := p.core.Now()
 		p.trimCopies(t.Ctx)
 		for _, one := range p.core.Settings.Current().List() {

@@ -77,7 +77,7 @@ func TestClonedFolder(t *testing.T) {
 			})
 			b := build(t, f, "d")
 			progress(t, f, 5)
-			q.start(7, func(o *master.Options) { o.Election, o.Name, o.Bind = c.election, host(2), host(7) }, 0, 1, 2)
+			q.start(7, func(o *master.Options) { o.Election, o.Name, o.Bind = c.election, hostOf(2), hostOf(7) }, 0, 1, 2)
 			q.awaitProblem(f, twins)
 			progress(t, f, 5)
 			q.stop(7)

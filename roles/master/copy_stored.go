@@ -10,7 +10,6 @@ import (
 	"goosefs/internal/extent"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -23,7 +22,7 @@ func (s *filesService) CopyStored(ctx context.Context, req *clusterpb.CopyStored
 	copy(c.OpID[:], req.GetOperation())
 	result, err := s.copyStored(ctx, req, c)
 	if _, worded := errors.AsType[*metastore.Error](err); worded && !s.copyBegun(c) {
-		err = fserr.New("copy", req.GetPath(), syscall.ENOTSUP, "The under file system has not copied the file: %v", err)
+		err = metastore.NewError("copy", req.GetPath(), syscall.ENOTSUP, "The under file system has not copied the file: %v", err)
 	}
 	if err != nil {
 		return nil, err
@@ -61,9 +60,9 @@ func (s *filesService) copyStored(ctx context.Context, req *clusterpb.CopyStored
 	case s.copyBegun(c):
 		c.Original = 0 // so the command, which is not checked, can only get the answer to the first call
 	case gone != nil, c.Path != "" && original.FileNumber() != f.FileNumber(), c.Path == "" && c.Replaces != f.ID: // the rights are those of f
-		return nil, fserr.New("copy", to, syscall.ESTALE, "A file has been changed meanwhile")
+		return nil, metastore.NewError("copy", to, syscall.ESTALE, "A file has been changed meanwhile")
 	case original.Persistence != metastore.Persisted:
-		return nil, fserr.New("copy", to, syscall.ENOTSUP, "The original is not persisted")
+		return nil, metastore.NewError("copy", to, syscall.ENOTSUP, "The original is not persisted")
 	default:
 		if err := s.checkCopy(ctx, c.Original, to, grows); err != nil {
 			return nil, err
@@ -86,10 +85,10 @@ func (s *filesService) checkCopy(ctx context.Context, original int64, to string,
 		return err
 	}
 	if s.core.Rights.AllowRead(ctx, original) != nil {
-		return fserr.New("copy", to, syscall.EACCES, "The original may not be read")
+		return metastore.NewError("copy", to, syscall.EACCES, "The original may not be read")
 	}
 	if !core.Persists(s.core.WriteType(ctx, path.Dir(to), pb.WritePType_MUST_CACHE)) || !t.Writeback.CanCopy(s.core.Store.MountAt(to)) {
-		return fserr.New("copy", to, syscall.ENOTSUP, "No bucket takes %s now", to)
+		return metastore.NewError("copy", to, syscall.ENOTSUP, "No bucket takes %s now", to)
 	}
 	if _, err := s.core.Metadata.Stat(ctx, to, s.core.MaxAgeFor(to, nil)); err != nil { // a directory of the bucket is in the way, too
 		return err

@@ -8,7 +8,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/pb"
 )
 
@@ -21,7 +20,7 @@ func (s *fileService) CreateFile(ctx context.Context, req *pb.CreateFilePRequest
 		return nil, err
 	}
 	if size := req.GetOptions().GetBlockSizeBytes(); size > core.MaxBlock {
-		return nil, &metastore.Error{Text: fmt.Sprintf("Invalid block size %d: at most %d", size, int64(core.MaxBlock)), Err: fserr.Path("create", req.GetPath(), syscall.EINVAL)}
+		return nil, &metastore.Error{Text: fmt.Sprintf("Invalid block size %d: at most %d", size, int64(core.MaxBlock)), Err: metastore.PathError("create", req.GetPath(), syscall.EINVAL)}
 	}
 	o := req.GetOptions()
 	if err := s.core.CheckQuota(ctx, path.Clean(req.GetPath()), 1); err != nil { // rather now than when all is written

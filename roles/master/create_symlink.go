@@ -5,7 +5,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/pb"
 )
 
@@ -21,7 +20,7 @@ func (s *fileService) GetLinkTarget(ctx context.Context, req *pb.GetLinkTargetPR
 	case r.Inode == nil:
 		return nil, r.Absent("readlink")
 	case r.Inode.Symlink == "":
-		return nil, &metastore.Error{Text: r.Path + " is not a symbolic link", Err: fserr.Path("readlink", r.Path, syscall.EINVAL)}
+		return nil, &metastore.Error{Text: r.Path + " is not a symbolic link", Err: metastore.PathError("readlink", r.Path, syscall.EINVAL)}
 	}
 	return &pb.GetLinkTargetPResponse{Target: &r.Inode.Symlink}, nil
 }
@@ -34,6 +33,6 @@ func resolvable(r metastore.Resolution, o *pb.GetStatusPOptions) error {
 	}
 	return &metastore.Error{
 		Text: r.Path + " is a symbolic link to " + r.Inode.Symlink + ", which masters do not resolve: request that path",
-		Err:  fserr.Path("stat", r.Path, syscall.ENOTSUP),
+		Err:  metastore.PathError("stat", r.Path, syscall.ENOTSUP),
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 )
 
 func TestDailyBackups(t *testing.T) {
@@ -33,7 +33,7 @@ func TestDailyBackups(t *testing.T) {
 	if err := retain(dir, 2); err != nil {
 		t.Fatal(err)
 	}
-	left, err := glob.In(dir, "*")
+	left, err := host.FindIn(dir, "*")
 	if err != nil || len(left) != 3 || strings.Contains(strings.Join(left, " "), "2026-03-01") {
 		t.Errorf("left: %v %v", left, err)
 	}

@@ -7,8 +7,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/wire/clusterpb"
@@ -35,7 +33,7 @@ func (s *workersService) Destination(ctx context.Context, req *clusterpb.Destina
 	if part := s.core.PartDestination(mount, rel); part != nil {
 		return part, nil
 	}
-	r, err := s.core.Store.Resolve(nspath.Child(mount.Path, rel))
+	r, err := s.core.Store.Resolve(metastore.ChildPath(mount.Path, rel))
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +54,8 @@ func (s *workersService) Destination(ctx context.Context, req *clusterpb.Destina
 		source.Name, source.Upload, err = l.BeginUpload(ctx, r)
 		return err
 	})
-	if fserr.Errno(err) == syscall.ESTALE {
-		return nil, &metastore.Error{Text: r.Path + " was removed, or replaced, while it was written", Err: fserr.Path("write", r.Path, syscall.ESTALE)}
+	if metastore.ErrnoOf(err) == syscall.ESTALE {
+		return nil, &metastore.Error{Text: r.Path + " was removed, or replaced, while it was written", Err: metastore.PathError("write", r.Path, syscall.ESTALE)}
 	}
 	return source, err
 }
@@ -65,6 +63,6 @@ func (s *workersService) Destination(ctx context.Context, req *clusterpb.Destina
 func notWritten(place string) error {
 	return &metastore.Error{
 		Text: "No file is being written at " + place + ": create one first, with CACHE_THROUGH or THROUGH",
-		Err:  fserr.Path("write", place, syscall.EPERM),
+		Err:  metastore.PathError("write", place, syscall.EPERM),
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/sessions"
 	"goosefs/wire/clusterpb"
 )
@@ -30,7 +28,7 @@ func (d droppedWrites) at(ctx context.Context, dir string, q *clusterpb.DroppedQ
 			return nil, err
 		case path == "":
 			obsolete = append(obsolete, w.GetId())
-		case nspath.Within(path, dir):
+		case metastore.PathWithin(path, dir):
 			w.Path = []byte(path)
 			found = append(found, w)
 		}
@@ -50,7 +48,7 @@ func (d droppedWrites) pathOf(w *clusterpb.DroppedWrite) (string, error) {
 	}
 	f, err := d.store.File(w.GetNumber())
 	switch {
-	case fserr.Errno(err) == syscall.ENOENT:
+	case metastore.ErrnoOf(err) == syscall.ENOENT:
 		return "", nil
 	case err != nil:
 		return "", err

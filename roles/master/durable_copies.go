@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/clusterpb"
 )
@@ -37,7 +37,7 @@ func (d durableCopies) run(ctx context.Context) {
 		short   map[int64]bool // files, at the last check
 		took    time.Duration
 	)
-	for round, checked := 0, time.Now(); sleep.For(ctx, max(min(d.every, workersCheck), 9*took)); {
+	for round, checked := 0, time.Now(); retry.For(ctx, max(min(d.every, workersCheck), 9*took)); {
 		now := servingWorkers(d.registry.Status(time.Now()))
 		changed, since := !slices.Equal(now, serving), time.Since(checked)
 		if took = 0; !changed && since < d.every && (len(short) == 0 || since < copiesRetry) {

@@ -7,7 +7,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -30,7 +29,7 @@ func (s *filesService) BeginEarly(ctx context.Context, req *clusterpb.EarlyUploa
 		return nil, err
 	}
 	if !core.Persists(s.core.WriteType(ctx, path.Dir(f.Path), pb.WritePType_MUST_CACHE)) || s.core.ReadOnly(s.core.Store.MountAt(f.Path)) {
-		return nil, fserr.New("upload", f.Path, syscall.ENOTSUP, "No under file system is to get %s", f.Path)
+		return nil, metastore.NewError("upload", f.Path, syscall.ENOTSUP, "No under file system is to get %s", f.Path)
 	}
 	err = s.core.WithLog(func(l *writeback.Log) (err error) {
 		begun, err = l.BeginEarly(ctx, f)
@@ -80,7 +79,7 @@ func (s *filesService) sealEarly(ctx context.Context, c *metastore.PatchFile, f 
 		return nil
 	}
 	if early.GetId() == 0 || early.GetNumber() != c.Number {
-		return fserr.New("patch", "", syscall.EINVAL, "The upload is not one of file %d", c.Number)
+		return metastore.NewError("patch", "", syscall.EINVAL, "The upload is not one of file %d", c.Number)
 	}
 	return s.core.WithLog(func(l *writeback.Log) (err error) {
 		c.Early, err = l.SealEarly(early, c.Size)

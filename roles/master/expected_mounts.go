@@ -9,15 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
-
+	"goosefs/internal/retry"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/grants"
-	"goosefs/roles/master/internal/nspath"
-	"goosefs/roles/master/internal/sleep"
+	"goosefs/roles/master/internal/sessions"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
+
+	"google.golang.org/grpc"
 )
 
 const expectedProperty = "goosefs.master.mount.table.expected"
@@ -64,7 +63,7 @@ func (e *expectedMounts) missing(store *metastore.Store) []string {
 
 // follow notices the mounts also while nobody calls.
 func (e *expectedMounts) follow(ctx context.Context, store *metastore.Store) {
-	for len(e.missing(store)) > 0 && sleep.For(ctx, time.Second) {
+	for len(e.missing(store)) > 0 && retry.For(ctx, time.Second) {
 	}
 }
 
@@ -74,7 +73,7 @@ func (e *expectedMounts) admit(store *metastore.Store, req any) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	scope, makesDir := grants.ScopeOf(req), false
+	scope, makesDir := sessions.RecallScopeOf(req), false
 	switch req.(type) {
 	case *pb.MountPRequest, *pb.UnmountPRequest, *pb.UpdateMountPRequest, *clusterpb.DiscardMountRequest,
 		*clusterpb.BacklogRequest, *clusterpb.ResolveRequest:
@@ -85,8 +84,8 @@ func (e *expectedMounts) admit(store *metastore.Store, req any) error {
 	for _, p := range scope.Paths {
 		p = path.Clean(p)
 		for _, mount := range missing {
-			waits := nspath.Within(p, mount) && !(makesDir && p == "/")
-			if p != mount && nspath.Within(mount, p) && !makesDir { // the entry of a directory above it may be told, since mounts of other sources need it
+			waits := metastore.PathWithin(p, mount) && !(makesDir && p == "/")
+			if p != mount && metastore.PathWithin(mount, p) && !makesDir { // the entry of a directory above it may be told, since mounts of other sources need it
 				r, _ := store.Resolve(p)
 				waits = scope.Reach != metastore.ReachEntry || r.Inode == nil
 			}

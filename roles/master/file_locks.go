@@ -10,7 +10,7 @@ import (
 
 	"goosefs/filelock"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/locks"
+	"goosefs/roles/master/internal/sessions"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -34,7 +34,7 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 		t.Locks.GiveUp(file, want)
 		return &clusterpb.SetLockReply{}, nil
 	}
-	r := locks.Request{File: file, Lock: want, Test: req.GetAction() == clusterpb.SetLockRequest_TEST, Continues: req.GetContinues()}
+	r := sessions.LockRequest{File: file, Lock: want, Test: req.GetAction() == clusterpb.SetLockRequest_TEST, Continues: req.GetContinues()}
 	if err := s.core.Confirm(ctx); err != nil { // another master may lead by now
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 		}
 		defer end()
 	}
-	wait, stop := context.WithTimeout(ctx, min(time.Duration(req.GetWaitMs())*time.Millisecond, locks.MaxWait))
+	wait, stop := context.WithTimeout(ctx, min(time.Duration(req.GetWaitMs())*time.Millisecond, sessions.MaxLockWait))
 	defer stop()
 	answer := t.Locks.Take(r, time.Now())
 	for (answer.Conflict != nil || answer.Starting) && wait.Err() == nil {

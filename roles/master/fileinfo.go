@@ -3,19 +3,18 @@ package master
 import (
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/wire/pb"
 )
 
 // childInfo is a child of the listed directory as clients see it.
 func childInfo(co *core.Core, dir metastore.Resolution, n *metastore.Inode, mounted metastore.Mount) *pb.FileInfo {
-	p := nspath.Child(dir.Path, n.Name)
+	p := metastore.ChildPath(dir.Path, n.Name)
 	if mounted.ID != 0 {
 		return co.FileInfo(n, p, mounted, mounted.UFS)
 	}
 	ufsPath := ""
 	if dir.Mount.ID != 0 {
-		ufsPath = nspath.Child(core.TrimSlash(dir.UFSPath), n.Name)
+		ufsPath = metastore.ChildPath(core.TrimSlash(dir.UFSPath), n.Name)
 	}
 	return co.FileInfo(n, p, dir.Mount, ufsPath)
 }

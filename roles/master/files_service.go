@@ -5,17 +5,16 @@ import (
 	"path"
 	"syscall"
 
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
+
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
-
-	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 )
 
 // filesService is for mounts, which know files by their numbers. Its calls check permissions themselves: only they know the paths.
@@ -77,10 +76,10 @@ func (s *filesService) named(ctx context.Context, op string, number int64) (meta
 		f, err = s.core.Store.File(number)
 	}
 	if f.Gone && f.Origin == metastore.Superseded {
-		return f, fserr.New(op, "", syscall.ENOENT, "The file has been replaced or removed in its source")
+		return f, metastore.NewError(op, "", syscall.ENOENT, "The file has been replaced or removed in its source")
 	}
 	if f.Gone {
-		err = &metastore.Error{Text: "The file has been removed", Err: fserr.Path(op, "", syscall.EIDRM)} // the caller's rights are not checked yet
+		err = &metastore.Error{Text: "The file has been removed", Err: metastore.PathError(op, "", syscall.EIDRM)} // the caller's rights are not checked yet
 	}
 	return f, err
 }
@@ -95,16 +94,16 @@ func (s *filesService) Layout(ctx context.Context, req *clusterpb.LayoutRequest)
 		p = at
 	}
 	l, err := s.core.Store.Layout(req.GetFileId(), req.GetOffset())
-	if fserr.Errno(err) == syscall.EIO {
+	if metastore.ErrnoOf(err) == syscall.EIO {
 		return nil, err
 	}
 	if err == nil {
-		if err = s.core.Rights.AllowRead(ctx, req.GetFileId()); fserr.Errno(err) == syscall.EACCES {
-			return nil, fserr.Path("read", "a changed file", syscall.EACCES)
+		if err = s.core.Rights.AllowRead(ctx, req.GetFileId()); metastore.ErrnoOf(err) == syscall.EACCES {
+			return nil, metastore.PathError("read", "a changed file", syscall.EACCES)
 		}
 	}
 	if err != nil {
-		return nil, &metastore.Error{Text: "This version of the file is gone: " + err.Error(), Err: fserr.Path("read", p, syscall.ESTALE)}
+		return nil, &metastore.Error{Text: "This version of the file is gone: " + err.Error(), Err: metastore.PathError("read", p, syscall.ESTALE)}
 	}
 	reply := &clusterpb.FileLayout{Plain: l.Plain, End: l.End, Replacing: l.Replacing}
 	for _, piece := range l.Pieces {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"syscall"
 
-	"goosefs/roles/master/internal/fserr"
+	"goosefs/metastore"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -18,7 +18,7 @@ type sourcesService struct {
 // FindSources describes those of the files that are in their under file system.
 func (s *sourcesService) FindSources(ctx context.Context, req *clusterpb.FileIDs) (*clusterpb.FoundSources, error) {
 	if len(req.GetIds()) > wire.MaxPrefetch {
-		return nil, fserr.Path("source", "too many files", syscall.EINVAL)
+		return nil, metastore.PathError("source", "too many files", syscall.EINVAL)
 	}
 	if err := s.workers.core.Confirm(ctx); err != nil {
 		return nil, err

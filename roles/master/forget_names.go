@@ -4,23 +4,22 @@ import (
 	"context"
 	"slices"
 
+	"goosefs/internal/link"
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/forget"
-	"goosefs/roles/master/internal/nspath"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/sessions"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/ufs/frozen"
-	"goosefs/ufs/limit"
 )
 
 // forgetNames bounds the namespace for one leadership. It first gives workers and clients time to say what they use.
 func forgetNames(co *core.Core, t *core.Term) {
 	o := co.Options
-	if !sleep.For(t.Ctx, min(o.TTLEvery, o.WorkerTimeout)) {
+	if !retry.For(t.Ctx, min(o.TTLEvery, o.WorkerTimeout)) {
 		return
 	}
-	sweeper := forget.Sweeper{
+	sweeper := metasync.Sweeper{
 		Store: co.Store, Uses: &co.Metadata.Uses, Log: co.Log, Max: o.NamesMax, Unused: o.NamesUnused, Every: o.TTLEvery,
 		Ready: co.Workers.AllReported,
 		Dispensable: func(ctx context.Context, dir metastore.File, entries []metastore.Inode) []metastore.Inode {
@@ -44,7 +43,7 @@ func dispensable(ctx context.Context, co *core.Core, mounts *sessions.Table, dir
 		return nil
 	}
 	entries = slices.DeleteFunc(entries, func(n metastore.Inode) bool {
-		p := nspath.Child(dir.Path, n.Name)
+		p := metastore.ChildPath(dir.Path, n.Name)
 		return co.Workers.Holds(n.ID) || co.Settings.SetAt(p) || n.Dir && mounts.Concerns(p) // it may be a working directory
 	})
 	if len(entries) > 0 {
@@ -60,9 +59,9 @@ func dispensable(ctx context.Context, co *core.Core, mounts *sessions.Table, dir
 // discovery, and frozen trees name them by their ids. A source that is failing could not give them back.
 func keepsNames(co *core.Core, dir string) bool {
 	mount, settings := co.Store.MountAt(dir), co.Settings.Current()
-	return frozen.Is(mount.UFS) || frozen.IsSnapshot(mount.UFS) || mount.Options[limit.NoAccess] != "" || co.Sources.Failing(mount) ||
-		mount.Policy.TTL > 0 || settings.Of(dir).TTL != nil || len(settings.Quotas(nspath.Child(dir, "any"))) > 0 ||
+	return frozen.Is(mount.UFS) || frozen.IsSnapshot(mount.UFS) || mount.Options[link.NoAccess] != "" || co.Sources.Failing(mount) ||
+		mount.Policy.TTL > 0 || settings.Of(dir).TTL != nil || len(settings.Quotas(metastore.ChildPath(dir, "any"))) > 0 ||
 		slices.ContainsFunc(co.Store.Mounts(), func(m metastore.Mount) bool {
-			return frozen.Is(m.UFS) && m.Path != frozen.Dir && nspath.Within(dir, frozen.Tree(m.UFS))
+			return frozen.Is(m.UFS) && m.Path != frozen.Dir && metastore.PathWithin(dir, frozen.Tree(m.UFS))
 		})
 }

@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 )
 
 // forgetWorkers drops workers that are gone for good from the reports. One that has the only copy of a file stays, because
@@ -26,7 +26,7 @@ func forgetWorkers(co *core.Core, now time.Time) {
 func hasLostBlocks(co *core.Core, file int64, now time.Time) bool {
 	n, _, err := co.Store.Get(file)
 	if err != nil {
-		return fserr.Errno(err) != syscall.ENOENT
+		return metastore.ErrnoOf(err) != syscall.ENOENT
 	}
 	_, lost := co.FirstLostBlock(&n, now)
 	return lost

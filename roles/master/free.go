@@ -8,8 +8,6 @@ import (
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/wire/pb"
 )
 
@@ -31,7 +29,7 @@ func (s *fileService) Free(ctx context.Context, req *pb.FreePRequest) (*pb.FreeP
 	if r.Inode.Children > 0 && !req.GetOptions().GetRecursive() {
 		return nil, &metastore.Error{
 			Text: "Cannot free directory " + r.Path + " which is not empty. Please set the \"recursive\" flag of free operation to true.",
-			Err:  fserr.Path("free", r.Path, syscall.ENOTEMPTY),
+			Err:  metastore.PathError("free", r.Path, syscall.ENOTEMPTY),
 		}
 	}
 	t, err := s.core.Leads()
@@ -75,7 +73,7 @@ func (r *refusals) errorOf(p string) error {
 		return r.first
 	}
 	text := fmt.Sprintf("%v; %d files and directories of %s were not freed", r.first, r.count, p)
-	return &metastore.Error{Text: text, Err: fserr.Path("free", p, fserr.Errno(r.first))}
+	return &metastore.Error{Text: text, Err: metastore.PathError("free", p, metastore.ErrnoOf(r.first))}
 }
 
 // inBatches calls do with what find adds, so many at a time.
@@ -100,7 +98,7 @@ func inBatches(size int, find func(add func(id int64) error) error, do func(batc
 func (s *fileService) eachFreeable(ctx context.Context, n metastore.Inode, p string, kept *refusals, do func(id int64) error) error {
 	if !n.Dir {
 		if n.Persistence != metastore.Persisted {
-			return &metastore.Error{Text: "Cannot free file " + p + " which is not persisted", Err: fserr.Path("free", p, syscall.EBUSY)}
+			return &metastore.Error{Text: "Cannot free file " + p + " which is not persisted", Err: metastore.PathError("free", p, syscall.EBUSY)}
 		}
 		if kept.note(s.core.Rights.Check(ctx, access.Free, p)) || s.core.Settings.PinnedElsewhere(&n, p) {
 			return nil
@@ -112,7 +110,7 @@ func (s *fileService) eachFreeable(ctx context.Context, n metastore.Inode, p str
 	}
 	for after := ""; ; {
 		children, err := s.core.Store.List(n.ID, after, core.ListPage)
-		if fserr.IsGone(err) || err == nil && len(children) == 0 {
+		if metastore.IsGone(err) || err == nil && len(children) == 0 {
 			return nil
 		}
 		if err != nil {
@@ -123,7 +121,7 @@ func (s *fileService) eachFreeable(ctx context.Context, n metastore.Inode, p str
 				return ctx.Err()
 			}
 			if c.Dir || c.Persistence == metastore.Persisted {
-				if err := s.eachFreeable(ctx, c, nspath.Child(p, c.Name), kept, do); err != nil {
+				if err := s.eachFreeable(ctx, c, metastore.ChildPath(p, c.Name), kept, do); err != nil {
 					return err
 				}
 			}

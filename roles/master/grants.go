@@ -3,14 +3,14 @@ package master
 import (
 	"context"
 
-	"goosefs/internal/grant"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/metasync"
+	"goosefs/wire"
 )
 
 // grantListed grants a mount the directory of which it has just been sent a page, if that was the last one. See package grant.
 func grantListed(ctx context.Context, co *core.Core, page metasync.Page, max metasync.MaxAge) {
-	if !grant.Asked(ctx) || page.More || page.Dir.Inode == nil {
+	if !wire.GrantAsked(ctx) || page.More || page.Dir.Inode == nil {
 		return
 	}
 	dir := page.Dir
@@ -22,21 +22,21 @@ func grantListed(ctx context.Context, co *core.Core, page metasync.Page, max met
 		dir = now
 	}
 	if co.Metadata.Complete(dir, max) {
-		grant.Give(ctx, co.Plain(dir))
+		wire.GiveGrant(ctx, co.Plain(dir))
 	}
 }
 
 // grantNew grants a mount the directory that it has just made, if that is still empty.
 func grantNew(ctx context.Context, co *core.Core, p string) {
 	dir, err := co.Store.Resolve(p)
-	if err == nil && grant.Asked(ctx) && co.Metadata.Complete(dir, co.MaxAgeFor(p, nil)) && dir.Inode.Children == 0 {
-		grant.Give(ctx, co.Plain(dir))
+	if err == nil && wire.GrantAsked(ctx) && co.Metadata.Complete(dir, co.MaxAgeFor(p, nil)) && dir.Inode.Children == 0 {
+		wire.GiveGrant(ctx, co.Plain(dir))
 	}
 }
 
 // declinesListing reports whether a listing is to stay empty, because its caller requires a grant that cannot be given.
 func declinesListing(ctx context.Context, co *core.Core, p string, max metasync.MaxAge) bool {
-	if !grant.Required(ctx) {
+	if !wire.GrantRequired(ctx) {
 		return false
 	}
 	dir, err := co.Store.Resolve(p)

@@ -14,7 +14,7 @@ import (
 // add takes a master into the quorum that was started a moment ago.
 func (q *quorum) add(f *client.FS, i int) {
 	q.t.Helper()
-	wait.Until(q.t, host(i)+" is taken in", func() bool {
+	wait.Until(q.t, hostOf(i)+" is taken in", func() bool {
 		err := f.AddMaster(q.t.Context(), journal(i))
 		return err == nil || errors.Is(err, syscall.EEXIST)
 	})
@@ -57,12 +57,12 @@ func TestElectInsists(t *testing.T) {
 	q, f := three(t)
 	q.elect(f, 0)
 	for _, other := range []int{0, 2} {
-		q.net.Silence(host(1), host(other))
-		q.net.Silence(host(other), host(1))
+		q.net.Silence(hostOf(1), hostOf(other))
+		q.net.Silence(hostOf(other), hostOf(1))
 	}
 	time.AfterFunc(1100*time.Millisecond, func() {
-		q.net.Heal(host(0), host(1))
-		q.net.Heal(host(2), host(1))
+		q.net.Heal(hostOf(0), hostOf(1))
+		q.net.Heal(hostOf(2), hostOf(1))
 	})
 	q.elect(f, 1) // the first hand-over was lost
 }

@@ -6,15 +6,14 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/health"
-	"goosefs/roles/master/internal/readthrough"
 	"goosefs/roles/master/workers"
 	"goosefs/roles/metrics"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
-	"goosefs/ufs/limit"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -70,7 +69,7 @@ func knownAddresses(co *core.Core) (addrs []string) {
 func (m *Master) probeOnWorkers(round int64, mounts []metastore.Mount) {
 	order := &clusterpb.ProbeOrder{Round: round}
 	for _, mount := range mounts {
-		if uri, options, _ := m.core.Sources.ForWorkers(mount); limit.Allowed("", options) == nil && !frozen.Is(uri) {
+		if uri, options, _ := m.core.Sources.ForWorkers(mount); link.Allowed("", options) == nil && !frozen.Is(uri) {
 			order.Mounts = append(order.Mounts, &clusterpb.FileSource{MountId: mount.ID, Ufs: uri, Options: options})
 		}
 	}
@@ -109,8 +108,8 @@ func (m *Master) healthMetrics(p *metrics.Page) {
 	}
 }
 
-func (m *Master) newReadThrough() *readthrough.Service {
-	return readthrough.New(readthrough.Leader{
+func (m *Master) newReadThrough() *readThrough {
+	return newReadThrough(readThroughLeader{
 		Source: func(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
 			return (&workersService{Master: m}).Source(ctx, &clusterpb.SourceRequest{FileId: file})
 		},

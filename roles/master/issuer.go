@@ -6,14 +6,14 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"goosefs/internal/pki"
+	"goosefs/internal/retry"
 	"goosefs/roles/internal/enroll"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // A master issues certificates only while it is current: the leader has just confirmed that this master has the whole journal, and so
@@ -61,7 +61,7 @@ func (i *issuing) catchUp(ctx context.Context) error {
 
 // awaitQuorum ends the master's time as a founder as soon as it is current.
 func (i *issuing) awaitQuorum(ctx context.Context) {
-	for i.catchUp(ctx) != nil && sleep.For(ctx, i.options.Heartbeat) {
+	for i.catchUp(ctx) != nil && retry.For(ctx, i.options.Heartbeat) {
 	}
 }
 

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/objects"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/secrets"
 )
 
@@ -59,7 +59,7 @@ func (m *Master) runLeader(t *core.Term) {
 		if t.Ctx.Err() == nil {
 			m.log.Warn("cannot prepare /", "ufs", secrets.MaskURI(m.options.RootUFS), "err", err)
 		}
-		if !sleep.For(t.Ctx, time.Second) {
+		if !retry.For(t.Ctx, time.Second) {
 			return
 		}
 	}
@@ -83,7 +83,7 @@ func (m *Master) runLeader(t *core.Term) {
 	m.wg.Go(func() { collectAbandoned(m.core, t) })
 	m.wg.Go(func() { objects.New(m.core, m.options.MultipartAfter).Collect(t.Ctx) })
 	m.wg.Go(func() {
-		for !m.options.ReadOnly && sleep.For(t.Ctx, m.options.SweepEvery) {
+		for !m.options.ReadOnly && retry.For(t.Ctx, m.options.SweepEvery) {
 			t.Writeback.Sweep(m.options.SweepEvery)
 		}
 	})
@@ -128,7 +128,7 @@ const indexesEvery = 10 * time.Second
 // keepIndexes keeps in every master's memory what it needs once it leads, so that no election is followed by a walk. It takes a tenth
 // of the time at most. The store's errors end the master elsewhere.
 func keepIndexes(ctx context.Context, co *core.Core, o *orphans) {
-	for took := time.Duration(0); sleep.For(ctx, max(indexesEvery, 9*took)); {
+	for took := time.Duration(0); retry.For(ctx, max(indexesEvery, 9*took)); {
 		_, _ = co.Store.Unfinished(ctx) // each time: an image drops the indexes
 		for _, set := range co.Settings.Current().List() {
 			if set.GetQuota() > 0 {

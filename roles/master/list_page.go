@@ -7,8 +7,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -24,7 +22,7 @@ type pager struct {
 func (p pager) page(ctx context.Context, req *clusterpb.ListPageRequest) (*clusterpb.ListedPage, error) {
 	most := int(req.GetMost())
 	if most < 0 || most > pageEntries {
-		return nil, fserr.Path("list", req.GetPath(), syscall.EINVAL)
+		return nil, metastore.PathError("list", req.GetPath(), syscall.EINVAL)
 	}
 	r, err := p.resolve(ctx, req)
 	if err != nil {
@@ -47,7 +45,7 @@ func (p pager) page(ctx context.Context, req *clusterpb.ListPageRequest) (*clust
 		}
 	}
 	for i := range children {
-		n, at := &children[i], nspath.Child(r.Path, children[i].Name)
+		n, at := &children[i], metastore.ChildPath(r.Path, children[i].Name)
 		e := &clusterpb.PageEntry{Info: p.core.FileInfo(n, at, p.core.Store.MountAt(at), "")}
 		if e.Info.BlockIds, e.Info.FileBlockInfos = nil, nil; n.Dir {
 			left := int64(sumsOfPage / dirs)
@@ -102,7 +100,7 @@ func (p pager) sum(ctx context.Context, e *clusterpb.PageEntry, dir *metastore.I
 	for i := range children {
 		switch n := &children[i]; {
 		case n.Dir:
-			p.sum(ctx, e, n, nspath.Child(at, n.Name), left)
+			p.sum(ctx, e, n, metastore.ChildPath(at, n.Name), left)
 		case n.Symlink != "":
 		case n.Length > 0 && !core.BlocksListed(n), *left < 0:
 			e.Partial = true

@@ -6,17 +6,14 @@ import (
 	"slices"
 	"syscall"
 
-	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
-
-	"goosefs/internal/listing"
-	"goosefs/internal/namesonly"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/nspath"
+	"goosefs/ufs"
 	"goosefs/wire"
 	"goosefs/wire/pb"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 )
 
 // ListStatus streams the children of a directory, by name, all of one state; a file lists itself. A client that sends a page token may
@@ -27,11 +24,11 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 	if o == nil {
 		o = &pb.ListStatusPOptions{}
 	}
-	read := metasync.ReadOptions{NamesOnly: namesonly.Asked(ctx)}
+	read := metasync.ReadOptions{NamesOnly: wire.NamesOnlyAsked(ctx)}
 	if o.PageToken != nil {
-		cursor, err := listing.ParseToken(o.PageToken)
+		cursor, err := ufs.ParseToken(o.PageToken)
 		if err != nil {
-			return fserr.New("list", req.GetPath(), syscall.EINVAL, "Cannot list %s: %v", req.GetPath(), err)
+			return metastore.NewError("list", req.GetPath(), syscall.EINVAL, "Cannot list %s: %v", req.GetPath(), err)
 		}
 		read.Cursor = &cursor
 	}
@@ -65,7 +62,7 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 }
 
 // sendPage sends the answer to a listing. next is the cursor behind it.
-func (s *fileService) sendPage(page metasync.Page, next *listing.Cursor, send func(*pb.ListStatusPResponse) error) error {
+func (s *fileService) sendPage(page metasync.Page, next *ufs.Cursor, send func(*pb.ListStatusPResponse) error) error {
 	if page.Dir.Inode == nil {
 		return page.Dir.Absent("list")
 	}
@@ -86,7 +83,7 @@ func (s *fileService) infosOf(page metasync.Page) iter.Seq[*pb.FileInfo] {
 	dir := page.Dir
 	children, mountOf := slices.Values(page.Entries), func(n *metastore.Inode) (mounted metastore.Mount) {
 		if n.MountID != 0 {
-			mounted = s.core.Store.MountAt(nspath.Child(dir.Path, n.Name))
+			mounted = s.core.Store.MountAt(metastore.ChildPath(dir.Path, n.Name))
 		}
 		return mounted
 	}
@@ -104,9 +101,9 @@ func (s *fileService) infosOf(page metasync.Page) iter.Seq[*pb.FileInfo] {
 			}
 		}
 		for _, n := range page.Names {
-			id := int64(namesonly.Typed)
+			id := int64(wire.TypedName)
 			if n.MayBeLink {
-				id = namesonly.Untyped
+				id = wire.UntypedName
 			}
 			if !yield(&pb.FileInfo{FileId: &id, Name: &n.Name, Path: new(path.Join(dir.Path, n.Name)), Folder: &n.Dir}) {
 				return

@@ -12,10 +12,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/listing"
-	"goosefs/internal/namesonly"
-	"goosefs/internal/pagebudget"
 	"goosefs/ufs"
+	"goosefs/wire"
 )
 
 // describedBucket keeps attributes, which cost a request for each file. So a listing of names leaves its directories unloaded.
@@ -37,8 +35,8 @@ func (b *describedBucket) Describe(_ context.Context, _ string, entries []ufs.In
 	return nil
 }
 
-func (b *describedBucket) ListPages(ctx context.Context, name, after string, flat bool) iter.Seq2[listing.Page, error] {
-	if pagebudget.Of(ctx) == nil {
+func (b *describedBucket) ListPages(ctx context.Context, name, after string, flat bool) iter.Seq2[ufs.ListPage, error] {
+	if ufs.PageBudgetOf(ctx) == nil {
 		b.unlimited.Store(true)
 	}
 	return b.keyBucket.ListPages(ctx, name, after, flat)
@@ -68,7 +66,7 @@ func withLittleMemory(t *testing.T, keys []string, test func(t *testing.T, m *sh
 
 // readNames reads a directory as a mount does, and fails if the bound is exceeded by more than a page of names for each reader.
 func (m *shortOfMemory) readNames(dir string, readers int, each func(read int) bool) (names []string) {
-	for info, err := range m.List(namesonly.Ask(listing.InPages(m.t.Context())), dir, client.StatOptions{MaxAge: -1}) {
+	for info, err := range m.List(wire.AskNamesOnly(ufs.InPages(m.t.Context())), dir, client.StatOptions{MaxAge: -1}) {
 		names = append(names, info.Name)
 		if err != nil || len(names)%500 == 0 && m.used() > listingMemory+readers*64<<10 {
 			m.t.Errorf("%s: %d bytes after %d names, %v", dir, m.used(), len(names), err)
@@ -145,7 +143,7 @@ func TestListedNameEndsAMiss(t *testing.T) {
 		_, err := m.Stat(t.Context(), "/b/d/new", client.StatOptions{})
 		want(t, err, syscall.ENOENT, "")
 		b.change(func() { b.keys = append(b.keys, "d/new") })
-		for _, err := range m.List(namesonly.Ask(t.Context()), "/b/d", client.StatOptions{}) {
+		for _, err := range m.List(wire.AskNamesOnly(t.Context()), "/b/d", client.StatOptions{}) {
 			must(t, err)
 		}
 		_, err = m.Publish(t.Context(), client.Publication{Path: "/b/d/new", Default: client.AsyncThrough})

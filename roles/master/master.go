@@ -15,27 +15,23 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"goosefs/conf"
 	"goosefs/internal/history"
-	"goosefs/internal/limits"
 	"goosefs/internal/portcheck"
-	"goosefs/internal/visitors"
-	"goosefs/roles/inspect"
+	"goosefs/roles/daemon"
 	"goosefs/roles/master/internal/audit"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/health"
 	"goosefs/roles/master/internal/jobs"
 	"goosefs/roles/master/internal/membership"
 	"goosefs/roles/master/internal/objects"
-	"goosefs/roles/master/internal/queues"
-	"goosefs/roles/master/internal/readthrough"
 	"goosefs/roles/metrics"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
+
+	"google.golang.org/grpc"
 )
 
 // Master is one master process.
@@ -59,13 +55,13 @@ type Master struct {
 	jobs          *jobs.Service
 	calls         metrics.Calls
 	audit         *audit.Log // nil: there is none
-	limiter       *limits.Limiter
+	limiter       *auth.Limiter
 	clientMetrics *clientMetrics
-	visitors      *visitors.Desk
+	visitors      *auth.Desk
 	admission     *admission
 	issuing       *issuing
 	health        *health.Service
-	readThrough   *readthrough.Service
+	readThrough   *readThrough
 
 	underreplicated atomic.Int64 // pending files, see durable_copies.go
 
@@ -96,7 +92,7 @@ func Start(o Options) (*Master, error) {
 	m.audit = openAudit(o)
 	m.conf.Store(o.Conf)
 	m.expected.awaited.Store(&o.ExpectedMounts)
-	m.limiter = limits.New(o.Limits, o.Log)
+	m.limiter = auth.NewLimiter(o.Limits, o.Log)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.core = core.New(m.ctx, o.coreOptions(self), m.wg.Go)
 	m.admission = newAdmission(m.core, o, self)
@@ -197,12 +193,12 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterAccessServer(services, &accessService{core: m.core})
 	clusterpb.RegisterAdminServer(services, &adminService{Master: m})
 	clusterpb.RegisterPathsServer(services, &pathsService{core: m.core})
-	inspect.Register(server, m.conf.Load, hostOf(m.self.Address), m.log, nil, portcheck.Prober{
+	daemon.RegisterInspection(server, m.conf.Load, hostOf(m.self.Address), m.log, nil, portcheck.Prober{
 		Role: conf.RoleMaster, Network: m.options.Network, Known: func(context.Context) []string { return knownAddresses(m.core) },
 	})
 	clusterpb.RegisterJobsServer(services, m.jobs)
 	clusterpb.RegisterWritesServer(services, &writesService{fileService: &fileService{core: m.core, unfenced: m.unfenced}})
-	clusterpb.RegisterQueuesServer(services, queues.New(m.core))
+	clusterpb.RegisterQueuesServer(services, newQueueService(m.core))
 	clusterpb.RegisterWritebackServer(services, &writebackService{core: m.core})
 	clusterpb.RegisterFilesServer(services, &filesService{core: m.core, releases: &m.releases})
 	objects := objects.New(m.core, m.options.MultipartAfter)

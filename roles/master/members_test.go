@@ -56,11 +56,11 @@ func three(t *testing.T) (*quorum, *client.FS) {
 	return q, f
 }
 
-func host(i int) string    { return fmt.Sprintf("q%d", i) }
-func address(i int) string { return host(i) + ":9200" }
-func journal(i int) string { return host(i) + ":9202" }
+func hostOf(i int) string  { return fmt.Sprintf("q%d", i) }
+func address(i int) string { return hostOf(i) + ":9200" }
+func journal(i int) string { return hostOf(i) + ":9202" }
 
-func (q *quorum) folder(i int) string { return filepath.Join(q.dir, host(i)) }
+func (q *quorum) folder(i int) string { return filepath.Join(q.dir, hostOf(i)) }
 
 // start starts master i, whose configuration names the given masters.
 func (q *quorum) start(i int, edit func(*master.Options), configured ...int) {
@@ -74,8 +74,8 @@ func (q *quorum) start(i int, edit func(*master.Options), configured ...int) {
 // is slow; masters that end hand over, or are known to be gone.
 func (q *quorum) try(i int, edit func(*master.Options), configured ...int) (*master.Master, error) {
 	o := master.Options{
-		Name: host(i), JournalDir: filepath.Join(q.folder(i), "journal"), MetaDir: filepath.Join(q.folder(i), "meta"),
-		RootUFS: "mem://root", SyncInterval: -1, Network: q.net.Host(host(i)), HashEvery: 16,
+		Name: hostOf(i), JournalDir: filepath.Join(q.folder(i), "journal"), MetaDir: filepath.Join(q.folder(i), "meta"),
+		RootUFS: "mem://root", SyncInterval: -1, Network: q.net.Host(hostOf(i)), HashEvery: 16,
 		OpenUFS:  func(string, map[string]string) (ufs.UFS, string, error) { return q.root, "mem", nil },
 		Election: time.Second, Heartbeat: 20 * time.Millisecond,
 	}
@@ -93,7 +93,7 @@ func (q *quorum) refused(i int, edit func(*master.Options), errno syscall.Errno,
 	q.t.Helper()
 	m, err := q.try(i, edit, configured...)
 	if err == nil {
-		q.t.Errorf("%s starts", host(i))
+		q.t.Errorf("%s starts", hostOf(i))
 		must(q.t, m.Close())
 		return
 	}
@@ -105,7 +105,7 @@ func (q *quorum) stop(i int) {
 	m := q.running[i]
 	delete(q.running, i)
 	if err := m.Close(); err != nil && m.Err() == nil {
-		q.t.Errorf("%s: %v", host(i), err)
+		q.t.Errorf("%s: %v", hostOf(i), err)
 	}
 }
 
@@ -173,7 +173,7 @@ func (q *quorum) awaitVoters(f *client.FS, want ...int) {
 // awaitAvailable waits until the leader hears from a member again: until then the member cannot be elected.
 func (q *quorum) awaitAvailable(f *client.FS, i int) {
 	q.t.Helper()
-	wait.Until(q.t, host(i)+" counts as available", func() bool {
+	wait.Until(q.t, hostOf(i)+" counts as available", func() bool {
 		return slices.ContainsFunc(leading(q.t, f).Masters, func(m client.Master) bool { return m.JournalAddress == journal(i) && m.Available })
 	})
 }
@@ -181,7 +181,7 @@ func (q *quorum) awaitAvailable(f *client.FS, i int) {
 // awaitGone waits until the leader knows that a member is away.
 func (q *quorum) awaitGone(f *client.FS, i int) {
 	q.t.Helper()
-	wait.Until(q.t, host(i)+" counts as away", func() bool {
+	wait.Until(q.t, hostOf(i)+" counts as away", func() bool {
 		return slices.ContainsFunc(leading(q.t, f).Masters, func(m client.Master) bool { return m.JournalAddress == journal(i) && !m.Available })
 	})
 }
@@ -270,7 +270,7 @@ func TestQuorumRefusals(t *testing.T) {
 	q.start(8, nil, 8) // another cluster
 	other, err := q.client(8).Cluster(t.Context())
 	must(t, err)
-	q.start(6, func(o *master.Options) { o.Bind = host(7) }, 0, 6) // it is at 7, and says that it is 6
+	q.start(6, func(o *master.Options) { o.Bind = hostOf(7) }, 0, 6) // it is at 7, and says that it is 6
 	ctx := t.Context()
 	elect := func(addr string) error { _, err := f.Elect(ctx, addr); return err }
 	refusals := func(table map[string]struct {
@@ -320,7 +320,7 @@ func TestElect(t *testing.T) {
 	for range 2 {
 		for i := range 3 {
 			q.elect(f, i)
-			wait.Until(t, host(i)+" serves", func() bool { return leading(t, f).Leader == address(i) })
+			wait.Until(t, hostOf(i)+" serves", func() bool { return leading(t, f).Leader == address(i) })
 		}
 	}
 	q.elect(f, 2) // which leads: nothing to do

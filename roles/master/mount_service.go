@@ -11,24 +11,22 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"goosefs/conf"
 	"goosefs/internal/hidden"
-	"goosefs/internal/ping"
+	"goosefs/internal/link"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/sealing"
 	"goosefs/roles/master/internal/snapshots"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/ufs"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/scheme"
 	"goosefs/ufs/web"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // Mount makes an under file system appear at a path. It must be there and be readable. A mount that is locked gets its credentials.
@@ -47,7 +45,7 @@ func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error
 	if err := cmp.Or(snapshots.Refuse(s.core.Store.MountAt(path.Clean(mount.Path)), mount.Path), snapshots.Refuse(metastore.Mount{UFS: mount.UFS}, mount.Path)); err != nil {
 		return err
 	}
-	if err := sealing.CheckGiven(metastore.Mount{Path: mount.Path, UFS: mount.UFS, Options: mount.Options}); err != nil {
+	if err := sources.CheckGiven(metastore.Mount{Path: mount.Path, UFS: mount.UFS, Options: mount.Options}); err != nil {
 		return err
 	}
 	if !s.core.Applied(mount.OpID) {
@@ -89,7 +87,7 @@ func refuseState(state *hidden.Set, mount metastore.AddMount) error {
 		return nil
 	}
 	return &metastore.Error{
-		Text: fmt.Sprintf("cannot mount %s at %s: %s", mount.UFS, mount.Path, hidden.Refusal(place)), Err: fserr.Path("mount", mount.Path, syscall.EACCES),
+		Text: fmt.Sprintf("cannot mount %s at %s: %s", mount.UFS, mount.Path, hidden.Refusal(place)), Err: metastore.PathError("mount", mount.Path, syscall.EACCES),
 	}
 }
 
@@ -111,9 +109,9 @@ func (s *fileService) probe(ctx context.Context, mount metastore.AddMount) (kind
 	}
 	if err == nil {
 		err = src.Call(ctx, func(ctx context.Context, u ufs.UFS) error {
-			info, err := ping.Top(ctx, u)
+			info, err := link.PingTop(ctx, u)
 			if err == nil && !info.Dir {
-				return fserr.Path("mount", secrets.MaskURI(mount.UFS), syscall.ENOTDIR)
+				return metastore.PathError("mount", secrets.MaskURI(mount.UFS), syscall.ENOTDIR)
 			}
 			return err
 		})
@@ -121,7 +119,7 @@ func (s *fileService) probe(ctx context.Context, mount metastore.AddMount) (kind
 	if err != nil && ctx.Err() == nil {
 		err = &metastore.Error{
 			Text: fmt.Sprintf("cannot mount %s at %s: %v", web.Mask(mount.UFS), mount.Path, err),
-			Err:  fserr.Path("mount", mount.Path, cmp.Or(fserr.Errno(err), syscall.EIO)),
+			Err:  metastore.PathError("mount", mount.Path, cmp.Or(metastore.ErrnoOf(err), syscall.EIO)),
 		}
 	}
 	if err == nil {
@@ -161,12 +159,12 @@ func (s *fileService) UpdateMount(ctx context.Context, req *pb.UpdateMountPReque
 	if err := snapshots.Refuse(s.core.Store.MountAt(at), at); err != nil {
 		return nil, err
 	}
-	if err := sealing.CheckGiven(metastore.Mount{Path: at, Options: update.Options}); err != nil {
+	if err := sources.CheckGiven(metastore.Mount{Path: at, Options: update.Options}); err != nil {
 		return nil, err
 	}
 	m, _ := s.core.Keys.Open(s.core.Store.MountAt(at)) // what stays sealed makes the probe fail
 	if m.Path == at && !s.core.Applied(update.OpID) {
-		if err := limit.Allowed(secrets.MaskURI(m.UFS), m.Options); err != nil {
+		if err := link.Allowed(secrets.MaskURI(m.UFS), m.Options); err != nil {
 			return nil, err
 		}
 		shown := shownOptions(m)

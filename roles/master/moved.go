@@ -3,16 +3,16 @@ package master
 import (
 	"context"
 
-	"google.golang.org/grpc"
-
+	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
+
+	"google.golang.org/grpc"
 )
 
 // explainingMoves has calls that find nothing at a path say if that is because of a move.
 func explainingMoves(co *core.Core) []grpc.ServerOption {
 	explain := func(ctx context.Context, err error) error {
-		if fserr.IsGone(err) {
+		if metastore.IsGone(err) {
 			if moved := co.CheckExpected(ctx); moved != nil {
 				return moved
 			}

@@ -9,16 +9,15 @@ import (
 	"slices"
 	"syscall"
 
-	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
-
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/sealing"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/secrets"
 	"goosefs/ufs/frozen"
 	"goosefs/wire/pb"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 )
 
 // A namespace is a mount directly below "/", see [metastore.Mount]. Its calls are those of mounts, by name, and what mounts
@@ -101,7 +100,7 @@ func (s *fileService) probeUpdate(ctx context.Context, m metastore.Mount, set me
 	if s.core.Options.ReadOnly && set.ReadOnly != nil && !*set.ReadOnly {
 		return staysReadOnly("update", m.Path)
 	}
-	if err := sealing.CheckGiven(metastore.Mount{Path: m.Path, Options: set.SetOptions}); err != nil {
+	if err := sources.CheckGiven(metastore.Mount{Path: m.Path, Options: set.SetOptions}); err != nil {
 		return err
 	}
 	m, _ = s.core.Keys.Open(m) // what stays sealed makes the probe fail
@@ -113,7 +112,7 @@ func (s *fileService) probeUpdate(ctx context.Context, m metastore.Mount, set me
 	if err == nil && set.ReadOnly != nil && !*set.ReadOnly && readOnlyKind(kind) {
 		err = &metastore.Error{
 			Text: fmt.Sprintf("Namespace %s cannot be written: its under file system %s is of the kind %s, which is readonly", set.Name, secrets.MaskURI(m.UFS), kind),
-			Err:  fserr.Path("update", m.Path, syscall.EROFS),
+			Err:  metastore.PathError("update", m.Path, syscall.EROFS),
 		}
 	}
 	return err
@@ -167,7 +166,7 @@ const noTTL = -1
 
 func attributesAllowed(at string, o *pb.SetNamespaceAttributePOptions) error {
 	refuse := func(errno syscall.Errno, format string, args ...any) error {
-		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: fserr.Path("set", at, errno)}
+		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: metastore.PathError("set", at, errno)}
 	}
 	switch {
 	case o.GetPersisted():
@@ -273,10 +272,10 @@ func namespacePath(op, name string) (string, error) {
 // policiesExist refuses numbers that stand for no policy. 0 is the default.
 func policiesExist(at string, write pb.WritePType, read pb.ReadPType) error {
 	if write < 0 || write > pb.WritePType_NONE {
-		return &metastore.Error{Text: fmt.Sprintf("Invalid write policy %d of %s: it is 1 to %d", write, at, pb.WritePType_NONE), Err: fserr.Path("policy", at, syscall.EINVAL)}
+		return &metastore.Error{Text: fmt.Sprintf("Invalid write policy %d of %s: it is 1 to %d", write, at, pb.WritePType_NONE), Err: metastore.PathError("policy", at, syscall.EINVAL)}
 	}
 	if read < 0 || read > pb.ReadPType_CACHE_CONSISTENT {
-		return &metastore.Error{Text: fmt.Sprintf("Invalid read policy %d of %s: it is 1 to %d", read, at, pb.ReadPType_CACHE_CONSISTENT), Err: fserr.Path("policy", at, syscall.EINVAL)}
+		return &metastore.Error{Text: fmt.Sprintf("Invalid read policy %d of %s: it is 1 to %d", read, at, pb.ReadPType_CACHE_CONSISTENT), Err: metastore.PathError("policy", at, syscall.EINVAL)}
 	}
 	return nil
 }

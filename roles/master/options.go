@@ -12,11 +12,9 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/hidden"
-	"goosefs/internal/limits"
-	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/roles/internal/ownstate"
+	"goosefs/roles/daemon"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/sources"
@@ -24,6 +22,7 @@ import (
 	"goosefs/ufs/scheme"
 	"goosefs/wire"
 	"goosefs/wire/auth"
+	"goosefs/wire/paths"
 )
 
 // Options of a master. Where it says so, zero is a default; "its property's" is that of the table in conf.
@@ -96,7 +95,7 @@ type Options struct {
 
 	SnapshotRate int64 // bytes a second of an image for another master; raftlog's default
 	// CacheShares are those of the configuration. What a command has set for a path replaces that path's.
-	CacheShares []shares.Share
+	CacheShares []paths.Share
 
 	JournalReserve int64 // with less space free no changes are taken; raftlog's default
 	JournalBallast int64 // kept for when there is no space at all; raftlog's default
@@ -126,7 +125,7 @@ type Options struct {
 	Supergroup string // who is in it is a superuser
 	User       string // a superuser, and the owner of what nobody in particular makes; who this process runs as by default
 
-	Limits limits.Limits // of each user; if all are zero, their properties' defaults
+	Limits auth.Limits // of each user; if all are zero, their properties' defaults
 
 	WebPort int
 	Version string // of GooseFS, as clients see it
@@ -180,7 +179,7 @@ func (o Options) WithDefaults() Options {
 	}
 	o.Auth.Log = o.Log
 	if o.state == nil {
-		o.state = ownstate.New(o.Conf)
+		o.state = daemon.OwnState(o.Conf)
 	}
 	if o.OpenUFS == nil {
 		o.OpenUFS = func(uri string, options map[string]string) (ufs.UFS, string, error) {
@@ -296,7 +295,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		Supergroup:      c.String("goosefs.security.authorization.permission.supergroup"),
 		WebPort:         c.Int("goosefs.master.web.port"),
 		Network:         wire.TCP{Hosts: c.HostTable(), Timeout: c.Duration("goosefs.network.connect.timeout"), Log: log},
-		Limits: limits.Limits{
+		Limits: auth.Limits{
 			Calls: c.Int("goosefs.limits.user.calls"), Streams: c.Int("goosefs.limits.user.streams"), Sessions: c.Int("goosefs.limits.user.sessions"),
 			Rate: c.Int("goosefs.master.limits.user.calls.per.second"), Message: int(c.Bytes("goosefs.master.limits.message.size")),
 		},

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/listing"
 	"goosefs/roles/master"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
@@ -57,9 +56,9 @@ func (b *keyBucket) Stat(_ context.Context, name string) (ufs.Info, error) {
 	return ufs.Info{}, syscall.ENOENT
 }
 
-func (b *keyBucket) ListPages(ctx context.Context, name, after string, flat bool) iter.Seq2[listing.Page, error] {
+func (b *keyBucket) ListPages(ctx context.Context, name, after string, flat bool) iter.Seq2[ufs.ListPage, error] {
 	prefix, dir := strings.TrimPrefix(name+"/", "/"), ""
-	next := func() (page listing.Page, err error) {
+	next := func() (page ufs.ListPage, err error) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		for range 1000 {
@@ -83,16 +82,16 @@ func (b *keyBucket) ListPages(ctx context.Context, name, after string, flat bool
 		}
 		return page, nil
 	}
-	return func(yield func(listing.Page, error) bool) {
+	return func(yield func(ufs.ListPage, error) bool) {
 		if b.noStart && after != "" {
-			yield(listing.Page{}, syscall.ENOTSUP)
+			yield(ufs.ListPage{}, syscall.ENOTSUP)
 			return
 		}
 		for {
 			b.pages.Add(1)
 			if time.Sleep(100 * time.Millisecond); b.hangs {
 				<-ctx.Done()
-				yield(listing.Page{}, ctx.Err())
+				yield(ufs.ListPage{}, ctx.Err())
 				return
 			}
 			if page, err := next(); !yield(page, err) || err != nil || page.Last {
@@ -133,7 +132,7 @@ func overBucket(t *testing.T, keys []string, test func(t *testing.T, m *lone, b 
 
 // inPages lists a directory as a mount does, and calls each for every entry until it returns false.
 func inPages(t *testing.T, m *lone, dir string, o client.StatOptions, each func(client.Info) bool) error {
-	for info, err := range m.List(listing.InPages(t.Context()), dir, o) {
+	for info, err := range m.List(ufs.InPages(t.Context()), dir, o) {
 		if err != nil || !each(info) {
 			return err
 		}
@@ -274,8 +273,8 @@ type latePages struct {
 	read, resume chan bool
 }
 
-func (l *latePages) ListPages(ctx context.Context, name, after string, flat bool) iter.Seq2[listing.Page, error] {
-	return func(yield func(listing.Page, error) bool) {
+func (l *latePages) ListPages(ctx context.Context, name, after string, flat bool) iter.Seq2[ufs.ListPage, error] {
+	return func(yield func(ufs.ListPage, error) bool) {
 		for page, err := range l.keyBucket.ListPages(ctx, name, after, flat) {
 			if name == "d" {
 				l.read <- true
@@ -294,8 +293,8 @@ type disorderedOnce struct {
 	done atomic.Bool
 }
 
-func (d *disorderedOnce) ListPages(ctx context.Context, name, after string, flat bool) iter.Seq2[listing.Page, error] {
-	return func(yield func(listing.Page, error) bool) {
+func (d *disorderedOnce) ListPages(ctx context.Context, name, after string, flat bool) iter.Seq2[ufs.ListPage, error] {
+	return func(yield func(ufs.ListPage, error) bool) {
 		var moved []ufs.Info
 		for page, err := range d.keyBucket.ListPages(ctx, name, after, flat) {
 			if name == "d" && !d.done.Swap(true) {

@@ -9,7 +9,6 @@ import (
 	"goosefs/internal/extent"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -62,7 +61,7 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 			if _, failed := errors.AsType[*metastore.Error](err); !failed {
 				return nil, err
 			}
-			reply.Unstored, reply.UnstoredErrno = err.Error(), int32(fserr.Errno(err))
+			reply.Unstored, reply.UnstoredErrno = err.Error(), int32(metastore.ErrnoOf(err))
 		}
 	case c.Early.Receipt != "":
 	case req.GetUnasked() || req.GetOpen() && n.Patched && n.Length > metastore.OwnBytes:

@@ -6,9 +6,7 @@ import (
 	"slices"
 	"syscall"
 
-	"goosefs/internal/coherence"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -51,12 +49,12 @@ func (s *filesService) awaitOtherWriters(ctx context.Context, c metastore.PatchF
 	}
 	d.Applied, d.Timed = slices.DeleteFunc(t.Cuts.Of(c.Number), s.core.Store.Reserved), timed
 	if !timed && d.CutBelow > 0 { // a timer comes again and again, and must not hold up the store
-		_ = s.core.WithLog(func(l *writeback.Log) error { l.PatchDelayed(c.Number, coherence.DemandWait); return nil }) // or the change fails too
+		_ = s.core.WithLog(func(l *writeback.Log) error { l.PatchDelayed(c.Number, wire.DemandWait); return nil }) // or the change fails too
 	}
 	declined, end := t.Keeper.Table.BeginPatch(ctx, wire.ClientOf(ctx), f.Path, d)
 	if declined && s.core.Store.Reserved(c.ID) { // or an earlier try was applied
 		end()
-		return nil, fserr.New("patch", f.Path, syscall.EBUSY, "Another host is writing %s anew", f.Path)
+		return nil, metastore.NewError("patch", f.Path, syscall.EBUSY, "Another host is writing %s anew", f.Path)
 	}
 	return end, nil
 }

@@ -8,14 +8,12 @@ import (
 	"syscall"
 
 	"goosefs/conf"
-	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pathsettings"
+	"goosefs/wire/paths"
 )
 
 // pathsService lets people set something for a path.
@@ -51,14 +49,14 @@ func (s *pathsService) ChangeSettings(ctx context.Context, req *clusterpb.Change
 		return nil, err
 	}
 	var now *clusterpb.PathSettings
-	by := pathsettings.Setter{User: s.core.Actor(ctx), Owns: func(p string) bool { return s.core.Rights.Check(ctx, access.Set, p) == nil }}
-	err = s.core.Settings.Change(ctx, func(old pathsettings.Settings) (changed pathsettings.Settings, _ bool, err error) {
+	by := paths.Setter{User: s.core.Actor(ctx), Owns: func(p string) bool { return s.core.Rights.Check(ctx, access.Set, p) == nil }}
+	err = s.core.Settings.Change(ctx, func(old paths.Settings) (changed paths.Settings, _ bool, err error) {
 		changed, now, err = old.WithBy(&clusterpb.ChangeSettingsRequest{Path: r.Path, Set: req.GetSet(), RemoveProperties: req.GetRemoveProperties()}, by)
-		if err == nil && req.GetSet().GetProperties()[shares.Property] != "" {
-			err = shares.Check(core.CacheShares(s.core.Options.CacheShares, changed))
+		if err == nil && req.GetSet().GetProperties()[paths.SharesProperty] != "" {
+			err = paths.CheckShares(core.CacheShares(s.core.Options.CacheShares, changed))
 		}
 		if err != nil {
-			err = &metastore.Error{Text: err.Error(), Err: fserr.Path("set", r.Path, cmp.Or(fserr.Errno(err), syscall.EINVAL))}
+			err = &metastore.Error{Text: err.Error(), Err: metastore.PathError("set", r.Path, cmp.Or(metastore.ErrnoOf(err), syscall.EINVAL))}
 		}
 		return changed, true, err
 	})
@@ -78,13 +76,13 @@ func checkProperties(req *clusterpb.ChangeSettingsRequest) error {
 		switch name {
 		case core.ReadTypeProperty, core.WriteTypeProperty, core.SyncIntervalProperty:
 			_, _, err = conf.Load(conf.Input{Args: []string{name + "=" + value}, Env: func(string) string { return "" }, EtcDir: "/nonexistent"})
-		case shares.Property:
-			_, err = shares.ParseTerms(req.GetPath(), value)
+		case paths.SharesProperty:
+			_, err = paths.ParseShareTerms(req.GetPath(), value)
 		default:
 			err = fmt.Errorf("%s cannot be set for a path; these can: %s", name, strings.Join([]string{core.SyncIntervalProperty, core.ReadTypeProperty, core.WriteTypeProperty}, ", "))
 		}
 		if err != nil {
-			return &metastore.Error{Text: strings.TrimPrefix(err.Error(), "command line: "), Err: fserr.Path("set", req.GetPath(), syscall.EINVAL)}
+			return &metastore.Error{Text: strings.TrimPrefix(err.Error(), "command line: "), Err: metastore.PathError("set", req.GetPath(), syscall.EINVAL)}
 		}
 	}
 	return nil

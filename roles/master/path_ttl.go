@@ -5,11 +5,11 @@ import (
 	"context"
 	"path"
 
-	"goosefs/internal/linkscope"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pathsettings"
+	"goosefs/wire/paths"
 )
 
 // A time to live that is set for a path holds for the files at and below it, in whatever mount they are, and goes before
@@ -21,9 +21,9 @@ func (s *fileService) expirePath(ctx context.Context, set *clusterpb.PathSetting
 	if err != nil || r.Inode == nil {
 		return // it was removed behind the masters' back
 	}
-	x := &ttlScan{fileService: s, mount: r.Mount, path: r.Path, setter: pathsettings.SetterOf(set), now: s.core.Now().UnixMilli()}
+	x := &ttlScan{fileService: s, mount: r.Mount, path: r.Path, setter: paths.SetterOf(set), now: s.core.Now().UnixMilli()}
 	user := cmp.Or(x.setter, r.Inode.Owner)
-	ctx = linkscope.With(core.ActingFor(ctx, user), path.Dir(r.Path))
+	ctx = wire.WithLinkScope(core.ActingFor(ctx, user), path.Dir(r.Path))
 	x.mount.Policy = metastore.Policy{TTL: set.GetTtlMs(), Action: metastore.TTLAction(set.GetTtlAction()), FreedUntil: set.GetFreedUntil()}
 	if r.Inode.Dir {
 		err = x.scan(ctx, r.Inode.ID, r.Path)
@@ -63,11 +63,11 @@ func (x *ttlScan) holds(r metastore.Resolution) bool {
 	}
 	set := x.core.Settings.Reread().Of(r.Path).TTL
 	return set.GetPath() == x.path && set.GetTtlMs() == x.mount.Policy.TTL && metastore.TTLAction(set.GetTtlAction()) == x.mount.Policy.Action &&
-		pathsettings.SetterOf(set) == x.setter
+		paths.SetterOf(set) == x.setter
 }
 
 func (x *ttlScan) notePathFreed(ctx context.Context, until int64) error {
-	return x.core.Settings.Change(ctx, func(s pathsettings.Settings) (pathsettings.Settings, bool, error) {
+	return x.core.Settings.Change(ctx, func(s paths.Settings) (paths.Settings, bool, error) {
 		s, changed := s.Freed(x.path, until)
 		return s, changed, nil
 	})

@@ -4,15 +4,14 @@ import (
 	"context"
 	"syscall"
 
-	"google.golang.org/protobuf/proto"
-
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // ScheduleAsyncPersistence puts a complete file that is only cached into the queue of those that come into the under file
@@ -35,7 +34,7 @@ func (s *fileService) ScheduleAsyncPersistence(ctx context.Context, req *pb.Sche
 // Persisted hears what a worker has sent of a file.
 func (s *workersService) Persisted(ctx context.Context, req *clusterpb.PersistedRequest) (*clusterpb.PersistedReply, error) {
 	if req.GetTicket() == 0 && req.GetReceipt() == "" {
-		return nil, fserr.New("persist", "", syscall.EINVAL, "The report names neither an order nor an upload")
+		return nil, metastore.NewError("persist", "", syscall.EINVAL, "The report names neither an order nor an upload")
 	}
 	return &clusterpb.PersistedReply{}, s.core.WithLog(func(l *writeback.Log) error { return l.Sent(ctx, req) })
 }

@@ -5,12 +5,11 @@ import (
 	"strconv"
 	"syscall"
 
-	"google.golang.org/protobuf/proto"
-
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // Persistence tells how the tries to persist a file went.
@@ -42,7 +41,7 @@ func (s *fileService) ListFailedPersistence(ctx context.Context, req *pb.ListFai
 	if m := req.GetMarker(); m != "" {
 		var err error
 		if after, err = strconv.ParseInt(m, 10, 64); err != nil {
-			return nil, &metastore.Error{Text: "Invalid marker " + strconv.Quote(m) + ": want one that an answer had", Err: fserr.Path("list", m, syscall.EINVAL)}
+			return nil, &metastore.Error{Text: "Invalid marker " + strconv.Quote(m) + ": want one that an answer had", Err: metastore.PathError("list", m, syscall.EINVAL)}
 		}
 	}
 	paths, ids, err := s.failedPaths(after)

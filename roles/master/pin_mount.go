@@ -5,7 +5,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/sources"
 	"goosefs/ufs/scheme"
 )
@@ -26,7 +25,7 @@ func checkPins(m metastore.Mount, options map[string]string) error {
 		if options[name] != value {
 			return &metastore.Error{
 				Text: fmt.Sprintf("the option %s of %s cannot be changed; unmount it and mount it again", name, m.Path),
-				Err:  fserr.Path("update", m.Path, syscall.EINVAL),
+				Err:  metastore.PathError("update", m.Path, syscall.EINVAL),
 			}
 		}
 	}

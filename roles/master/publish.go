@@ -8,8 +8,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -69,7 +67,7 @@ func (s *writesService) placeOf(ctx context.Context, req *clusterpb.PublishReque
 		}
 	} else if req.GetDirectory() != 0 {
 		if _, at, err := s.core.Store.Get(req.GetDirectory()); err == nil {
-			p = nspath.Child(at, path.Base(p))
+			p = metastore.ChildPath(at, path.Base(p))
 		}
 	}
 	if p == named {
@@ -88,7 +86,7 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 			return &n, log.SetWithholding(ctx, &n, core.Withholding(req.GetWithholding(), kind), wire.ClientOf(ctx))
 		}
 		if req.GetId() != 0 {
-			return nil, &metastore.Error{Text: p + " has another version by now", Err: fserr.Path("publish", p, syscall.EAGAIN)}
+			return nil, &metastore.Error{Text: p + " has another version by now", Err: metastore.PathError("publish", p, syscall.EAGAIN)}
 		}
 	}
 	publish, err := s.commandOf(ctx, req, p, kind)
@@ -108,7 +106,7 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 		if result, err = s.publish(ctx, publish, req.GetOver(), kind); err == nil || req.GetOver() != clusterpb.PublishRequest_ANY_FILE {
 			break
 		}
-		if errno := fserr.Errno(err); errno != syscall.EEXIST && errno != syscall.ESTALE && errno != syscall.ENOENT {
+		if errno := metastore.ErrnoOf(err); errno != syscall.EEXIST && errno != syscall.ESTALE && errno != syscall.ENOENT {
 			break
 		}
 	}

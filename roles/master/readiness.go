@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"goosefs/roles/master/internal/sleep"
+	"goosefs/internal/retry"
 )
 
 // Ready says why this master does not do its part: it knows no leader, leads and cannot answer for the namespace yet, or lacks
@@ -34,7 +34,7 @@ func (m *Master) Ready(ctx context.Context) error {
 		if applied >= status.Commit {
 			return nil
 		}
-		if !sleep.For(ctx, m.options.Heartbeat/10) {
+		if !retry.For(ctx, m.options.Heartbeat/10) {
 			return fmt.Errorf("this master catches up: it has applied entry %d of %d", applied, status.Commit)
 		}
 	}

@@ -3,17 +3,17 @@ package master
 import (
 	"context"
 
-	"google.golang.org/grpc"
-
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/grants"
+	"goosefs/roles/master/internal/sessions"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
+
+	"google.golang.org/grpc"
 )
 
 // recalling has each call recall the trees that it concerns, before its permissions are checked on them.
 func recalling(co *core.Core) []grpc.ServerOption {
-	return checkingRequests(func(ctx context.Context, req any) error { return co.RecallFor(ctx, grants.ScopeOf(req)) })
+	return checkingRequests(func(ctx context.Context, req any) error { return co.RecallFor(ctx, sessions.RecallScopeOf(req)) })
 }
 
 // checkingRequests runs check before the handler of each request that may name paths.

@@ -10,10 +10,10 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/membership"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -59,7 +59,7 @@ func (s *adminService) Recover(ctx context.Context, req *clusterpb.RecoverReques
 	plan.Epoch = order.Epoch
 	s.log.Warn("recovering the cluster from this master alone", "mode", req.GetMode(), "pending", plan.GetPending(), "parked", plan.GetParked())
 	s.wg.Go(func() {
-		sleep.For(s.ctx, s.options.Heartbeat) // for the answer to leave
+		retry.For(s.ctx, s.options.Heartbeat) // for the answer to leave
 		s.fail(ErrRestart)
 	})
 	return plan, nil

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 	"goosefs/roles/master"
 	"goosefs/test/wait"
 )
@@ -52,7 +52,7 @@ func TestSalvageOfTheOnlyMaster(t *testing.T) {
 	must(t, f.Mkdir(t.Context(), "/before-the-damage", client.MkdirOptions{}))
 	q.stop(0)
 	journal := filepath.Join(q.folder(0), "journal")
-	segments, err := glob.In(journal, "log-*/*.wal")
+	segments, err := host.FindIn(journal, "log-*/*.wal")
 	must(t, err)
 	b, err := os.ReadFile(segments[0])
 	must(t, err)

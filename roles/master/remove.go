@@ -5,7 +5,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/pb"
 )
 
@@ -20,8 +19,8 @@ func (s *fileService) Remove(ctx context.Context, req *pb.DeletePRequest) (*pb.D
 		Header: s.core.HeaderWith(o.GetCommonOptions()), Path: req.GetPath(), Recursive: o.GetRecursive(), GoosefsOnly: o.GetGoosefsOnly(),
 		Unchecked: o.GetUnchecked() && !o.GetGoosefsOnly(),
 	})
-	if fserr.Errno(err) == syscall.ESTALE { // at which a kernel looks the name up again, and removes the other program's version
-		err = &metastore.Error{Text: err.Error(), Err: fserr.Path("delete", req.GetPath(), syscall.EBUSY)}
+	if metastore.ErrnoOf(err) == syscall.ESTALE { // at which a kernel looks the name up again, and removes the other program's version
+		err = &metastore.Error{Text: err.Error(), Err: metastore.PathError("delete", req.GetPath(), syscall.EBUSY)}
 	}
 	return &pb.DeletePResponse{}, err
 }

@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -23,13 +22,13 @@ func (s *fileService) RemoveBlocks(ctx context.Context, req *pb.RemoveBlocksPReq
 	}
 	for _, block := range req.GetBlockIds() {
 		if block <= 0 {
-			return nil, fserr.Path("remove", fmt.Sprint("block ", block), syscall.EINVAL)
+			return nil, metastore.PathError("remove", fmt.Sprint("block ", block), syscall.EINVAL)
 		}
 		n, p, err := s.core.Store.Get(wire.FileID(block))
-		if fserr.Errno(err) == syscall.ENOENT && stillNeeded(s.core, wire.FileID(block)) {
-			return nil, &metastore.Error{Text: fmt.Sprintf("Cannot remove block %d: a file still needs it", block), Err: fserr.Path("remove", fmt.Sprint("block ", block), syscall.EBUSY)}
+		if metastore.ErrnoOf(err) == syscall.ENOENT && stillNeeded(s.core, wire.FileID(block)) {
+			return nil, &metastore.Error{Text: fmt.Sprintf("Cannot remove block %d: a file still needs it", block), Err: metastore.PathError("remove", fmt.Sprint("block ", block), syscall.EBUSY)}
 		}
-		if fserr.Errno(err) == syscall.ENOENT {
+		if metastore.ErrnoOf(err) == syscall.ENOENT {
 			continue
 		}
 		if err != nil {
@@ -38,7 +37,7 @@ func (s *fileService) RemoveBlocks(ctx context.Context, req *pb.RemoveBlocksPReq
 		if n.Completed && n.Persistence != metastore.Persisted {
 			return nil, &metastore.Error{
 				Text: fmt.Sprintf("Cannot remove block %d: it belongs to %s, which is complete and stored only in the cache", block, p),
-				Err:  fserr.Path("remove", p, syscall.EBUSY),
+				Err:  metastore.PathError("remove", p, syscall.EBUSY),
 			}
 		}
 	}

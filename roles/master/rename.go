@@ -8,7 +8,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
@@ -24,7 +23,7 @@ func (s *fileService) Rename(ctx context.Context, req *pb.RenamePRequest) (*pb.R
 	}
 	rename := metastore.Rename{Header: s.core.HeaderWith(req.GetOptions().GetCommonOptions()), Src: req.GetPath(), Dst: req.GetDstPath(), Replace: req.GetOptions().GetReplace()}
 	err := s.rename(ctx, rename)
-	if errno := fserr.Errno(err); errno == syscall.ESTALE || errno == syscall.EEXIST || errno == syscall.ENOENT {
+	if errno := metastore.ErrnoOf(err); errno == syscall.ESTALE || errno == syscall.EEXIST || errno == syscall.ENOENT {
 		// The under file system may have said so. If the source is another version by now, that is what has the name.
 		target := s.idAt(rename.Dst)
 		looked := s.core.LookAgain(ctx, rename.Src, rename.Dst)
@@ -32,7 +31,7 @@ func (s *fileService) Rename(ctx context.Context, req *pb.RenamePRequest) (*pb.R
 		case errno != syscall.ESTALE:
 		case now != 0 && now != target: // the caller has never seen it. At ESTALE a kernel would try again, and replace it
 			text := path.Clean(rename.Dst) + " already exists in the under file system, and goosefs did not create it"
-			err = &metastore.Error{Text: text, Err: fserr.Path("rename", rename.Dst, syscall.EEXIST)}
+			err = &metastore.Error{Text: text, Err: metastore.PathError("rename", rename.Dst, syscall.EEXIST)}
 		case looked:
 			err = s.rename(ctx, rename)
 		}

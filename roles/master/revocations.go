@@ -9,13 +9,12 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"goosefs/internal/pki"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // A backup has the revocations of its time. Hosts keep the later ones as a [pki.Statement], and return it to a restored cluster.
@@ -67,10 +66,10 @@ func (s *certificatesService) takeBack(ctx context.Context, signed []byte, from 
 	}
 	var removed []string
 	for _, id := range told.Keys {
-		if _, err := s.store().AccessKey(id); fserr.Errno(err) == syscall.ENOENT {
+		if _, err := s.store().AccessKey(id); metastore.ErrnoOf(err) == syscall.ENOENT {
 			continue
 		}
-		if err := s.removeKey(ctx, id); err != nil && fserr.Errno(err) != syscall.ENOENT {
+		if err := s.removeKey(ctx, id); err != nil && metastore.ErrnoOf(err) != syscall.ENOENT {
 			return err
 		}
 		removed = append(removed, id)

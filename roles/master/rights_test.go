@@ -17,7 +17,7 @@ import (
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pathsettings"
+	"goosefs/wire/paths"
 )
 
 // team is a cluster with bob's directory /team. That has his file "his", and alice's private directory "hers" with the file "secret".
@@ -54,10 +54,10 @@ func TestTimeToLiveHasItsSettersRights(t *testing.T) {
 // An older master changes a time to live and keeps the setter of the one before.
 func TestSetterOfAnotherTimeToLiveIsUnknown(t *testing.T) {
 	set := &clusterpb.PathSettings{TtlMs: new(int64(5)), TtlSetter: &clusterpb.TtlSetter{User: "root", TtlMs: 5}}
-	if got := pathsettings.SetterOf(set); got != "root" {
+	if got := paths.SetterOf(set); got != "root" {
 		t.Errorf("the setter is %q", got)
 	}
-	if set.TtlAction = 1; pathsettings.SetterOf(set) != "" {
+	if set.TtlAction = 1; paths.SetterOf(set) != "" {
 		t.Error("root counts as the setter of another action")
 	}
 }

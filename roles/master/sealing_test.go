@@ -82,7 +82,7 @@ func (v *vault) open(uri string, options map[string]string) (ufs.UFS, string, er
 	return v.bucket, "mem", nil
 }
 
-func (v *vault) keyFile(i int) string { return filepath.Join(v.keys, host(i)) }
+func (v *vault) keyFile(i int) string { return filepath.Join(v.keys, hostOf(i)) }
 
 // setKeys replaces the key file of some masters.
 func (v *vault) setKeys(keys []byte, masters ...int) {

@@ -11,11 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/sealing"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/internal/sources"
 	"goosefs/secrets"
 	"goosefs/wire/clusterpb"
@@ -44,10 +42,10 @@ func (m *Master) tellKeys(p *clusterpb.Peer) {
 }
 
 // lockedMounts are the mounts whose secrets this master cannot open.
-func lockedMounts(co *core.Core) (all []*sealing.LockedError) {
+func lockedMounts(co *core.Core) (all []*sources.LockedError) {
 	for _, mount := range co.Store.Mounts() {
 		if _, err := co.Keys.Open(mount); err != nil {
-			all = append(all, err.(*sealing.LockedError))
+			all = append(all, err.(*sources.LockedError))
 		}
 	}
 	return all
@@ -63,8 +61,8 @@ func prepareSecrets(ctx context.Context, co *core.Core) bool {
 		return false
 	}
 	if co.Keys.Configured() && !rootReady(co) {
-		for began := time.Now(); !sealing.AllHeard(co.KeyHolders()) && time.Since(began) < keysWait; {
-			if !sleep.For(ctx, co.Options.Heartbeat) {
+		for began := time.Now(); !sources.AllHeard(co.KeyHolders()) && time.Since(began) < keysWait; {
+			if !retry.For(ctx, co.Options.Heartbeat) {
 				return false
 			}
 		}
@@ -83,7 +81,7 @@ func yieldForKeys(ctx context.Context, co *core.Core) bool {
 	if len(lacking) == 0 {
 		return false
 	}
-	target := sealing.Successor(used, lacking, co.KeyHolders())
+	target := sources.Successor(used, lacking, co.KeyHolders())
 	if target == 0 {
 		return false
 	}
@@ -95,7 +93,7 @@ func yieldForKeys(ctx context.Context, co *core.Core) bool {
 func (m *Master) keepSecrets() {
 	for changed := m.core.Keys.Configured(); ; changed = m.core.Keys.Reload() {
 		if ids, err := m.core.Keys.Held(); changed && err != nil {
-			m.log.Error("cannot read the key for secrets; see goosefs fsadmin doctor masters", "property", sealing.Property, "err", err)
+			m.log.Error("cannot read the key for secrets; see goosefs fsadmin doctor masters", "property", sources.SealingProperty, "err", err)
 		} else if changed {
 			m.log.Info("keys for secrets", "ids", ids)
 		}
@@ -104,7 +102,7 @@ func (m *Master) keepSecrets() {
 				m.log.Debug("cannot seal the stored secrets yet", "err", err)
 			}
 		}
-		if !sleep.For(m.ctx, m.options.SecretsEvery) {
+		if !retry.For(m.ctx, m.options.SecretsEvery) {
 			return
 		}
 	}
@@ -117,7 +115,7 @@ func sealStored(ctx context.Context, co *core.Core) error {
 	if len(own) == 0 {
 		return nil
 	}
-	id, everywhere := sealing.ChooseKey(own, co.KeyHolders())
+	id, everywhere := sources.ChooseKey(own, co.KeyHolders())
 	if !everywhere {
 		return nil
 	}
@@ -155,22 +153,22 @@ const sealBatch = 256
 // refillRoot takes the secrets of a locked / from the configuration, if no master has their key.
 func (m *Master) refillRoot(ctx context.Context) error {
 	root := m.core.Store.MountAt("/")
-	if len(sealing.KeysOf(root)) == 0 {
+	if len(sources.KeysOf(root)) == 0 {
 		return nil
 	}
 	state, _ := m.core.Store.SecretsState()
 	root = m.core.Store.MountAt("/") // not older than state
 	_, err := m.core.Keys.Open(root)
-	locked, is := errors.AsType[*sealing.LockedError](err)
+	locked, is := errors.AsType[*sources.LockedError](err)
 	if !is {
 		return nil
 	}
-	members, lacking := m.core.KeyHolders(), sealing.KeysOf(locked.Mount)
-	held := func(o sealing.Member) bool {
+	members, lacking := m.core.KeyHolders(), sources.KeysOf(locked.Mount)
+	held := func(o sources.SealingMember) bool {
 		return slices.ContainsFunc(o.Keys, func(id string) bool { return slices.Contains(lacking, id) })
 	}
 	filled, changed := locked.Refill(metastore.Mount{UFS: m.options.RootUFS, Options: m.options.RootOptions})
-	if !changed || !sealing.AllHeard(members) || slices.ContainsFunc(members, held) {
+	if !changed || !sources.AllHeard(members) || slices.ContainsFunc(members, held) {
 		return nil
 	}
 	return replaceSecrets(ctx, m.core, state, filled, root)
@@ -179,7 +177,7 @@ func (m *Master) refillRoot(ctx context.Context) error {
 // unlock is the mounting of a locked mount once more, with its credentials. It is false if c is about no such mount.
 func (s *fileService) unlock(ctx context.Context, c metastore.AddMount) (locked bool, err error) {
 	for range unlockTries {
-		if locked, err = s.tryUnlock(ctx, c); fserr.Errno(err) != syscall.ESTALE {
+		if locked, err = s.tryUnlock(ctx, c); metastore.ErrnoOf(err) != syscall.ESTALE {
 			break
 		}
 	}
@@ -223,7 +221,7 @@ func replaceSecrets(ctx context.Context, co *core.Core, state metastore.SecretsS
 
 // keepPurged purges whenever the state asks for it.
 func (m *Master) keepPurged() {
-	for wait, failures := m.options.SecretsEvery, 0; sleep.For(m.ctx, wait); {
+	for wait, failures := m.options.SecretsEvery, 0; retry.For(m.ctx, wait); {
 		err := m.purge(m.ctx)
 		if err == nil || m.ctx.Err() != nil {
 			wait, failures = m.options.SecretsEvery, 0
@@ -255,7 +253,7 @@ func (m *Master) purge(ctx context.Context) error {
 
 // secretProblems are what is wrong with keys and secrets, a line each.
 func secretProblems(co *core.Core) []string {
-	lines := sealing.Problems(keysInUse(co), co.KeyHolders())
+	lines := sources.SealingProblems(keysInUse(co), co.KeyHolders())
 	if co.CurrentTerm() != nil {
 		for _, locked := range lockedMounts(co) {
 			lines = append(lines, locked.Error())

@@ -3,14 +3,14 @@ package master
 import (
 	"context"
 
-	"goosefs/roles/master/internal/sleep"
+	"goosefs/internal/retry"
 )
 
 // AwaitService returns when this master does its part: it leads and answers for the namespace, or follows a leader. It fails
 // when ctx ends.
 func (m *Master) AwaitService(ctx context.Context) error {
 	for !m.serves() {
-		if !sleep.For(ctx, m.options.Heartbeat) {
+		if !retry.For(ctx, m.options.Heartbeat) {
 			return ctx.Err()
 		}
 	}

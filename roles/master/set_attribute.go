@@ -6,15 +6,13 @@ import (
 	"path"
 	"syscall"
 
-	"google.golang.org/protobuf/proto"
-
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/pb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // SetAttribute changes mode, owner and group, and the write type of a directory. An under file system that keeps modes,
@@ -27,7 +25,7 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 	if o.GetPersisted() {
 		return nil, &metastore.Error{
 			Text: "That " + req.GetPath() + " is persisted cannot be set by a client",
-			Err:  fserr.Path("setattribute", req.GetPath(), syscall.ENOTSUP),
+			Err:  metastore.PathError("setattribute", req.GetPath(), syscall.ENOTSUP),
 		}
 	}
 	if err := s.core.CheckWritable("setattribute", req.GetPath(), o.GetRecursive()); err != nil {
@@ -84,7 +82,7 @@ func (s *fileService) loadTreeToChange(ctx context.Context, top metastore.Resolu
 	}
 	trees := []string{top.Path}
 	for _, mount := range s.core.Store.Mounts() {
-		if nspath.Below(mount.Path, top.Path) {
+		if metastore.PathBelow(mount.Path, top.Path) {
 			if mount.ReadOnly {
 				return nil // the command is refused
 			}

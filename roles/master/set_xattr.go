@@ -9,7 +9,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/pb"
 )
 
@@ -20,7 +19,7 @@ func setXattrs(set *metastore.SetAttribute, o *pb.SetAttributePOptions) error {
 		case name == core.SettingsXattr, name == metastore.InnerWriteType, name == core.InnerReadType, strings.HasPrefix(name, "goosefs."):
 			return &metastore.Error{
 				Text: fmt.Sprintf("The attribute %q of %s has a meaning to the masters, and is not set like others", name, set.Path),
-				Err:  fserr.Path("setattribute", set.Path, syscall.EPERM),
+				Err:  metastore.PathError("setattribute", set.Path, syscall.EPERM),
 			}
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"syscall"
 
+	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/clusterpb"
 )
 
@@ -15,7 +15,7 @@ import (
 // live file has moved, that version may expire. Then the live object is used, for as long as the bucket has it.
 func (s *workersService) source(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
 	own, err := s.ownSource(ctx, file)
-	if own == nil && fserr.Errno(err) != syscall.ENOENT {
+	if own == nil && metastore.ErrnoOf(err) != syscall.ENOENT {
 		return nil, err
 	}
 	shared := sharedSource(s.core, file)

@@ -7,12 +7,11 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/internal/snapshots"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
@@ -64,7 +63,7 @@ func (l snapshotLeader) Flush(ctx context.Context, p string) error {
 			if err != nil || len(left.GetMounts()) == 0 || slices.ContainsFunc(left.GetMounts(), stuck) {
 				return err
 			}
-			if req.UpTo = left.GetUpTo(); !sleep.For(ctx, 10*time.Millisecond) {
+			if req.UpTo = left.GetUpTo(); !retry.For(ctx, 10*time.Millisecond) {
 				return ctx.Err()
 			}
 		}
@@ -114,7 +113,7 @@ func (l snapshotLeader) Copy(ctx context.Context, from ufs.Object, target metast
 		return err
 	}
 	if dir.Inode == nil {
-		return fserr.Path("restore", dir.Path, syscall.ENOENT)
+		return metastore.PathError("restore", dir.Path, syscall.ENOENT)
 	}
 	e := diff.EntryOf(made)
 	e.Name, e.Mode, e.Owner, e.Group = path.Base(target.Path), core.RightsOf(like).ModeWithoutACL()&0o777, like.Owner, like.Group

@@ -7,14 +7,12 @@ import (
 	"sync"
 	"syscall"
 
-	"golang.org/x/sync/errgroup"
-
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
-	"goosefs/roles/master/internal/sleep"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // Files of a namespace live for its time, counted from the last of: they were created, found in the under file system, or
@@ -23,7 +21,7 @@ import (
 
 // expireFiles looks, every so often, for files whose time is over.
 func (s *fileService) expireFiles(t *core.Term) {
-	for wait := min(core.TTLFirstCheck, s.core.Options.TTLEvery); sleep.For(t.Ctx, wait); wait = s.core.Options.TTLEvery {
+	for wait := min(core.TTLFirstCheck, s.core.Options.TTLEvery); retry.For(t.Ctx, wait); wait = s.core.Options.TTLEvery {
 		for _, mount := range s.core.Store.Mounts() {
 			if mount.Policy.TTL > 0 {
 				s.expireNamespace(t.Ctx, mount)
@@ -124,7 +122,7 @@ func (x *ttlScan) scan(ctx context.Context, dir int64, p string) error {
 	}
 	for after := ""; ctx.Err() == nil; {
 		children, err := x.core.Store.List(dir, after, core.ListPage)
-		if fserr.Errno(err) == syscall.ENOENT || err == nil && len(children) == 0 {
+		if metastore.ErrnoOf(err) == syscall.ENOENT || err == nil && len(children) == 0 {
 			return ctx.Err() // it may have been removed meanwhile
 		}
 		if err != nil {
@@ -137,10 +135,10 @@ func (x *ttlScan) scan(ctx context.Context, dir int64, p string) error {
 			switch {
 			case n.FollowedLink != "" && x.mount.Policy.Action != metastore.ActionFree: // its age and its files are those of its target
 			case n.Dir && (n.MountID == 0 || x.path != ""):
-				if err := x.scan(ctx, n.ID, nspath.Child(p, n.Name)); err != nil {
+				if err := x.scan(ctx, n.ID, metastore.ChildPath(p, n.Name)); err != nil {
 					return err
 				}
-			case n.Dir, !x.governs(nspath.Child(p, n.Name)):
+			case n.Dir, !x.governs(metastore.ChildPath(p, n.Name)):
 			default:
 				switch ttlStateOf(n, x.mount.Policy, x.now) {
 				case ttlExpired:
@@ -174,7 +172,7 @@ func (x *ttlScan) apply(ctx context.Context, p string, files []metastore.Inode) 
 	removals := new(errgroup.Group)
 	removals.SetLimit(core.TTLRemovals)
 	for i := range files {
-		at := nspath.Child(p, files[i].Name)
+		at := metastore.ChildPath(p, files[i].Name)
 		removals.Go(func() error {
 			removed, err := x.remove(ctx, at, files[i].ID)
 			if removed {
@@ -192,11 +190,11 @@ func (x *ttlScan) apply(ctx context.Context, p string, files []metastore.Inode) 
 func (x *ttlScan) free(ctx context.Context, p string, files []metastore.Inode) error {
 	var ids []int64
 	for i := range files {
-		if err := x.core.Rights.Check(ctx, access.Free, nspath.Child(p, files[i].Name)); err != nil {
+		if err := x.core.Rights.Check(ctx, access.Free, metastore.ChildPath(p, files[i].Name)); err != nil {
 			x.count(0, err)
 			continue
 		}
-		if !x.core.Settings.PinnedElsewhere(&files[i], nspath.Child(p, files[i].Name)) {
+		if !x.core.Settings.PinnedElsewhere(&files[i], metastore.ChildPath(p, files[i].Name)) {
 			ids = append(ids, files[i].ContentID())
 		}
 	}
@@ -237,7 +235,7 @@ func (x *ttlScan) remove(ctx context.Context, p string, id int64) (removed bool,
 		return false, err
 	}
 	err = x.core.Delete(ctx, c, true)
-	if errno := fserr.Errno(err); errno == syscall.ENOENT || errno == syscall.ESTALE {
+	if errno := metastore.ErrnoOf(err); errno == syscall.ENOENT || errno == syscall.ESTALE {
 		return false, nil
 	}
 	return err == nil, err
@@ -263,7 +261,7 @@ func (x *ttlScan) noteFreed(ctx context.Context) error {
 	}
 	name, _ := x.mount.Namespace()
 	_, err := x.core.Propose(ctx, metastore.SetNamespace{Header: x.core.Header(), Name: name, TTL: &x.mount.Policy.TTL, FreedUntil: &until})
-	if errno := fserr.Errno(err); errno == syscall.ESTALE || errno == syscall.ENOENT {
+	if errno := metastore.ErrnoOf(err); errno == syscall.ESTALE || errno == syscall.ENOENT {
 		return nil // it was changed meanwhile, and is looked at again
 	}
 	return err

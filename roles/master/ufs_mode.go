@@ -7,12 +7,11 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
-	"goosefs/ufs/limit"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -24,7 +23,7 @@ func (s *fileService) UpdateUfsMode(ctx context.Context, req *pb.UpdateUfsModePR
 		return nil, err
 	}
 	refused := func(errno syscall.Errno, format string, args ...any) error {
-		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: fserr.Path("ufs mode", secrets.MaskURI(req.GetUfsPath()), errno)}
+		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: metastore.PathError("ufs mode", secrets.MaskURI(req.GetUfsPath()), errno)}
 	}
 	mode := req.GetOptions().GetUfsMode()
 	found, closed := false, []int64(nil)
@@ -68,7 +67,7 @@ func (s *fileService) UpdateUfsMode(ctx context.Context, req *pb.UpdateUfsModePR
 // inMode is a mount as it is in a mode. Without access it remembers whether it may be written.
 func inMode(m metastore.Mount, mode pb.UfsPMode) metastore.Mount {
 	m.Options = maps.Clone(m.Options)
-	delete(m.Options, limit.NoAccess)
+	delete(m.Options, link.NoAccess)
 	if mode != pb.UfsPMode_NO_ACCESS {
 		m.ReadOnly = mode == pb.UfsPMode_READ_ONLY
 		return m
@@ -76,14 +75,14 @@ func inMode(m metastore.Mount, mode pb.UfsPMode) metastore.Mount {
 	if m.Options == nil {
 		m.Options = make(map[string]string)
 	}
-	m.Options[limit.NoAccess] = "true"
+	m.Options[link.NoAccess] = "true"
 	return m
 }
 
 // closedMounts are those whose under file systems must not be used.
 func closedMounts(co *core.Core) (ids []int64) {
 	for _, mount := range co.Store.Mounts() {
-		if mount.Options[limit.NoAccess] != "" {
+		if mount.Options[link.NoAccess] != "" {
 			ids = append(ids, mount.ID)
 		}
 	}
@@ -105,6 +104,6 @@ func (s *fileService) GetStateLockHolders(ctx context.Context, _ *pb.GetStateLoc
 func staysReadOnly(op, mount string) error {
 	return &metastore.Error{
 		Text: "Mount " + mount + " cannot be made writable: goosefs.master.readonly is true; set it to false and restart the masters",
-		Err:  fserr.Path(op, mount, syscall.EROFS),
+		Err:  metastore.PathError(op, mount, syscall.EROFS),
 	}
 }

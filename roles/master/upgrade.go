@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -47,7 +47,7 @@ func (u upgrader) convertJournal(t *core.Term) bool {
 			logged = err.Error()
 			u.core.Log.Warn("cannot convert the journal; will retry", "err", err)
 		}
-		if !sleep.For(t.Ctx, time.Second) {
+		if !retry.For(t.Ctx, time.Second) {
 			return false
 		}
 	}
@@ -78,7 +78,7 @@ func (u upgrader) finish(ctx context.Context) {
 	co := u.core
 	for co.Store.Format() < Format {
 		_ = u.raiseToCommonFormat(ctx, co.Quorum.MeetMembers(ctx)) // the next round repeats it
-		if co.Store.Format() < Format && !sleep.For(ctx, time.Second) {
+		if co.Store.Format() < Format && !retry.For(ctx, time.Second) {
 			return
 		}
 	}

@@ -96,7 +96,7 @@ func TestOldMemberKeepsTheJournalUnconverted(t *testing.T) {
 	q := newQuorum(t)
 	var log program.Output
 	old, unconverted := q.leaveJournalAt(14, "0.6.0-dev")
-	stopOld := q.serve(host(2), journal(2), func(s *grpc.Server) { clusterpb.RegisterRaftServer(s, old) })
+	stopOld := q.serve(hostOf(2), journal(2), func(s *grpc.Server) { clusterpb.RegisterRaftServer(s, old) })
 	for i := range 2 {
 		q.start(i, func(o *master.Options) { unconverted(o); logTo(&log)(o) }, 0, 1, 2)
 	}
@@ -112,7 +112,7 @@ func TestOldMemberKeepsTheJournalUnconverted(t *testing.T) {
 func (q *quorum) awaitFormat(want int, masters ...int) {
 	q.t.Helper()
 	for _, i := range masters {
-		wait.Until(q.t, fmt.Sprintf("%s has format %d", host(i), want), func() bool {
+		wait.Until(q.t, fmt.Sprintf("%s has format %d", hostOf(i), want), func() bool {
 			format, _ := q.running[i].JournalState()
 			return format == want
 		})
@@ -124,7 +124,7 @@ func TestLastMasterRaisesTheFormat(t *testing.T) {
 	t.Parallel()
 	q := newQuorum(t)
 	old, unconverted := q.leaveJournalAt(16, "0.7.0-dev")
-	stopOld := q.serve(host(2), journal(2), func(s *grpc.Server) { clusterpb.RegisterRaftServer(s, old) })
+	stopOld := q.serve(hostOf(2), journal(2), func(s *grpc.Server) { clusterpb.RegisterRaftServer(s, old) })
 	for i := range 2 {
 		q.start(i, unconverted, 0, 1, 2)
 	}
@@ -149,7 +149,7 @@ func TestLastMasterRaisesTheFormat(t *testing.T) {
 		t.Errorf("the status time is %v", got)
 	}
 
-	conn, err := wire.Dial(q.net.Host(host(2)), journal(0))
+	conn, err := wire.Dial(q.net.Host(hostOf(2)), journal(0))
 	must(t, err)
 	defer conn.Close()
 	wait.Until(t, "the previous release is refused", func() bool {
@@ -186,7 +186,7 @@ func TestOldMasterCannotJoin(t *testing.T) {
 	f := q.client(0, 1)
 	q.awaitVoters(f, 0, 1)
 	q.elect(f, 0)
-	conn, err := wire.Dial(q.net.Host(host(2)), journal(0))
+	conn, err := wire.Dial(q.net.Host(hostOf(2)), journal(0))
 	must(t, err)
 	defer conn.Close()
 	wait.Until(t, "the old master is refused", func() bool {

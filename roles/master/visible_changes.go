@@ -8,7 +8,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/sessions"
 	"goosefs/wire/clusterpb"
 )
@@ -28,7 +27,7 @@ func (v visibleChanges) filter(paths []string) (visible []string, dirs []int64) 
 		return paths, nil
 	}
 	denied := func(use access.Use, p string) bool {
-		return fserr.Errno(v.checker.Check(v.ctx, use, p)) == syscall.EACCES
+		return metastore.ErrnoOf(v.checker.Check(v.ctx, use, p)) == syscall.EACCES
 	}
 	for i, p := range paths {
 		dir := path.Dir(p)

@@ -5,16 +5,15 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/feed"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire/pb"
 )
 
-func (m *Master) newFeed() *feed.Service {
-	return &feed.Service{History: string(m.core.History), Store: m.core.Store, Checker: m.core.Rights, Sources: watchedSources{m.core.Metadata, m.core.MaxAgeFor}, Linearize: m.core.Confirm}
+func (m *Master) newFeed() *feedService {
+	return &feedService{History: string(m.core.History), Store: m.core.Store, Checker: m.core.Rights, Sources: watchedSources{m.core.Metadata, m.core.MaxAgeFor}, Linearize: m.core.Confirm}
 }
 
-// watchedSources is a [feed.Sources].
+// watchedSources is a [feedSources].
 type watchedSources struct {
 	sync  *metasync.Syncer
 	ageOf func(string, *pb.FileSystemMasterCommonPOptions) metasync.MaxAge

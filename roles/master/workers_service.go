@@ -7,13 +7,12 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/membership"
 	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
@@ -89,10 +88,10 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 			return err
 		}
 		if report.GetWorkerId() <= 0 || worker != 0 && worker != report.GetWorkerId() {
-			return fserr.Path("report", report.GetHost(), syscall.EINVAL)
+			return metastore.PathError("report", report.GetHost(), syscall.EINVAL)
 		}
 		if id := membership.ClusterName(s.core.Identity.ClusterID); report.GetClusterId() != id {
-			return fserr.Path("report", "cluster "+report.GetClusterId()+" to a master of cluster "+id, syscall.EPERM)
+			return metastore.PathError("report", "cluster "+report.GetClusterId()+" to a master of cluster "+id, syscall.EPERM)
 		}
 		if report.GetEpoch() > s.core.Identity.Recovery.Epoch {
 			s.fence("worker " + report.GetHost())
@@ -136,7 +135,7 @@ func unknownFiles(co *core.Core, files []int64) (unknown []int64) {
 		if co.Store.OfLaterRecovery(id) {
 			continue // this master may be fenced, and not know it yet
 		}
-		if _, _, err := co.Store.Get(id); fserr.Errno(err) == syscall.ENOENT && !co.Store.Reserved(id) && !stillNeeded(co, id) {
+		if _, _, err := co.Store.Get(id); metastore.ErrnoOf(err) == syscall.ENOENT && !co.Store.Reserved(id) && !stillNeeded(co, id) {
 			unknown = append(unknown, id)
 		}
 	}
@@ -182,18 +181,18 @@ func (s *workersService) Source(ctx context.Context, req *clusterpb.SourceReques
 func (s *workersService) ownSource(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
 	content := s.core.Store.Content(file) // first: when it is gone the file is persisted
 	n, path, err := s.core.Store.Get(file)
-	if put := s.core.Store.RecordOf(file, metastore.Put); fserr.Errno(err) == syscall.ENOENT && put != nil {
+	if put := s.core.Store.RecordOf(file, metastore.Put); metastore.ErrnoOf(err) == syscall.ENOENT && put != nil {
 		n, path = s.core.InodeOfPut(put)
 		source := s.core.SourceOf(&n, path, s.core.Store.MountAt(path), put.Name)
 		source.Content = content
 		return source, nil
 	}
-	if fserr.Errno(err) == syscall.ENOENT {
+	if metastore.ErrnoOf(err) == syscall.ENOENT {
 		if source := unnamedSource(ctx, s.core, file, content); source != nil {
 			return source, nil
 		}
 	}
-	if fserr.Errno(err) == syscall.ENOENT && s.core.Store.Reserved(file) {
+	if metastore.ErrnoOf(err) == syscall.ENOENT && s.core.Store.Reserved(file) {
 		return reservedSource(s.core, file), nil
 	}
 	if err == nil && core.Persisted(n) {
@@ -207,7 +206,7 @@ func (s *workersService) ownSource(ctx context.Context, file int64) (*clusterpb.
 	case err != nil:
 		return nil, err
 	case n.Dir:
-		return nil, fserr.Path("source", path, syscall.ESTALE)
+		return nil, metastore.PathError("source", path, syscall.ESTALE)
 	case n.Symlink != "":
 		return nil, core.LinkError("source", path, n.Symlink)
 	case r.Inode == nil || r.Inode.ID != file:
@@ -229,7 +228,7 @@ const (
 // unnamedSource describes a version that is needed though no path leads to it; nil if it is none.
 func unnamedSource(ctx context.Context, co *core.Core, file int64, content []byte) *clusterpb.FileSource {
 	u, is := co.Store.Unnamed(file)
-	for began := time.Now(); u.Moving && time.Since(began) < movingWait && sleep.For(ctx, movingPause); {
+	for began := time.Now(); u.Moving && time.Since(began) < movingWait && retry.For(ctx, movingPause); {
 		u, is = co.Store.Unnamed(file)
 	}
 	if !is {
@@ -248,7 +247,7 @@ func (s *workersService) Whereabouts(_ context.Context, req *clusterpb.Whereabou
 		return nil, err
 	}
 	if req.GetBlockId() <= 0 {
-		return nil, fserr.Path("whereabouts", fmt.Sprint("block ", req.GetBlockId()), syscall.EINVAL)
+		return nil, metastore.PathError("whereabouts", fmt.Sprint("block ", req.GetBlockId()), syscall.EINVAL)
 	}
 	return s.core.Workers.Holders(req.GetBlockId(), s.core.Now()), nil
 }

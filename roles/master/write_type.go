@@ -5,7 +5,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/pb"
 )
 
@@ -17,7 +16,7 @@ func setWriteType(set *metastore.SetAttribute, o *pb.SetAttributePOptions, r met
 		return nil
 	}
 	refused := func(format string, args ...any) error {
-		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: fserr.Path("setattribute", set.Path, syscall.EINVAL)}
+		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: metastore.PathError("setattribute", set.Path, syscall.EINVAL)}
 	}
 	name, known := pb.WritePType_name[int32(o.GetWritePType())]
 	switch {

@@ -8,7 +8,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -54,7 +53,7 @@ func (s *writebackService) Resolve(ctx context.Context, req *clusterpb.ResolveRe
 		return nil, err
 	}
 	if keep := req.GetKeep(); keep != clusterpb.ResolveRequest_GOOSEFS && keep != clusterpb.ResolveRequest_STORE && keep != clusterpb.ResolveRequest_RETRY {
-		return nil, &metastore.Error{Text: "Say which side to keep: goosefs or store", Err: fserr.Path("resolve", p, syscall.EINVAL)}
+		return nil, &metastore.Error{Text: "Say which side to keep: goosefs or store", Err: metastore.PathError("resolve", p, syscall.EINVAL)}
 	}
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err

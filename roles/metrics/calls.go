@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/latency"
+	"goosefs/internal/meter"
 	"goosefs/wire"
 
 	"google.golang.org/grpc"
@@ -18,8 +18,8 @@ import (
 
 // Calls counts the calls that the gRPC servers of a process answer. The zero value is ready.
 type Calls struct {
-	took   latency.ByName // by full method
-	failed sync.Map       // numbers, by failure
+	took   meter.ByName // by full method
+	failed sync.Map     // numbers, by failure
 }
 
 type failure struct {

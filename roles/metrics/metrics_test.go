@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/latency"
+	"goosefs/internal/meter"
 	"goosefs/wire"
 
 	"google.golang.org/grpc"
@@ -39,7 +39,7 @@ func expect(t *testing.T, page string, lines ...string) {
 }
 
 func TestPage(t *testing.T) {
-	var h latency.Histogram
+	var h meter.Histogram
 	h.Observe(time.Millisecond)
 	h.Observe(time.Minute)
 	page := scraped(t, func(p *Page) {

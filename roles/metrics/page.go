@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/latency"
+	"goosefs/internal/meter"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -66,7 +66,7 @@ func (p *Page) number(kind prometheus.ValueType, name, help string, value float6
 }
 
 // Histogram tells how long something takes, in seconds.
-func (p *Page) Histogram(name, help string, d latency.Distribution, labels ...string) {
+func (p *Page) Histogram(name, help string, d meter.Distribution, labels ...string) {
 	desc, values := p.describe(name, help, labels)
 	buckets := make(map[float64]uint64, len(d.AtMost))
 	for limit, n := range d.AtMost {

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strconv"
 
-	"goosefs/ufs/limit"
+	"goosefs/internal/link"
 )
 
 // Requests tells what a process asked of under file systems, by the number of the mount. The leading master tells which path each
 // number is: see goosefs_mount_info.
-func (p *Page) Requests(byMount map[int64]limit.Counts) {
+func (p *Page) Requests(byMount map[int64]link.RequestCounts) {
 	for _, id := range slices.Sorted(maps.Keys(byMount)) {
 		mount, c := strconv.FormatInt(id, 10), byMount[id]
 		for _, m := range []struct {

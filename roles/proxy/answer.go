@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 )
 
 func errnoOf(err error) syscall.Errno {
@@ -25,38 +25,38 @@ func errnoOf(err error) syscall.Errno {
 func isAbsent(err error) bool { return errnoOf(err) == syscall.ENOENT }
 
 // errorOf is what a client is told of an error.
-func errorOf(err error) *s3err.Error {
-	if known, is := errors.AsType[*s3err.Error](err); is {
+func errorOf(err error) *s3api.Error {
+	if known, is := errors.AsType[*s3api.Error](err); is {
 		return known
 	}
-	code := s3err.InternalError
+	code := s3api.InternalError
 	switch errnoOf(err) {
 	case syscall.ENOENT:
-		code = s3err.NoSuchKey
+		code = s3api.NoSuchKey
 	case syscall.EIDRM:
-		code = s3err.NoSuchUpload
+		code = s3api.NoSuchUpload
 	case syscall.EACCES, syscall.EPERM, syscall.EROFS:
-		code = s3err.AccessDenied
+		code = s3api.AccessDenied
 	case syscall.EALREADY:
-		code = s3err.PreconditionFailed
+		code = s3api.PreconditionFailed
 	case syscall.EISDIR, syscall.ENOTDIR, syscall.EEXIST:
-		return &s3err.Error{Code: s3err.KeyConflict, Message: "A key cannot be both a file and a directory. " + err.Error()}
+		return &s3api.Error{Code: s3api.KeyConflict, Message: "A key cannot be both a file and a directory. " + err.Error()}
 	case syscall.EBUSY:
-		code = s3err.OperationAborted
+		code = s3api.OperationAborted
 	case syscall.EINVAL:
-		code = s3err.InvalidArgument
+		code = s3api.InvalidArgument
 	case syscall.ENAMETOOLONG:
-		code = s3err.KeyTooLong
+		code = s3api.KeyTooLong
 	case syscall.EDQUOT:
-		code = s3err.QuotaExceeded
+		code = s3api.QuotaExceeded
 	case syscall.ENOSPC:
-		code = s3err.InsufficientStorage
+		code = s3api.InsufficientStorage
 	case syscall.ENOTSUP:
-		code = s3err.NotImplemented
+		code = s3api.NotImplemented
 	case syscall.EAGAIN, syscall.ESTALE, syscall.ETIMEDOUT, syscall.EBADF:
-		code = s3err.ServiceUnavailable
+		code = s3api.ServiceUnavailable
 	}
-	return &s3err.Error{Code: code, Message: err.Error()}
+	return &s3api.Error{Code: code, Message: err.Error()}
 }
 
 // explain is NoSuchBucket if that is why the path of the request is absent, and else err.
@@ -72,14 +72,14 @@ func (q *request) explain(err error) error {
 func (q *request) statBucket(bucket string) (client.Info, error) {
 	info, err := q.fs.Stat(q.ctx, "/"+bucket, client.StatOptions{})
 	if isAbsent(err) || err == nil && !info.Dir {
-		return info, s3err.NoSuchBucket.Errorf("There is no directory /%s.", bucket)
+		return info, s3api.NoSuchBucket.Errorf("There is no directory /%s.", bucket)
 	}
 	return info, err
 }
 
 type errorResult struct {
 	XMLName   xml.Name `xml:"Error"`
-	Code      s3err.Code
+	Code      s3api.Code
 	Message   string
 	Resource  string
 	RequestID string `xml:"RequestId"`
@@ -91,7 +91,7 @@ func (q *request) count(err error) errorResult {
 	n, _ := q.proxy.counts.failed.LoadOrStore(e.Code, new(atomic.Int64))
 	n.(*atomic.Int64).Add(1)
 	log := q.proxy.log.Debug
-	if e.Code == s3err.InternalError && q.r.Context().Err() == nil && !errors.Is(err, context.Canceled) {
+	if e.Code == s3api.InternalError && q.r.Context().Err() == nil && !errors.Is(err, context.Canceled) {
 		log = q.proxy.log.Warn
 	}
 	log("a request failed", "id", q.id, "user", q.user, "from", q.r.RemoteAddr, "method", q.r.Method, "path", q.r.URL.Path, "err", err)

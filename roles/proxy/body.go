@@ -15,8 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/roles/proxy/internal/checksum"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 )
 
@@ -30,24 +29,24 @@ type body struct {
 	from     io.Reader
 	length   int64 // -1: not known
 	most     int64
-	tooLarge s3err.Code
+	tooLarge s3api.Code
 	read     int64
 
-	hashes   map[checksum.Algorithm]hash.Hash
-	kept     checksum.Algorithm // stored with the bytes; may be empty
+	hashes   map[s3api.Algorithm]hash.Hash
+	kept     s3api.Algorithm // stored with the bytes; may be empty
 	promises []promise
 }
 
 // promise is a checksum that the bytes must have.
 type promise struct {
-	algorithm checksum.Algorithm
+	algorithm s3api.Algorithm
 	name      string
 	in        http.Header // has it by the end of the body
 }
 
 func newBody(from io.Reader, length int64) (*body, error) {
-	b := &body{from: from, length: length, most: maxPut, tooLarge: s3err.EntityTooLarge, hashes: map[checksum.Algorithm]hash.Hash{}}
-	b.compute(checksum.MD5)
+	b := &body{from: from, length: length, most: maxPut, tooLarge: s3api.EntityTooLarge, hashes: map[s3api.Algorithm]hash.Hash{}}
+	b.compute(s3api.MD5)
 	return b, b.checkLength(length)
 }
 
@@ -58,14 +57,14 @@ func (b *body) checkLength(n int64) error {
 	return nil
 }
 
-func (b *body) compute(a checksum.Algorithm) {
+func (b *body) compute(a s3api.Algorithm) {
 	if a != "" && b.hashes[a] == nil {
 		b.hashes[a] = a.New()
 	}
 }
 
 // keep chooses the checksum that is stored, unless it is empty.
-func (b *body) keep(a checksum.Algorithm) {
+func (b *body) keep(a s3api.Algorithm) {
 	b.kept = cmp.Or(a, b.kept)
 	b.compute(a)
 }
@@ -77,7 +76,7 @@ func (b *body) Read(p []byte) (int, error) {
 	}
 	switch b.read += int64(n); {
 	case b.length >= 0 && (b.read > b.length || err == io.EOF && b.read < b.length):
-		return n, s3err.IncompleteBody.Errorf("The body does not have the %d bytes that the request names.", b.length)
+		return n, s3api.IncompleteBody.Errorf("The body does not have the %d bytes that the request names.", b.length)
 	case b.read > b.most:
 		return n, b.checkLength(b.read)
 	case err != io.EOF:
@@ -85,7 +84,7 @@ func (b *body) Read(p []byte) (int, error) {
 	}
 	for _, p := range b.promises {
 		if want, err := base64.StdEncoding.DecodeString(p.in.Get(p.name)); err != nil || !bytes.Equal(want, b.hashes[p.algorithm].Sum(nil)) {
-			return n, s3err.BadDigest.Errorf("The %s of the request is not that of its bytes.", p.name)
+			return n, s3api.BadDigest.Errorf("The %s of the request is not that of its bytes.", p.name)
 		}
 	}
 	return n, io.EOF
@@ -93,7 +92,7 @@ func (b *body) Read(p []byte) (int, error) {
 
 // describe adds what is known of all bytes to a description.
 func (b *body) describe(d *clusterpb.ObjectDescription) *clusterpb.ObjectDescription {
-	if d.Etag = hex.EncodeToString(b.hashes[checksum.MD5].Sum(nil)); b.kept != "" {
+	if d.Etag = hex.EncodeToString(b.hashes[s3api.MD5].Sum(nil)); b.kept != "" {
 		d.ChecksumAlgorithm, d.Checksum = string(b.kept), b.hashes[b.kept].Sum(nil)
 	}
 	return d
@@ -105,7 +104,7 @@ func (q *request) decodedBody(trailer http.Header) (*body, error) {
 	if q.signature.Chunked() {
 		n, err := strconv.ParseUint(h.Get("X-Amz-Decoded-Content-Length"), 10, 63)
 		if err != nil {
-			return nil, s3err.MissingContentLength.Errorf("A body in chunks needs x-amz-decoded-content-length.")
+			return nil, s3api.MissingContentLength.Errorf("A body in chunks needs x-amz-decoded-content-length.")
 		}
 		length = int64(n)
 	}
@@ -115,10 +114,10 @@ func (q *request) decodedBody(trailer http.Header) (*body, error) {
 	}
 	b, err := newBody(decoded, length)
 	if values := h.Values("Content-Md5"); len(values) > 0 {
-		if sum, err := base64.StdEncoding.DecodeString(values[0]); err != nil || len(sum) != b.hashes[checksum.MD5].Size() {
-			return nil, s3err.InvalidDigest.Errorf("Content-MD5 must be 16 bytes in base64.")
+		if sum, err := base64.StdEncoding.DecodeString(values[0]); err != nil || len(sum) != b.hashes[s3api.MD5].Size() {
+			return nil, s3api.InvalidDigest.Errorf("Content-MD5 must be 16 bytes in base64.")
 		}
-		b.promises = append(b.promises, promise{checksum.MD5, "Content-MD5", h})
+		b.promises = append(b.promises, promise{s3api.MD5, "Content-MD5", h})
 	}
 	return b, err
 }
@@ -126,7 +125,7 @@ func (q *request) decodedBody(trailer http.Header) (*body, error) {
 // body is decodedBody with the checksums that the headers and the trailer promise.
 func (q *request) body() (*body, error) {
 	if q.r.ContentLength == 0 && q.r.Header.Get("Content-Length") == "" && q.key != "" {
-		return nil, s3err.MissingContentLength.Errorf("The request needs a Content-Length.")
+		return nil, s3api.MissingContentLength.Errorf("The request needs a Content-Length.")
 	}
 	trailer := http.Header{}
 	b, err := q.decodedBody(trailer)
@@ -154,8 +153,8 @@ func (q *request) body() (*body, error) {
 }
 
 // algorithmOfHeader is that of the checksum in a header; empty if the header has none.
-func algorithmOfHeader(name string) (checksum.Algorithm, error) {
-	name, is := strings.CutPrefix(strings.ToLower(name), checksum.HeaderPrefix)
+func algorithmOfHeader(name string) (s3api.Algorithm, error) {
+	name, is := strings.CutPrefix(strings.ToLower(name), s3api.ChecksumHeaderPrefix)
 	if !is || name == "algorithm" || name == "type" || name == "mode" {
 		return "", nil
 	}
@@ -163,17 +162,17 @@ func algorithmOfHeader(name string) (checksum.Algorithm, error) {
 }
 
 // parseAlgorithm takes an empty name for none.
-func parseAlgorithm(name string) (checksum.Algorithm, error) {
-	a, known := checksum.Parse(name)
+func parseAlgorithm(name string) (s3api.Algorithm, error) {
+	a, known := s3api.ParseAlgorithm(name)
 	if !known && name != "" {
-		return "", s3err.NotImplemented.Errorf("The checksum %.32s is not implemented.", a)
+		return "", s3api.NotImplemented.Errorf("The checksum %.32s is not implemented.", a)
 	}
 	return a, nil
 }
 
 // readXML reads a body to its end, and decodes it.
 func readXML(b *body, to any) error {
-	b.most, b.tooLarge = maxXML, s3err.MaxMessageLengthExceeded
+	b.most, b.tooLarge = maxXML, s3api.MaxMessageLengthExceeded
 	if err := b.checkLength(b.length); err != nil {
 		return err
 	}
@@ -185,7 +184,7 @@ func readXML(b *body, to any) error {
 		return err
 	}
 	if err := xml.Unmarshal(text, to); err != nil {
-		return s3err.MalformedXML.Errorf("The XML cannot be read: %.200v.", err)
+		return s3api.MalformedXML.Errorf("The XML cannot be read: %.200v.", err)
 	}
 	return nil
 }
@@ -196,7 +195,7 @@ const maxTags = 120_000
 // checkShape refuses XML of so many elements that it would take far more memory than its text.
 func checkShape(text []byte) error {
 	if bytes.Count(text, []byte("<"))+bytes.Count(text, []byte(`="`))+bytes.Count(text, []byte("='")) > maxTags {
-		return s3err.MalformedXML.Errorf("The XML has more than %d tags and attributes.", maxTags)
+		return s3api.MalformedXML.Errorf("The XML has more than %d tags and attributes.", maxTags)
 	}
 	return nil
 }
@@ -224,7 +223,7 @@ func (t *timedBody) Read(p []byte) (int, error) {
 	case err == nil || t.ended:
 		return n, err
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return n, s3err.RequestTimeout.Errorf("The client sent less than %d bytes in %v (goosefs.proxy.client.timeout).", leastProgress, t.conn.timeout)
+		return n, s3api.RequestTimeout.Errorf("The client sent less than %d bytes in %v (goosefs.proxy.client.timeout).", leastProgress, t.conn.timeout)
 	}
-	return n, s3err.IncompleteBody.Errorf("The body broke off: %v.", err)
+	return n, s3api.IncompleteBody.Errorf("The body broke off: %v.", err)
 }

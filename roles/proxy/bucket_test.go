@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 	"goosefs/ufs/cosn/costest"
 )
@@ -76,7 +76,7 @@ func TestImpliedDirectoryWithoutKeys(t *testing.T) {
 	s.wantKeys(b, "[e/]")
 
 	refusing.Store(http.MethodPut)
-	s.do("PUT /cos/f/k", "x").fails(s3err.AccessDenied) // and stays pending
+	s.do("PUT /cos/f/k", "x").fails(s3api.AccessDenied) // and stays pending
 	var names []string
 	for info, err := range s.fs.List(ctx, "/cos/f", client.StatOptions{Sync: true}) {
 		s.must(err)
@@ -95,7 +95,7 @@ func TestListingIsCompleteOrFails(t *testing.T) {
 	}
 	for prefix, key := range map[string]string{"": "report", "both/": "report", "raw/": "/"} {
 		a := s.do("GET /cos?prefix="+prefix, "")
-		if a.fails(s3err.KeyConflict); !strings.Contains(a.text("Message"), `the key "`+key+`"`) {
+		if a.fails(s3api.KeyConflict); !strings.Contains(a.text("Message"), `the key "`+key+`"`) {
 			t.Errorf("the listing of %q says: %s", prefix, a.text("Message"))
 		}
 	}
@@ -111,7 +111,7 @@ func TestHeadersThatCannotBeRead(t *testing.T) {
 	s.do("GET /cos", "").ok()
 	refusing.Store(http.MethodHead)
 	s.do("HEAD /cos/k", "").ok()
-	s.do("PUT /cos/copy", "", "X-Amz-Copy-Source: cos/k").fails(s3err.AccessDenied)
+	s.do("PUT /cos/copy", "", "X-Amz-Copy-Source: cos/k").fails(s3api.AccessDenied)
 	refusing.Store("")
 	s.wantKeys(b, "[k]")
 }
@@ -133,8 +133,8 @@ func TestTagsInAFolder(t *testing.T) {
 	tags("k", "[]")
 	tags("kept", "[a 1]")
 	tags("new", "[b 2]")
-	s.do("PUT /bkt/x", "", "X-Amz-Copy-Source: bkt/k", "X-Amz-Tagging-Directive: OTHER").fails(s3err.InvalidArgument)
-	s.do("DELETE /bkt/none?tagging", "").fails(s3err.NoSuchKey)
+	s.do("PUT /bkt/x", "", "X-Amz-Copy-Source: bkt/k", "X-Amz-Tagging-Directive: OTHER").fails(s3api.InvalidArgument)
+	s.do("DELETE /bkt/none?tagging", "").fails(s3api.NoSuchKey)
 }
 
 // A bucket whose keys may not tag gets nothing that it would refuse, and the client hears why.
@@ -150,7 +150,7 @@ func TestTagsThatTheBucketRefuses(t *testing.T) {
 	s.do("PUT /cos/plain", "x").ok()
 	for _, request := range [][]string{{"PUT /cos/k"}, {"POST /cos/k?uploads"}, {"PUT /cos/k", "X-Amz-Copy-Source: cos/plain", "X-Amz-Tagging-Directive: REPLACE"}} {
 		a := s.do(request[0], "", append(request[1:], "X-Amz-Tagging: team=a")...)
-		if a.fails(s3err.AccessDenied); !strings.Contains(a.text("Message"), "cos:PutObjectTagging") {
+		if a.fails(s3api.AccessDenied); !strings.Contains(a.text("Message"), "cos:PutObjectTagging") {
 			t.Errorf("%s: %s", request, a.text("Message"))
 		}
 	}

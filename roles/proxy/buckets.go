@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 )
 
 const maxBuckets = 10_000 // in one answer
@@ -93,13 +93,13 @@ func (q *request) createBucket() error {
 	info, err := q.fs.Stat(q.ctx, q.path(), client.StatOptions{})
 	switch mistaken := q.checkForBucket(); {
 	case isAbsent(err) && !validBucket(q.bucket):
-		return s3err.InvalidBucketName.Errorf("The name of a new bucket has 3 to 63 lower-case letters, digits, dots and dashes, and begins and ends with a letter or a digit.")
+		return s3api.InvalidBucketName.Errorf("The name of a new bucket has 3 to 63 lower-case letters, digits, dots and dashes, and begins and ends with a letter or a digit.")
 	case mistaken != nil:
 		return mistaken
 	case isAbsent(err):
 		err = q.fs.Mkdir(q.ctx, q.path(), client.MkdirOptions{AllowExists: true})
 	case err == nil && (!info.Dir || info.Owner != q.user):
-		return s3err.BucketAlreadyExists.Errorf("%s exists, and belongs to %s.", q.path(), info.Owner)
+		return s3api.BucketAlreadyExists.Errorf("%s exists, and belongs to %s.", q.path(), info.Owner)
 	}
 	if err == nil {
 		q.w.Header().Set("Location", "/"+q.bucket)
@@ -128,7 +128,7 @@ func (q *request) deleteBucket() error {
 	}
 	err := q.fs.Remove(q.ctx, q.path(), client.RemoveOptions{})
 	if errnoOf(err) == syscall.ENOTEMPTY {
-		return s3err.BucketNotEmpty.Errorf("%v", err)
+		return s3api.BucketNotEmpty.Errorf("%v", err)
 	}
 	if err == nil {
 		q.begin(http.StatusNoContent)

@@ -12,9 +12,7 @@ import (
 	"syscall"
 
 	"goosefs/internal/rights"
-	"goosefs/roles/proxy/internal/checksum"
-	"goosefs/roles/proxy/internal/s3err"
-	"goosefs/roles/proxy/internal/sigv4"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 )
 
@@ -52,7 +50,7 @@ func (q *request) completeMultipartUpload() error {
 		return err
 	}
 	if len(chosen.Parts) == 0 {
-		return s3err.MalformedXML.Errorf("The request names no part.")
+		return s3api.MalformedXML.Errorf("The request names no part.")
 	}
 	req, err := q.completion(chosen.Parts)
 	if err != nil {
@@ -61,11 +59,11 @@ func (q *request) completeMultipartUpload() error {
 	return q.sendWhenDone(func() (any, error) {
 		info, err := q.publish(context.WithoutCancel(q.ctx), req)
 		if errnoOf(err) == syscall.ENODATA {
-			err = s3err.InvalidPart.Errorf("%v", err)
+			err = s3api.InvalidPart.Errorf("%v", err)
 		}
 		d := info.Object()
 		return completeResult{
-			Location: sigv4.EscapePath(q.r.URL.Path), Bucket: q.bucket, Key: q.key, ETag: quoted(d.GetEtag()), Checksum: checksumOf(d), ChecksumType: checksumType(d),
+			Location: s3api.EscapePath(q.r.URL.Path), Bucket: q.bucket, Key: q.key, ETag: quoted(d.GetEtag()), Checksum: checksumOf(d), ChecksumType: checksumType(d),
 		}, err
 	})
 }
@@ -104,17 +102,17 @@ func (q *request) completion(chosen []chosenPart) (*clusterpb.PutObjectRequest, 
 func chooseParts(uploaded []*clusterpb.UploadedPart, chosen []chosenPart) (parts []*clusterpb.UploadedPart, err error) {
 	for i, c := range chosen {
 		if i > 0 && c.PartNumber <= chosen[i-1].PartNumber {
-			return nil, s3err.InvalidPartOrder.Errorf("Part %d comes after part %d.", c.PartNumber, chosen[i-1].PartNumber)
+			return nil, s3api.InvalidPartOrder.Errorf("Part %d comes after part %d.", c.PartNumber, chosen[i-1].PartNumber)
 		}
 		at, found := slices.BinarySearchFunc(uploaded, c.PartNumber, func(p *clusterpb.UploadedPart, n int32) int { return cmp.Compare(p.GetNumber(), n) })
 		if !found || !c.is(uploaded[at].GetDescription()) {
-			return nil, s3err.InvalidPart.Errorf("Part %d was not uploaded, or has another ETag or checksum.", c.PartNumber)
+			return nil, s3api.InvalidPart.Errorf("Part %d was not uploaded, or has another ETag or checksum.", c.PartNumber)
 		}
 		parts = append(parts, uploaded[at])
 	}
 	for _, p := range parts[:max(0, len(parts)-1)] {
 		if p.GetLength() < minPart {
-			return nil, s3err.EntityTooSmall.Errorf("Part %d has %d bytes. All but the last need %d.", p.GetNumber(), p.GetLength(), minPart)
+			return nil, s3api.EntityTooSmall.Errorf("Part %d has %d bytes. All but the last need %d.", p.GetNumber(), p.GetLength(), minPart)
 		}
 	}
 	return parts, nil
@@ -131,19 +129,19 @@ func joined(upload *clusterpb.MultipartUpload, parts []*clusterpb.UploadedPart) 
 	d := &clusterpb.ObjectDescription{
 		Headers: upload.GetDescription().GetHeaders(), Tags: upload.GetDescription().GetTags(), Put: true, Upload: upload.GetId(), Parts: int32(len(parts)),
 	}
-	var etags, sums []checksum.Part
+	var etags, sums []s3api.ChecksumPart
 	for i, p := range parts {
 		etag, _ := hex.DecodeString(p.GetDescription().GetEtag()) // a proxy wrote it
-		etags, sums = append(etags, checksum.Part{Sum: etag}), append(sums, checksum.Part{Sum: p.GetDescription().GetChecksum(), Length: p.GetLength()})
+		etags, sums = append(etags, s3api.ChecksumPart{Sum: etag}), append(sums, s3api.ChecksumPart{Sum: p.GetDescription().GetChecksum(), Length: p.GetLength()})
 		if i == 0 || p.GetLength() != parts[i-1].GetLength() {
 			d.PartRuns = append(d.PartRuns, &clusterpb.PartRun{Length: p.GetLength()})
 		}
 		d.PartRuns[len(d.PartRuns)-1].Count++
 	}
-	if d.Etag = fmt.Sprintf("%x-%d", checksum.MD5.Composite(etags), len(parts)); len(d.PartRuns) > maxRuns {
+	if d.Etag = fmt.Sprintf("%x-%d", s3api.MD5.Composite(etags), len(parts)); len(d.PartRuns) > maxRuns {
 		d.PartRuns = nil
 	}
-	switch a, known := checksum.Parse(upload.GetDescription().GetChecksumAlgorithm()); {
+	switch a, known := s3api.ParseAlgorithm(upload.GetDescription().GetChecksumAlgorithm()); {
 	case known && upload.GetDescription().GetComposite():
 		d.ChecksumAlgorithm, d.Checksum, d.Composite = string(a), a.Composite(sums), true
 	case a.Joins():
@@ -155,7 +153,7 @@ func joined(upload *clusterpb.MultipartUpload, parts []*clusterpb.UploadedPart) 
 // checkJoined compares an object with what the headers of the request say of it.
 func checkJoined(h http.Header, d *clusterpb.ObjectDescription, size int64) error {
 	if want := h.Get("X-Amz-Mp-Object-Size"); want != "" && want != fmt.Sprint(size) {
-		return s3err.InvalidRequest.Errorf("The parts have %d bytes, not %.32s.", size, want)
+		return s3api.InvalidRequest.Errorf("The parts have %d bytes, not %.32s.", size, want)
 	}
 	for name := range h {
 		a, err := algorithmOfHeader(name)
@@ -166,9 +164,9 @@ func checkJoined(h http.Header, d *clusterpb.ObjectDescription, size int64) erro
 		switch have, _, _ := strings.Cut(checksumText(d), "-"); {
 		case a == "":
 		case string(a) != d.GetChecksumAlgorithm():
-			return s3err.InvalidRequest.Errorf("The upload was not created with the checksum %s.", a)
+			return s3api.InvalidRequest.Errorf("The upload was not created with the checksum %s.", a)
 		case want != have:
-			return s3err.BadDigest.Errorf("The %s of the request is not that of the parts.", a.Header())
+			return s3api.BadDigest.Errorf("The %s of the request is not that of the parts.", a.Header())
 		}
 	}
 	return nil

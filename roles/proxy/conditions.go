@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 )
 
@@ -30,7 +30,7 @@ func writeCondition(h http.Header, name string) (string, error) {
 	}
 	etag := unquoted(values[0])
 	if len(values) > 1 || etag == "" || strings.ContainsFunc(etag, func(r rune) bool { return r == ',' || r > '~' }) {
-		return "", s3err.InvalidArgument.Errorf("%s of a write must be one ETag, or *.", name)
+		return "", s3api.InvalidArgument.Errorf("%s of a write must be one ETag, or *.", name)
 	}
 	return etag, nil
 }
@@ -57,7 +57,7 @@ func checkConditions(h http.Header, prefix, etag string, modified time.Time) (un
 }
 
 func errPrecondition() error {
-	return s3err.PreconditionFailed.Errorf("At least one of the preconditions does not hold.")
+	return s3api.PreconditionFailed.Errorf("At least one of the preconditions does not hold.")
 }
 
 // span is bytes of an object.
@@ -87,7 +87,7 @@ func parseRange(header string, size int64) (span, error) {
 		return span{length: size}, nil
 	}
 	if s.length <= 0 {
-		return span{}, s3err.InvalidRange.Errorf("The range is not within the %d bytes of the object.", size)
+		return span{}, s3api.InvalidRange.Errorf("The range is not within the %d bytes of the object.", size)
 	}
 	return s, nil
 }
@@ -107,5 +107,5 @@ func partOf(d *clusterpb.ObjectDescription, number int32, size int64) (span, err
 		}
 		number, offset = number-run.GetCount(), offset+int64(run.GetCount())*run.GetLength()
 	}
-	return span{}, s3err.InvalidPart.Errorf("The object has no such part.")
+	return span{}, s3api.InvalidPart.Errorf("The object has no such part.")
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 	"goosefs/test/standin"
 	"goosefs/ufs"
@@ -76,12 +76,12 @@ func TestBucketDecidesConditionalWrites(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, b := startContested(t)
-			loses := func(condition string, rival func(), code s3err.Code, left string) {
+			loses := func(condition string, rival func(), code s3api.Code, left string) {
 				t.Helper()
 				b.rival.Store(&rival)
 				w.write(s, w.data, condition).fails(code)
 				if a := s.do("GET /s3/k", ""); left == "none" {
-					a.fails(s3err.NoSuchKey)
+					a.fails(s3api.NoSuchKey)
 				} else {
 					a.is(200, left)
 				}
@@ -103,11 +103,11 @@ func TestBucketDecidesConditionalWrites(t *testing.T) {
 			current := func() string { return "If-Match: " + s.do("HEAD /s3/k", "").ok().etag() }
 			writes := func(data string) func() { return func() { b.Put("k", []byte(data)) } }
 
-			loses("If-None-Match: *", writes(w.data), s3err.PreconditionFailed, w.data) // as two takers of a lock
-			loses(current(), writes("theirs"), s3err.PreconditionFailed, "theirs")
-			loses("If-Match: *", writes("again"), s3err.OperationAborted, "again")
+			loses("If-None-Match: *", writes(w.data), s3api.PreconditionFailed, w.data) // as two takers of a lock
+			loses(current(), writes("theirs"), s3api.PreconditionFailed, "theirs")
+			loses("If-Match: *", writes("again"), s3api.OperationAborted, "again")
 			wins(current())
-			loses(current(), func() { b.Delete("k") }, s3err.NoSuchKey, "none")
+			loses(current(), func() { b.Delete("k") }, s3api.NoSuchKey, "none")
 			wins("If-None-Match: *")
 
 			// The cache is stale, and the client has the bucket's ETag.
@@ -120,22 +120,22 @@ func TestBucketDecidesConditionalWrites(t *testing.T) {
 }
 
 func TestBucketDecidesConditionalDeletes(t *testing.T) {
-	for name, remove := range map[string]func(s *stand, etag string) s3err.Code{
-		"one": func(s *stand, etag string) s3err.Code { return s.do("DELETE /s3/k", "", "If-Match: "+etag).code() },
-		"many": func(s *stand, etag string) s3err.Code {
-			return s3err.Code(s.do("POST /s3?delete", "<Delete><Object><Key>k</Key><ETag>"+etag+"</ETag></Object></Delete>").text("Code"))
+	for name, remove := range map[string]func(s *stand, etag string) s3api.Code{
+		"one": func(s *stand, etag string) s3api.Code { return s.do("DELETE /s3/k", "", "If-Match: "+etag).code() },
+		"many": func(s *stand, etag string) s3api.Code {
+			return s3api.Code(s.do("POST /s3?delete", "<Delete><Object><Key>k</Key><ETag>"+etag+"</ETag></Object></Delete>").text("Code"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, b := startContested(t)
 			for _, c := range []struct {
 				rival func()
-				code  s3err.Code
+				code  s3api.Code
 				left  string
 			}{
 				{func() {}, "", "none"},
-				{func() { b.Delete("k") }, s3err.NoSuchKey, "none"},
-				{func() { b.Put("k", []byte("theirs")) }, s3err.PreconditionFailed, "theirs"},
+				{func() { b.Delete("k") }, s3api.NoSuchKey, "none"},
+				{func() { b.Put("k", []byte("theirs")) }, s3api.PreconditionFailed, "theirs"},
 			} {
 				etag := s.do("PUT /s3/k", "task").ok().etag()
 				s.must(s.fs.Flush(t.Context(), "/s3", nil))
@@ -143,7 +143,7 @@ func TestBucketDecidesConditionalDeletes(t *testing.T) {
 				if code := remove(s, etag); code != c.code || b.bytesAt("k") != c.left {
 					t.Errorf("the answer is %q, and the bucket has %q; want %q and %q", code, b.bytesAt("k"), c.code, c.left)
 				}
-				if code, want := remove(s, etag), cmp.Or(c.code, s3err.NoSuchKey); code != want {
+				if code, want := remove(s, etag), cmp.Or(c.code, s3api.NoSuchKey); code != want {
 					t.Errorf("a second removal gets %q, want %q", code, want)
 				}
 			}
@@ -171,7 +171,7 @@ func TestRefusedConditionalPutChangesNothing(t *testing.T) {
 		}
 		return nil
 	}
-	s.do("PUT /s3/k", "commit", "If-None-Match: *").fails(s3err.AccessDenied)
-	s.do("GET /s3/k", "").fails(s3err.NoSuchKey)
+	s.do("PUT /s3/k", "commit", "If-None-Match: *").fails(s3api.AccessDenied)
+	s.do("GET /s3/k", "").fails(s3api.NoSuchKey)
 	s.must(s.fs.Flush(t.Context(), "/s3", nil))
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 )
 
@@ -31,13 +31,13 @@ func TestCopiesAreNoMoreOpen(t *testing.T) {
 	}
 
 	chmod("/from", 0o600)
-	ann.do("PUT /bkt/public", "", source, "If-None-Match: *").fails(s3err.PreconditionFailed)
+	ann.do("PUT /bkt/public", "", source, "If-None-Match: *").fails(s3api.PreconditionFailed)
 	expect("/public", 0o644)
 	ann.do("PUT /bkt/public", "", source).ok()
 	expect("/public", 0o600)
 
 	bob.do("PUT /bkt/of-bob", "old").ok()
 	chmod("/of-bob", 0o666)
-	ann.do("PUT /bkt/of-bob", "", source).fails(s3err.AccessDenied)
+	ann.do("PUT /bkt/of-bob", "", source).fails(s3api.AccessDenied)
 	bob.do("GET /bkt/of-bob", "").is(200, "old")
 }

@@ -12,8 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/rights"
-	"goosefs/roles/proxy/internal/checksum"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 )
 
@@ -36,7 +35,7 @@ func parseSource(header string) (object, error) {
 	}
 	path, err := url.QueryUnescape(escaped)
 	if err != nil || !strings.Contains(strings.Trim(path, "/"), "/") {
-		return object{}, s3err.InvalidArgument.Errorf("x-amz-copy-source must be BUCKET/KEY, escaped as in a URL.")
+		return object{}, s3api.InvalidArgument.Errorf("x-amz-copy-source must be BUCKET/KEY, escaped as in a URL.")
 	}
 	return parseObject(path)
 }
@@ -54,7 +53,7 @@ func (q *request) checkSource(info client.Info) error {
 func replaces(h http.Header, name string) (bool, error) {
 	directive := h.Get(name)
 	if directive != "" && directive != "COPY" && directive != "REPLACE" {
-		return false, s3err.InvalidArgument.Errorf("%s must be COPY or REPLACE.", name)
+		return false, s3api.InvalidArgument.Errorf("%s must be COPY or REPLACE.", name)
 	}
 	return directive == "REPLACE", nil
 }
@@ -70,7 +69,7 @@ func descriptionOfCopy(h http.Header, source *clusterpb.ObjectDescription, itsel
 		return nil, err
 	}
 	if itself && !newHeaders {
-		return nil, s3err.InvalidRequest.Errorf("An object can be copied to itself only to replace its metadata.")
+		return nil, s3api.InvalidRequest.Errorf("An object can be copied to itself only to replace its metadata.")
 	}
 	d, err := descriptionOf(h)
 	if err != nil {
@@ -124,7 +123,7 @@ func (q *request) copyObject() error {
 	if err != nil {
 		return err
 	}
-	if inherited, known := checksum.Parse(old.GetChecksumAlgorithm()); known && algorithm == "" {
+	if inherited, known := s3api.ParseAlgorithm(old.GetChecksumAlgorithm()); known && algorithm == "" {
 		algorithm = inherited
 	}
 	return q.copyBytes(from, info, span{length: info.Length}, func(b *body) (copyResult, error) {
@@ -164,10 +163,10 @@ func parseCopyRange(header string, size int64) (span, error) {
 	var first, last int64
 	const form = "bytes=%d-%d"
 	if _, err := fmt.Sscanf(header, form, &first, &last); err != nil || header != fmt.Sprintf(form, first, last) || first < 0 || last < first {
-		return span{}, s3err.InvalidArgument.Errorf("x-amz-copy-source-range must be bytes=FIRST-LAST.")
+		return span{}, s3api.InvalidArgument.Errorf("x-amz-copy-source-range must be bytes=FIRST-LAST.")
 	}
 	if last >= size {
-		return span{}, s3err.InvalidRange.Errorf("The range is not within the %d bytes of the source.", size)
+		return span{}, s3api.InvalidRange.Errorf("The range is not within the %d bytes of the source.", size)
 	}
 	return span{first, last - first + 1, true}, nil
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 
 	"golang.org/x/sync/errgroup"
@@ -56,7 +56,7 @@ type deletedKey struct {
 	LastModifiedTime string `xml:",omitempty"`
 
 	// Why it is not deleted.
-	Code    s3err.Code `xml:",omitempty"`
+	Code    s3api.Code `xml:",omitempty"`
 	Message string     `xml:",omitempty"`
 }
 
@@ -77,7 +77,7 @@ func (q *request) deleteObjects() error {
 		return err
 	}
 	if len(req.Objects) == 0 || len(req.Objects) > maxDeleted {
-		return s3err.MalformedXML.Errorf("The request names %d keys, and may name 1 to %d.", len(req.Objects), maxDeleted)
+		return s3api.MalformedXML.Errorf("The request names %d keys, and may name 1 to %d.", len(req.Objects), maxDeleted)
 	}
 	if _, err := q.statBucket(q.bucket); err != nil {
 		return err
@@ -135,7 +135,7 @@ func (q *request) deleteKey(k deletedKey) error {
 	case k.VersionID != "" && k.VersionID != nullVersion:
 		return errVersion()
 	case k.Size+k.LastModifiedTime != "":
-		return s3err.NotImplemented.Errorf("The only condition of a deletion is its ETag.")
+		return s3api.NotImplemented.Errorf("The only condition of a deletion is its ETag.")
 	}
 	return q.delete(object{q.bucket, k.Key}, unquoted(k.ETag))
 }

@@ -8,8 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/roles/proxy/internal/checksum"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 )
 
@@ -38,7 +37,7 @@ func descriptionOf(h http.Header) (*clusterpb.ObjectDescription, error) {
 		}
 	}
 	if size > maxMetadata {
-		return nil, s3err.MetadataTooLarge.Errorf("The metadata has %d bytes, at most %d are allowed.", size, maxMetadata)
+		return nil, s3api.MetadataTooLarge.Errorf("The metadata has %d bytes, at most %d are allowed.", size, maxMetadata)
 	}
 	var err error
 	d.Tags, err = tagsOf(h)
@@ -77,7 +76,7 @@ func checksumType(d *clusterpb.ObjectDescription) string {
 }
 
 func setChecksum(h http.Header, d *clusterpb.ObjectDescription) {
-	if a := checksum.Algorithm(d.GetChecksumAlgorithm()); a != "" {
+	if a := s3api.Algorithm(d.GetChecksumAlgorithm()); a != "" {
 		h.Set(a.Header(), checksumText(d))
 		h.Set("X-Amz-Checksum-Type", checksumType(d))
 	}

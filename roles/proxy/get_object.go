@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 )
 
@@ -32,7 +32,7 @@ func (q *request) stat(o object, fresh bool) (client.Info, error) {
 		if _, err := q.statBucket(o.bucket); err != nil {
 			return info, err
 		}
-		return info, s3err.NoSuchKey.Errorf("There is no key %s in %s.", o.key, o.bucket)
+		return info, s3api.NoSuchKey.Errorf("There is no key %s in %s.", o.key, o.bucket)
 	}
 	if info.Dir {
 		info.Length = 0
@@ -93,7 +93,7 @@ func (q *request) spanOf(info client.Info, d *clusterpb.ObjectDescription) (span
 	case err != nil:
 		return span{}, err
 	case part != 0 && header != "":
-		return span{}, s3err.InvalidRequest.Errorf("A request cannot have both Range and partNumber.")
+		return span{}, s3api.InvalidRequest.Errorf("A request cannot have both Range and partNumber.")
 	case part != 0:
 		return partOf(d, part, info.Length)
 	}
@@ -206,5 +206,5 @@ func errSending(err error) error {
 	if err == nil {
 		return nil
 	}
-	return s3err.RequestTimeout.Errorf("The client did not take the object: %v.", err)
+	return s3api.RequestTimeout.Errorf("The client did not take the object: %v.", err)
 }

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
 	"goosefs/wire/clusterpb"
@@ -56,7 +56,7 @@ func TestLargerThanTheCache(t *testing.T) {
 				u.do("PUT "+u.target+"&partNumber=5", one).ok() // is replaced
 				u.do("PUT "+u.target+"&partNumber=6", one).ok() // is not chosen
 				u.add(5, two).add(9, last)
-				u.do("PUT "+u.target+"&partNumber=5", one, "Content-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==").fails(s3err.BadDigest)
+				u.do("PUT "+u.target+"&partNumber=5", one, "Content-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==").fails(s3api.BadDigest)
 				s.do("GET "+top+"d/parts", "").is(200, "old")
 				etag := u.complete().ok().text("ETag")
 				if stored("d/parts") != one+two+last || u.complete().ok().text("ETag") != etag {
@@ -108,7 +108,7 @@ func TestPartsSideBySideNeverFillTheCache(t *testing.T) {
 	// While the completion sends the cached part, another program takes the key.
 	u.parts = strings.Join(parts, "")
 	beforePart.Store(new(func() { b.Put("k", []byte("theirs")) }))
-	if a := u.complete(); a.code() != s3err.OperationAborted {
+	if a := u.complete(); a.code() != s3api.OperationAborted {
 		t.Errorf("the completion: %d %s", a.status, a.body)
 	}
 	s.do("GET /cos/k", "").is(200, "theirs")
@@ -142,18 +142,18 @@ func TestFailedLargeUploadLeavesNothing(t *testing.T) {
 	for _, key := range []string{"/bkt/k", "/cos/k"} {
 		s.do("PUT "+key, "old").ok()
 		u := s.uploadTo(key).add(1, large)
-		u.complete("If-None-Match: *").fails(s3err.PreconditionFailed)
+		u.complete("If-None-Match: *").fails(s3api.PreconditionFailed)
 		s.do("DELETE "+u.target, "").ok()
-		s.do("PUT "+key, large, "Content-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==").fails(s3err.BadDigest)
+		s.do("PUT "+key, large, "Content-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==").fails(s3api.BadDigest)
 	}
 	s.wantKeys(b, "[k]")
 
 	u := s.uploadTo("/cos/k").add(1, large)
 	refusing.Store(http.MethodPost)
-	u.complete().fails(s3err.AccessDenied)
-	s.do("PUT /cos/k", large).fails(s3err.AccessDenied)
+	u.complete().fails(s3api.AccessDenied)
+	s.do("PUT /cos/k", large).fails(s3api.AccessDenied)
 	refusing.Store(http.MethodPut)
-	u.do("PUT "+u.target+"&partNumber=2", large).fails(s3err.AccessDenied)
+	u.do("PUT "+u.target+"&partNumber=2", large).fails(s3api.AccessDenied)
 	refusing.Store("")
 	s.do("GET /cos/k", "").is(200, "old")
 	u.complete().ok() // a refusal has not cost the parts
@@ -162,7 +162,7 @@ func TestFailedLargeUploadLeavesNothing(t *testing.T) {
 	s.awaitNoHiddenParts()
 	u = s.upload("k").add(1, large)
 	s.must(os.Remove(s.hiddenParts()[0]))
-	u.complete().fails(s3err.InvalidPart)
+	u.complete().fails(s3api.InvalidPart)
 	s.do("DELETE "+u.target, "").ok()
 	wait.Until(t, "the stores have no uploads", func() bool {
 		return b.Uploads() == 0 && maps.Equal(s.store(), map[string]string{"k": "old"})
@@ -177,7 +177,7 @@ func TestLargeObjectOfAUser(t *testing.T) {
 	if info, err := s.fs.Stat(ctx, "/bkt/k", client.StatOptions{}); err != nil || info.Owner != "ann" || info.Persistence != "PERSISTED" {
 		t.Errorf("%+v, %v", info, err)
 	}
-	s.as("bob").do("PUT /bkt/k", large).fails(s3err.AccessDenied)
+	s.as("bob").do("PUT /bkt/k", large).fails(s3api.AccessDenied)
 
 	// A part that was placed in the store counts only once a worker has sent it.
 	upload, err := s.fs.StartMultipart(ctx, &clusterpb.StartMultipartRequest{Path: "/bkt/k"})

@@ -11,8 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"goosefs/roles/proxy/internal/s3err"
-	"goosefs/roles/proxy/internal/sigv4"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 )
 
@@ -30,11 +29,11 @@ func (q *request) listing(limit string) (l listing, err error) {
 	l = listing{prefix: q.query.Get("prefix"), delimiter: q.query.Get("delimiter"), encoding: q.query.Get("encoding-type")}
 	for name, values := range q.query {
 		if !utf8.ValidString(values[0]) {
-			return l, s3err.InvalidArgument.Errorf("%.64q is not UTF-8.", name)
+			return l, s3api.InvalidArgument.Errorf("%.64q is not UTF-8.", name)
 		}
 	}
 	if l.encoding != "" && l.encoding != "url" {
-		return l, s3err.InvalidArgument.Errorf("encoding-type must be url.")
+		return l, s3api.InvalidArgument.Errorf("encoding-type must be url.")
 	}
 	l.limit, err = q.number(limit, 0, math.MaxInt32, maxListed)
 	return l, err
@@ -45,7 +44,7 @@ func (l listing) encode(key string) string {
 	if l.encoding == "" {
 		return key
 	}
-	return sigv4.EscapePath(key)
+	return s3api.EscapePath(key)
 }
 
 // request asks the masters for the keys behind one. They are relative to base. It is nil if there can be none.
@@ -101,7 +100,7 @@ func (q *request) list(l listing, after string, continued bool) (page, error) {
 		_, err = q.statBucket(q.bucket)
 	}
 	if errnoOf(err) == syscall.EEXIST {
-		err = s3err.KeyConflict.Errorf("%v", err)
+		err = s3api.KeyConflict.Errorf("%v", err)
 	}
 	for _, o := range found.GetObjects() {
 		key := base + o.GetKey()
@@ -200,7 +199,7 @@ func (q *request) listObjectsV2() error {
 	token, start := q.query.Get("continuation-token"), q.query.Get("start-after")
 	after, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || !utf8.Valid(after) {
-		return s3err.InvalidArgument.Errorf("The continuation token is not one of this proxy.")
+		return s3api.InvalidArgument.Errorf("The continuation token is not one of this proxy.")
 	}
 	p, err := q.list(l, cmp.Or(string(after), start), token != "")
 	if err != nil {

@@ -10,8 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/roles/proxy/internal/checksum"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 )
 
@@ -22,7 +21,7 @@ func uploadID(upload int64) string { return fmt.Sprintf("%016x", upload) }
 func parseUploadID(text string) (int64, error) {
 	id, err := strconv.ParseUint(text, 16, 63)
 	if err != nil || id == 0 {
-		return 0, s3err.NoSuchUpload.Errorf("%.64q is not the id of an upload.", text)
+		return 0, s3api.NoSuchUpload.Errorf("%.64q is not the id of an upload.", text)
 	}
 	return int64(id), nil
 }
@@ -30,7 +29,7 @@ func parseUploadID(text string) (int64, error) {
 // upload is the id of the request's.
 func (q *request) upload() (int64, error) {
 	if q.directory() {
-		return 0, s3err.NoSuchUpload.Errorf("A directory has no uploads.")
+		return 0, s3api.NoSuchUpload.Errorf("A directory has no uploads.")
 	}
 	return parseUploadID(q.query.Get("uploadId"))
 }
@@ -50,7 +49,7 @@ func (q *request) createMultipartUpload() error {
 	case err != nil:
 		return err
 	case q.directory():
-		return s3err.InvalidArgument.Errorf("The key %s ends with a slash, so it is a directory, which has no parts.", q.key)
+		return s3api.InvalidArgument.Errorf("The key %s ends with a slash, so it is a directory, which has no parts.", q.key)
 	case q.checkNew() != nil:
 		return q.checkNew()
 	}
@@ -82,11 +81,11 @@ func uploadDescriptionOf(h http.Header) (*clusterpb.ObjectDescription, error) {
 	case err != nil || a == "":
 		return d, err
 	case kind == "":
-		d.Composite = a != checksum.CRC64NVME
+		d.Composite = a != s3api.CRC64NVME
 	case kind == composite:
 		d.Composite = true
 	case kind != fullObject || !a.Joins():
-		return nil, s3err.InvalidRequest.Errorf("The checksum type %.32s is not possible with %s.", kind, a)
+		return nil, s3api.InvalidRequest.Errorf("The checksum type %.32s is not possible with %s.", kind, a)
 	}
 	d.ChecksumAlgorithm = string(a)
 	return d, nil
@@ -111,13 +110,13 @@ func (q *request) uploadPart() error {
 func (q *request) addPart(b *body) (*clusterpb.ObjectDescription, error) {
 	number, err := q.number("partNumber", 1, maxPartNumber, 0)
 	if err != nil || number == 0 {
-		return nil, s3err.InvalidArgument.Errorf("partNumber must be a number from 1 to %d.", maxPartNumber)
+		return nil, s3api.InvalidArgument.Errorf("partNumber must be a number from 1 to %d.", maxPartNumber)
 	}
 	page, err := q.parts(0, 0)
 	if err != nil {
 		return nil, err
 	}
-	if a, known := checksum.Parse(page.GetUpload().GetDescription().GetChecksumAlgorithm()); known {
+	if a, known := s3api.ParseAlgorithm(page.GetUpload().GetDescription().GetChecksumAlgorithm()); known {
 		b.keep(a)
 	}
 	d := &clusterpb.ObjectDescription{}

@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/checksum"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
 )
@@ -35,13 +34,13 @@ func TestMultipart(t *testing.T) {
 	if a := u.do("GET "+u.target+"&part-number-marker=1&max-parts=1", ""); a.text("PartNumber") != "5" || a.text("IsTruncated") != "true" {
 		t.Errorf("the second part: %s", a.body)
 	}
-	u.complete("X-Amz-Checksum-Crc64nvme: " + sumOf(checksum.CRC64NVME, "other")).fails(s3err.BadDigest)
-	u.complete("X-Amz-Mp-Object-Size: 1").fails(s3err.InvalidRequest)
-	u.complete("If-None-Match: *").fails(s3err.PreconditionFailed)
+	u.complete("X-Amz-Checksum-Crc64nvme: " + sumOf(s3api.CRC64NVME, "other")).fails(s3api.BadDigest)
+	u.complete("X-Amz-Mp-Object-Size: 1").fails(s3api.InvalidRequest)
+	u.complete("If-None-Match: *").fails(s3api.PreconditionFailed)
 	s.do("GET /bkt/k", "").is(200, "old")
 
 	first, second := md5.Sum([]byte(one)), md5.Sum([]byte(two))
-	etag, sum := fmt.Sprintf(`"%x-2"`, md5.Sum(append(first[:], second[:]...))), sumOf(checksum.CRC64NVME, one+two)
+	etag, sum := fmt.Sprintf(`"%x-2"`, md5.Sum(append(first[:], second[:]...))), sumOf(s3api.CRC64NVME, one+two)
 	for range 2 { // a client that got no answer asks again
 		if a := u.complete("X-Amz-Checksum-Crc64nvme: " + sum).ok(); a.text("ETag") != etag || a.text("ChecksumCRC64NVME") != sum {
 			t.Errorf("completed: %s", a.body)
@@ -57,25 +56,25 @@ func TestMultipart(t *testing.T) {
 			t.Error("the store has other files")
 		}
 	}
-	s.do("GET /bkt/k?partNumber=3", "").fails(s3err.InvalidPart)
-	u.do("PUT "+u.target+"&partNumber=1", "late").fails(s3err.NoSuchUpload)
+	s.do("GET /bkt/k?partNumber=3", "").fails(s3api.InvalidPart)
+	u.do("PUT "+u.target+"&partNumber=1", "late").fails(s3api.NoSuchUpload)
 }
 
 func TestMultipartRefusals(t *testing.T) {
 	s := start(t, rolestest.Options{})
 	u := s.upload("k").add(1, "small").add(2, noise(3, blockSize))
 	first, second, _ := strings.Cut(strings.Replace(u.parts, "</Part>", "</Part>|", 1), "|")
-	for parts, code := range map[string]s3err.Code{
-		"": s3err.MalformedXML, "<Part>": s3err.MalformedXML, first + second: s3err.EntityTooSmall, second + first: s3err.InvalidPartOrder,
-		strings.Replace(first, ">1<", ">2<", 1): s3err.InvalidPart, strings.Replace(first, ">1<", ">3<", 1): s3err.InvalidPart,
+	for parts, code := range map[string]s3api.Code{
+		"": s3api.MalformedXML, "<Part>": s3api.MalformedXML, first + second: s3api.EntityTooSmall, second + first: s3api.InvalidPartOrder,
+		strings.Replace(first, ">1<", ">2<", 1): s3api.InvalidPart, strings.Replace(first, ">1<", ">3<", 1): s3api.InvalidPart,
 	} {
 		u.parts = parts
 		u.complete().fails(code)
 	}
-	u.do("PUT "+u.target+"&partNumber=10001", "x").fails(s3err.InvalidArgument)
-	u.do("GET "+strings.Replace(u.target, "/k?", "/other?", 1), "").fails(s3err.NoSuchUpload)
-	u.do("GET /bkt/k?uploadId=none", "").fails(s3err.NoSuchUpload)
-	u.do("POST /bkt/k?uploads", "", "X-Amz-Checksum-Algorithm: SHA1", "X-Amz-Checksum-Type: FULL_OBJECT").fails(s3err.InvalidRequest)
+	u.do("PUT "+u.target+"&partNumber=10001", "x").fails(s3api.InvalidArgument)
+	u.do("GET "+strings.Replace(u.target, "/k?", "/other?", 1), "").fails(s3api.NoSuchUpload)
+	u.do("GET /bkt/k?uploadId=none", "").fails(s3api.NoSuchUpload)
+	u.do("POST /bkt/k?uploads", "", "X-Amz-Checksum-Algorithm: SHA1", "X-Amz-Checksum-Type: FULL_OBJECT").fails(s3api.InvalidRequest)
 
 	s.upload("d/1")
 	s.upload("d/2")
@@ -88,7 +87,7 @@ func TestMultipartRefusals(t *testing.T) {
 	wait.Until(s.t, "the parts are cached", func() bool { return s.cached() >= blockSize })
 	u.do("DELETE "+u.target, "").is(204, "")
 	u.parts = first
-	u.complete().fails(s3err.NoSuchUpload)
+	u.complete().fails(s3api.NoSuchUpload)
 	wait.Until(s.t, "the parts leave the cache", func() bool { return s.cached() == 0 })
 }
 
@@ -111,7 +110,7 @@ func TestLostPartReplacesNothing(t *testing.T) {
 		info, err := s.fs.Stat(t.Context(), "/bkt/cached", client.StatOptions{})
 		return err == nil && info.Persistence == "LOST"
 	})
-	u.complete().fails(s3err.InvalidPart)
+	u.complete().fails(s3api.InvalidPart)
 	if got := s.store(); got["k"] != "old" {
 		t.Errorf("the store has %q", got)
 	}

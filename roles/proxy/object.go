@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 )
 
 const (
@@ -28,7 +28,7 @@ func parseObject(path string) (object, error) {
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	o := object{bucket, key}
 	if why := checkName(bucket); why != "" && o != (object{}) {
-		return object{}, s3err.InvalidBucketName.Errorf("%.64q cannot be a bucket: %s.", bucket, why)
+		return object{}, s3api.InvalidBucketName.Errorf("%.64q cannot be a bucket: %s.", bucket, why)
 	}
 	if key == "" {
 		return o, nil
@@ -40,9 +40,9 @@ func parseObject(path string) (object, error) {
 func checkKey(key string) error {
 	for name := range strings.SplitSeq(strings.TrimSuffix(key, "/"), "/") {
 		if why := checkName(name); why != "" {
-			code := s3err.InvalidArgument
+			code := s3api.InvalidArgument
 			if len(name) > maxName {
-				code = s3err.KeyTooLong
+				code = s3api.KeyTooLong
 			}
 			return code.Errorf("The key %.200q cannot be a path: %s.", key, why)
 		}
@@ -68,7 +68,7 @@ func checkName(name string) string {
 // checkNew refuses a key that is too long for S3. Files with such paths can be read and removed.
 func (o object) checkNew() error {
 	if len(o.key) > maxKey {
-		return s3err.KeyTooLong.Errorf("The key has %d bytes, at most %d are allowed.", len(o.key), maxKey)
+		return s3api.KeyTooLong.Errorf("The key has %d bytes, at most %d are allowed.", len(o.key), maxKey)
 	}
 	return nil
 }

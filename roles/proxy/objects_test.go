@@ -19,15 +19,14 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/checksum"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 )
 
-func sumOf(a checksum.Algorithm, data string) string {
+func sumOf(a s3api.Algorithm, data string) string {
 	h := a.New()
 	io.WriteString(h, data)
 	return base64.StdEncoding.EncodeToString(h.Sum(nil))
@@ -39,23 +38,23 @@ func TestPutAndGet(t *testing.T) {
 	for _, size := range []int{0, 1, client.MaxContent, client.MaxContent + 1, bufferSize, blockSize, 2*blockSize + 5} {
 		data, key := noise(1, size), fmt.Sprint("/bkt/a%20b/%C3%A4+", size)
 		etag := fmt.Sprintf(`ETag: "%x"`, md5.Sum([]byte(data)))
-		s.do("PUT "+key, data, "Content-Type: text/x", "X-Amz-Meta-Of: me", "X-Amz-Checksum-Crc32c: "+sumOf(checksum.CRC32C, data)).ok().has(etag)
-		s.do("GET "+key, "", "X-Amz-Checksum-Mode: ENABLED").is(200, data).has(etag, "Content-Type: text/x", "X-Amz-Meta-Of: me", "X-Amz-Checksum-Crc32c: "+sumOf(checksum.CRC32C, data))
+		s.do("PUT "+key, data, "Content-Type: text/x", "X-Amz-Meta-Of: me", "X-Amz-Checksum-Crc32c: "+sumOf(s3api.CRC32C, data)).ok().has(etag)
+		s.do("GET "+key, "", "X-Amz-Checksum-Mode: ENABLED").is(200, data).has(etag, "Content-Type: text/x", "X-Amz-Meta-Of: me", "X-Amz-Checksum-Crc32c: "+sumOf(s3api.CRC32C, data))
 		s.do("HEAD "+apiPrefix+key, "").is(200, "").has(etag, fmt.Sprint("Content-Length: ", size))
 		if size > 10 {
 			s.do("GET "+key, "", "Range: bytes=3-", "X-Amz-Checksum-Mode: ENABLED").is(206, data[3:]).has("X-Amz-Checksum-Crc32c: ")
 			s.do("GET "+key, "", "Range: bytes=-7").is(206, data[size-7:]).has(fmt.Sprintf("Content-Range: bytes %d-%d/%d", size-7, size-1, size))
 		}
-		s.do("GET "+key, "", fmt.Sprintf("Range: bytes=%d-", size)).fails(s3err.InvalidRange)
+		s.do("GET "+key, "", fmt.Sprintf("Range: bytes=%d-", size)).fails(s3api.InvalidRange)
 		want[fmt.Sprint("a b/ä+", size)] = data
 	}
 	if !maps.Equal(s.store(), want) {
 		t.Error("the store has other files")
 	}
-	s.do("GET /bkt/none", "").fails(s3err.NoSuchKey)
-	s.do("GET /bkt/a%20b", "").fails(s3err.NoSuchKey)
+	s.do("GET /bkt/none", "").fails(s3api.NoSuchKey)
+	s.do("GET /bkt/a%20b", "").fails(s3api.NoSuchKey)
 	for _, line := range []string{"GET /none/k", "PUT /none/k", "PUT /none/k/", "DELETE /none/k", "GET /none", "GET /none?prefix=a/", "POST /none/k?uploads", "DELETE /none"} {
-		s.do(line, "").fails(s3err.NoSuchBucket)
+		s.do(line, "").fails(s3api.NoSuchBucket)
 	}
 }
 
@@ -65,8 +64,8 @@ func TestConditionalReads(t *testing.T) {
 	modified := s.do("HEAD /bkt/k", "").header.Get("Last-Modified")
 	const long = "Mon, 01 Jan 2001 00:00:00 GMT"
 	s.do("GET /bkt/k", "", `If-Match: "x", `+etag, "If-Unmodified-Since: "+long, "If-Modified-Since: "+long).is(200, "0123")
-	s.do("GET /bkt/k", "", `If-Match: "x"`).fails(s3err.PreconditionFailed)
-	s.do("GET /bkt/k", "", "If-Unmodified-Since: "+long).fails(s3err.PreconditionFailed)
+	s.do("GET /bkt/k", "", `If-Match: "x"`).fails(s3api.PreconditionFailed)
+	s.do("GET /bkt/k", "", "If-Unmodified-Since: "+long).fails(s3api.PreconditionFailed)
 	s.do("GET /bkt/k", "", "If-None-Match: "+etag).is(304, "").has("ETag: " + etag)
 	s.do("GET /bkt/k", "", "If-Modified-Since: "+modified).is(304, "")
 	s.do("GET /bkt/k", "", "Range: bytes=1-2", "If-Range: "+etag).is(206, "12")
@@ -102,7 +101,7 @@ func TestEveryFileHasAStableETag(t *testing.T) {
 	w, err := s.fs.CreateFile(t.Context(), "/bkt/written", client.CreateOptions{Type: client.AsyncThrough})
 	s.must(err)
 	io.WriteString(w, "two")
-	s.do("GET /bkt/written", "").fails(s3err.NoSuchKey)
+	s.do("GET /bkt/written", "").fails(s3api.NoSuchKey)
 	s.must(w.Close())
 	s.do("PUT /bkt/put", "three").ok()
 	etags := func() (all string) {
@@ -135,7 +134,7 @@ func TestEveryFileHasAStableETag(t *testing.T) {
 func TestConditionalWritesAreAtomic(t *testing.T) {
 	s := start(t, rolestest.Options{})
 	proxies, condition := []*stand{s, s.another()}, "If-None-Match: *"
-	s.do("PUT /bkt/log/0", "x", "If-Match: *").fails(s3err.NoSuchKey)
+	s.do("PUT /bkt/log/0", "x", "If-Match: *").fails(s3api.NoSuchKey)
 	for round := range 4 {
 		var racing sync.WaitGroup
 		won := make(chan [2]string, 8)
@@ -151,7 +150,7 @@ func TestConditionalWritesAreAtomic(t *testing.T) {
 				if a.status == 200 {
 					won <- [2]string{data, a.etag() + a.text("ETag")}
 				} else {
-					a.fails(s3err.PreconditionFailed)
+					a.fails(s3api.PreconditionFailed)
 				}
 			})
 		}
@@ -165,8 +164,8 @@ func TestConditionalWritesAreAtomic(t *testing.T) {
 		}
 	}
 	s.must(os.WriteFile(s.stored("log/1"), []byte("another program's"), 0o644))
-	s.do("PUT /bkt/log/1", "x", "If-None-Match: *").fails(s3err.PreconditionFailed)
-	s.do("DELETE /bkt/log/0", "", `If-Match: "x"`).fails(s3err.PreconditionFailed)
+	s.do("PUT /bkt/log/1", "x", "If-None-Match: *").fails(s3api.PreconditionFailed)
+	s.do("DELETE /bkt/log/0", "", `If-Match: "x"`).fails(s3api.PreconditionFailed)
 	s.do("DELETE /bkt/log/0", "", condition).is(204, "")
 }
 
@@ -212,24 +211,24 @@ func TestBrokenUploadLeavesTheOldObject(t *testing.T) {
 	same := func([]byte) {}
 	for _, size := range []int{100, blockSize + 2*bufferSize} {
 		data := noise(3, size)
-		crc := sumOf(checksum.CRC32, data)
+		crc := sumOf(s3api.CRC32, data)
 		s.send(s.chunked("/bkt/k", data, "", same)).ok()
 		s.send(s.chunked("/bkt/k", data, crc, same)).ok().has("X-Amz-Checksum-Crc32: " + crc)
 		s.do("GET /bkt/k", "").is(200, data).has("Content-Encoding: ")
 		s.do("PUT /bkt/k", "old").ok()
 
 		for _, target := range []string{"/bkt/k", s.upload("k").target + "&partNumber=1"} {
-			for _, a := range []checksum.Algorithm{checksum.CRC32, checksum.CRC32C, checksum.CRC64NVME, checksum.SHA1, checksum.SHA256} {
-				s.do("PUT "+target, data, a.Header()+": "+sumOf(a, "other")).fails(s3err.BadDigest)
+			for _, a := range []s3api.Algorithm{s3api.CRC32, s3api.CRC32C, s3api.CRC64NVME, s3api.SHA1, s3api.SHA256} {
+				s.do("PUT "+target, data, a.Header()+": "+sumOf(a, "other")).fails(s3api.BadDigest)
 			}
-			s.do("PUT "+target, data, "Content-MD5: "+sumOf(checksum.MD5, "other")).fails(s3err.BadDigest)
-			s.do("PUT "+target, data, fmt.Sprintf("X-Amz-Content-Sha256: %x", sha256.Sum256(nil))).fails(s3err.XAmzContentSHA256Mismatch)
-			s.do("PUT "+target, data, "X-Amz-Trailer: x-amz-checksum-crc32").fails(s3err.BadDigest)
-			s.send(s.chunked(target, data, sumOf(checksum.CRC32, "other"), same)).fails(s3err.BadDigest)
-			s.send(s.chunked(target, data, "", func(b []byte) { b[len(b)-100] ^= 1 })).fails(s3err.SignatureDoesNotMatch)
-			s.send(s.chunked(target, data, crc, func(b []byte) { b[bytes.LastIndex(b, []byte(crc))] ^= 1 })).fails(s3err.SignatureDoesNotMatch)
+			s.do("PUT "+target, data, "Content-MD5: "+sumOf(s3api.MD5, "other")).fails(s3api.BadDigest)
+			s.do("PUT "+target, data, fmt.Sprintf("X-Amz-Content-Sha256: %x", sha256.Sum256(nil))).fails(s3api.XAmzContentSHA256Mismatch)
+			s.do("PUT "+target, data, "X-Amz-Trailer: x-amz-checksum-crc32").fails(s3api.BadDigest)
+			s.send(s.chunked(target, data, sumOf(s3api.CRC32, "other"), same)).fails(s3api.BadDigest)
+			s.send(s.chunked(target, data, "", func(b []byte) { b[len(b)-100] ^= 1 })).fails(s3api.SignatureDoesNotMatch)
+			s.send(s.chunked(target, data, crc, func(b []byte) { b[bytes.LastIndex(b, []byte(crc))] ^= 1 })).fails(s3api.SignatureDoesNotMatch)
 			s.do("PUT "+target, fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", size, data), "X-Amz-Content-Sha256: STREAMING-UNSIGNED-PAYLOAD-TRAILER",
-				fmt.Sprint("X-Amz-Decoded-Content-Length: ", size+1)).fails(s3err.IncompleteBody)
+				fmt.Sprint("X-Amz-Decoded-Content-Length: ", size+1)).fails(s3api.IncompleteBody)
 			short := s.signed("PUT "+target, data)
 			conn := s.raw(short, 1)
 			conn.CloseWrite()
@@ -248,47 +247,47 @@ func TestBrokenUploadLeavesTheOldObject(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	s := start(t, rolestest.Options{Quota: 2 * blockSize})
 	s.do("PUT /bkt/d/k", "old").ok()
-	for line, code := range map[string]s3err.Code{
-		"PUT /bkt/a//b": s3err.InvalidArgument, "PUT /bkt/../x/k": s3err.InvalidArgument, "GET /bkt/d/%2E%2E/d/k": s3err.InvalidArgument, "PUT /bkt/a%00": s3err.InvalidArgument,
-		"PUT /bkt/a%5C..%5Cb": s3err.InvalidArgument, "PUT /bkt/dir/": s3err.InvalidArgument, "GET /../k": s3err.InvalidBucketName,
-		"PUT /bkt/" + strings.Repeat("a", 256): s3err.KeyTooLong, "PUT /bkt/" + strings.Repeat("a/", 512) + "a": s3err.KeyTooLong,
-		"PUT /bkt/d": s3err.KeyConflict, "PUT /bkt/d/k/below": s3err.KeyConflict, "PUT /No_Bucket": s3err.InvalidBucketName, "DELETE /bkt": s3err.BucketNotEmpty,
-		"PUT /bkt/d/k?acl": s3err.NotImplemented, "PUT /bkt/d/k?tagging": s3err.MalformedXML, "DELETE /bkt/d/?tagging": s3err.NotImplemented,
-		"PUT /bkt/d/k?partNumber=1": s3err.NotImplemented, "GET /bkt?versioning": s3err.NotImplemented, "DELETE /bkt?policy": s3err.NotImplemented,
-		"POST /bkt": s3err.NotImplemented, "PATCH /bkt/d/k": s3err.NotImplemented, "DELETE /bkt/d/k?versionId=3": s3err.InvalidArgument,
-		"GET /bkt?max-keys=-1": s3err.InvalidArgument, "GET /bkt?prefix=%FF": s3err.InvalidArgument, "GET /bkt?list-type=2&continuation-token=%21": s3err.InvalidArgument,
-		"POST /bkt?delete": s3err.MalformedXML,
+	for line, code := range map[string]s3api.Code{
+		"PUT /bkt/a//b": s3api.InvalidArgument, "PUT /bkt/../x/k": s3api.InvalidArgument, "GET /bkt/d/%2E%2E/d/k": s3api.InvalidArgument, "PUT /bkt/a%00": s3api.InvalidArgument,
+		"PUT /bkt/a%5C..%5Cb": s3api.InvalidArgument, "PUT /bkt/dir/": s3api.InvalidArgument, "GET /../k": s3api.InvalidBucketName,
+		"PUT /bkt/" + strings.Repeat("a", 256): s3api.KeyTooLong, "PUT /bkt/" + strings.Repeat("a/", 512) + "a": s3api.KeyTooLong,
+		"PUT /bkt/d": s3api.KeyConflict, "PUT /bkt/d/k/below": s3api.KeyConflict, "PUT /No_Bucket": s3api.InvalidBucketName, "DELETE /bkt": s3api.BucketNotEmpty,
+		"PUT /bkt/d/k?acl": s3api.NotImplemented, "PUT /bkt/d/k?tagging": s3api.MalformedXML, "DELETE /bkt/d/?tagging": s3api.NotImplemented,
+		"PUT /bkt/d/k?partNumber=1": s3api.NotImplemented, "GET /bkt?versioning": s3api.NotImplemented, "DELETE /bkt?policy": s3api.NotImplemented,
+		"POST /bkt": s3api.NotImplemented, "PATCH /bkt/d/k": s3api.NotImplemented, "DELETE /bkt/d/k?versionId=3": s3api.InvalidArgument,
+		"GET /bkt?max-keys=-1": s3api.InvalidArgument, "GET /bkt?prefix=%FF": s3api.InvalidArgument, "GET /bkt?list-type=2&continuation-token=%21": s3api.InvalidArgument,
+		"POST /bkt?delete": s3api.MalformedXML,
 	} {
 		s.do(line, "x").fails(code)
 	}
-	for header, code := range map[string]s3err.Code{
-		"X-Amz-Server-Side-Encryption: AES256": s3err.NotImplemented, "X-Amz-Acl: public-read": s3err.NotImplemented, "X-Amz-Write-Offset-Bytes: 3": s3err.NotImplemented,
-		"X-Amz-Checksum-Xxhash3: AAAA": s3err.NotImplemented, "X-Amz-Meta-A: " + strings.Repeat("a", maxMetadata): s3err.MetadataTooLarge,
-		"X-Amz-Tagging: a=1&a=2": s3err.InvalidTag, "X-Amz-Tagging: =1": s3err.InvalidTag, "X-Amz-Tagging: %": s3err.InvalidArgument,
-		"Content-MD5: short": s3err.InvalidDigest, `If-Match: "a", "b"`: s3err.InvalidArgument, "X-Amz-Content-Sha256: other": s3err.InvalidArgument,
+	for header, code := range map[string]s3api.Code{
+		"X-Amz-Server-Side-Encryption: AES256": s3api.NotImplemented, "X-Amz-Acl: public-read": s3api.NotImplemented, "X-Amz-Write-Offset-Bytes: 3": s3api.NotImplemented,
+		"X-Amz-Checksum-Xxhash3: AAAA": s3api.NotImplemented, "X-Amz-Meta-A: " + strings.Repeat("a", maxMetadata): s3api.MetadataTooLarge,
+		"X-Amz-Tagging: a=1&a=2": s3api.InvalidTag, "X-Amz-Tagging: =1": s3api.InvalidTag, "X-Amz-Tagging: %": s3api.InvalidArgument,
+		"Content-MD5: short": s3api.InvalidDigest, `If-Match: "a", "b"`: s3api.InvalidArgument, "X-Amz-Content-Sha256: other": s3api.InvalidArgument,
 	} {
 		s.do("PUT /bkt/d/k", "x", header).fails(code)
 	}
 
 	// These are refused before their bodies come.
-	for line, code := range map[string]s3err.Code{"PUT /bkt/d/k": s3err.EntityTooLarge, "POST /bkt?delete": s3err.MaxMessageLengthExceeded, "PUT /none/k": s3err.NoSuchBucket} {
+	for line, code := range map[string]s3api.Code{"PUT /bkt/d/k": s3api.EntityTooLarge, "POST /bkt?delete": s3api.MaxMessageLengthExceeded, "PUT /none/k": s3api.NoSuchBucket} {
 		r, length := s.signed(line, "", "Expect: 100-continue"), maxXML+1
-		if code == s3err.EntityTooLarge {
+		if code == s3api.EntityTooLarge {
 			length = maxPut + 1
 		}
 		s.answerOn(s.head(r, length), r).fails(code)
 	}
-	s.do("POST /bkt?delete", "<Delete>"+strings.Repeat("<Object/>", maxTags)+"</Delete>").fails(s3err.MalformedXML)
-	s.do("POST /bkt?delete", "<Delete>"+strings.Repeat("<Object><Key>d/k</Key></Object>", maxDeleted+1)+"</Delete>").fails(s3err.MalformedXML)
+	s.do("POST /bkt?delete", "<Delete>"+strings.Repeat("<Object/>", maxTags)+"</Delete>").fails(s3api.MalformedXML)
+	s.do("POST /bkt?delete", "<Delete>"+strings.Repeat("<Object><Key>d/k</Key></Object>", maxDeleted+1)+"</Delete>").fails(s3api.MalformedXML)
 	full := s.another(func(o *Options) { o.Writes = client.MustCache }).do("PUT /bkt/d/k", noise(4, 2*blockSize+bufferSize))
-	if full.fails(s3err.InsufficientStorage); strings.Contains(full.body, "THROUGH") || !strings.Contains(full.body, "must fit") {
+	if full.fails(s3api.InsufficientStorage); strings.Contains(full.body, "THROUGH") || !strings.Contains(full.body, "must fit") {
 		t.Errorf("the advice is %s", full.body)
 	}
 	s.do("GET /bkt/d/k", "").is(200, "old")
 
 	s.must(s.fs.Mount(t.Context(), "/frozen", t.TempDir(), client.MountOptions{ReadOnly: true}))
-	s.do("PUT /frozen/k", "x").fails(s3err.AccessDenied)
-	s.do("POST /frozen/k?uploads", "").fails(s3err.AccessDenied)
+	s.do("PUT /frozen/k", "x").fails(s3api.AccessDenied)
+	s.do("POST /frozen/k?uploads", "").fails(s3api.AccessDenied)
 }
 
 // head sends the headers of a request, as if it had a body of some length.
@@ -322,7 +321,7 @@ func TestSlowClients(t *testing.T) {
 			_, err = trickling.Write([]byte{0})
 		}
 	}()
-	s.answerOn(trickling, put).fails(s3err.RequestTimeout)
+	s.answerOn(trickling, put).fails(s3api.RequestTimeout)
 	if _, err := io.ReadAll(silent); err != nil {
 		t.Errorf("a client without headers: %v", err)
 	}
@@ -334,7 +333,7 @@ func TestSlowClients(t *testing.T) {
 	one := patient.another(func(o *Options) { o.Requests = 1 })
 	waiting := one.head(one.signed("PUT /bkt/k", ""), 1)
 	wait.Until(one.t, "the first request runs", func() bool { return one.proxy.running.Load() == 1 })
-	one.do("GET /", "").fails(s3err.SlowDown)
+	one.do("GET /", "").fails(s3api.SlowDown)
 	waiting.Close()
 }
 
@@ -349,11 +348,11 @@ func TestCopy(t *testing.T) {
 	s.do("GET /bkt/b", "").is(200, data).has("X-Amz-Meta-Of: me")
 	s.do("PUT /bkt/b", "", "X-Amz-Copy-Source: bkt/b", "X-Amz-Metadata-Directive: REPLACE", "X-Amz-Meta-By: you").ok()
 	s.do("GET /bkt/b", "").is(200, data).has("X-Amz-Meta-Of: ", "X-Amz-Meta-By: you")
-	s.do("PUT /bkt/b", "", "X-Amz-Copy-Source: bkt/b").fails(s3err.InvalidRequest)
-	s.do("PUT /bkt/b", "", "X-Amz-Copy-Source: bkt/none").fails(s3err.NoSuchKey)
-	s.do("PUT /bkt/b", "", "X-Amz-Copy-Source: none/b").fails(s3err.NoSuchBucket)
-	s.do("PUT /bkt/b", "", source, "X-Amz-Copy-Source-If-None-Match: "+etag).fails(s3err.PreconditionFailed)
-	s.do("PUT /bkt/b", "", source, "If-None-Match: *").fails(s3err.PreconditionFailed)
+	s.do("PUT /bkt/b", "", "X-Amz-Copy-Source: bkt/b").fails(s3api.InvalidRequest)
+	s.do("PUT /bkt/b", "", "X-Amz-Copy-Source: bkt/none").fails(s3api.NoSuchKey)
+	s.do("PUT /bkt/b", "", "X-Amz-Copy-Source: none/b").fails(s3api.NoSuchBucket)
+	s.do("PUT /bkt/b", "", source, "X-Amz-Copy-Source-If-None-Match: "+etag).fails(s3api.PreconditionFailed)
+	s.do("PUT /bkt/b", "", source, "If-None-Match: *").fails(s3api.PreconditionFailed)
 	s.upload("c").add(1, "", source, "X-Amz-Copy-Source-Range: bytes=2-9").complete().ok()
 
 	// A copy that takes long is answered with 200 and spaces, and then with its result.
@@ -361,7 +360,7 @@ func TestCopy(t *testing.T) {
 	if a := slow.do("PUT /bkt/d", "", source).ok(); a.text("ETag") != etag || !strings.Contains(a.body, "?>\n ") {
 		t.Errorf("a slow copy: %q", a.body)
 	}
-	if a := slow.do("PUT /bkt/b/below", "", source); a.code() != s3err.KeyConflict {
+	if a := slow.do("PUT /bkt/b/below", "", source); a.code() != s3api.KeyConflict {
 		t.Errorf("a slow copy that fails: %q", a.body)
 	}
 	if !maps.Equal(s.store(), map[string]string{"a +": data, "b": data, "c": data[2:10], "d": data}) {
@@ -374,7 +373,7 @@ func TestDirectoriesGoWithTheirLastObject(t *testing.T) {
 	s.must(s.fs.Mkdir(t.Context(), "/bkt/private", client.MkdirOptions{Mode: 0o700}))
 	s.must(s.fs.Mkdir(t.Context(), "/bkt/quota", client.MkdirOptions{}))
 	s.must(s.fs.ChangeSettings(t.Context(), "/bkt/quota", client.SettingsChange{Quota: new(int64(10))}))
-	s.do("PUT /bkt/quota/k", "more than ten bytes").fails(s3err.QuotaExceeded)
+	s.do("PUT /bkt/quota/k", "more than ten bytes").fails(s3api.QuotaExceeded)
 	batch := "<Object><Key>none</Key></Object><Object><Key>a//b</Key></Object>"
 	for _, key := range []string{"made/", "unmade/", "a/b/c/1", "a/b/2", "made/x/k", "unmade/k", "private/k", "quota/k", "shared/k"} {
 		s.do("PUT /bkt/"+key, "").ok()
@@ -391,12 +390,12 @@ func TestDirectoriesGoWithTheirLastObject(t *testing.T) {
 	if got := s.store(); !maps.Equal(got, map[string]string{"made/": "", "private/": "", "quota/": "", "shared/": "", "shared/theirs": "x"}) {
 		t.Errorf("the store has %q", got)
 	}
-	s.do("PUT /bkt/made/", "", "If-None-Match: *").fails(s3err.PreconditionFailed)
+	s.do("PUT /bkt/made/", "", "If-None-Match: *").fails(s3api.PreconditionFailed)
 	s.do("HEAD /bkt/made/", "").is(200, "")
 
 	s.do("PUT /new", "").ok()
 	s.do("PUT /new", "").ok()
-	s.as("ann").do("PUT /new", "").fails(s3err.BucketAlreadyExists)
+	s.as("ann").do("PUT /new", "").fails(s3api.BucketAlreadyExists)
 	if a := s.do("GET /?max-buckets=1", ""); a.text("Name") != "bkt" || s.do("GET /?continuation-token="+a.text("ContinuationToken"), "").text("Name") != "new" {
 		t.Errorf("the first bucket: %s", a.body)
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
@@ -95,7 +95,7 @@ func TestWriterThatComesAfterTheLook(t *testing.T) {
 	s.do("GET /bkt", "").ok()
 	armed.Store(s)
 	a := s.do("PUT /bkt/k", "ours")
-	if a.fails(s3err.OperationAborted); !strings.Contains(a.body, "goosefs fs resolve /bkt/k") || !s.stores("k", "theirs") {
+	if a.fails(s3api.OperationAborted); !strings.Contains(a.body, "goosefs fs resolve /bkt/k") || !s.stores("k", "theirs") {
 		t.Errorf("the answer is %s; the store has their version: %v", a.body, s.stores("k", "theirs"))
 	}
 	s.do("GET /bkt/k", "").is(200, "ours")
@@ -103,7 +103,7 @@ func TestWriterThatComesAfterTheLook(t *testing.T) {
 	// A condition is decided by the store with any write type, and the same bytes do not make the file ours.
 	async := s.another()
 	armed.Store(s)
-	async.do("PUT /bkt/async", "theirs", "If-None-Match: *").fails(s3err.PreconditionFailed)
+	async.do("PUT /bkt/async", "theirs", "If-None-Match: *").fails(s3api.PreconditionFailed)
 }
 
 func TestReadsFindWhatOthersWrote(t *testing.T) {
@@ -142,7 +142,7 @@ func TestSickSourceHoldsNoRequest(t *testing.T) {
 	}), func(o *Options) { o.lookFor = 100 * time.Millisecond })
 	s.do("GET /bkt", "").ok()
 	for _, key := range []string{"down", "slow"} {
-		s.do("GET /bkt/"+key, "").fails(s3err.NoSuchKey)
+		s.do("GET /bkt/"+key, "").fails(s3api.NoSuchKey)
 		s.do("PUT /bkt/"+key, key).ok()
 	}
 	close(healed)
@@ -159,7 +159,7 @@ func TestPutRespectsTheModeOfWhatItFinds(t *testing.T) {
 	s.outside("theirs")
 	alice := s.as("alice")
 	alice.do("PUT /bkt/own", "x").ok()
-	alice.do("PUT /bkt/theirs", "x").fails(s3err.AccessDenied)
+	alice.do("PUT /bkt/theirs", "x").fails(s3api.AccessDenied)
 	if !s.stores("theirs", "another program's") {
 		t.Error("the file is replaced")
 	}
@@ -197,6 +197,6 @@ func TestDeleteFailsWithoutALookAtTheStore(t *testing.T) {
 	s.outside("k")
 	s.do("GET /bkt", "").ok()
 	sick.Store(true)
-	s.do("DELETE /bkt/k", "").fails(s3err.AccessDenied)
+	s.do("DELETE /bkt/k", "").fails(s3api.AccessDenied)
 	s.do("HEAD /bkt/k", "").ok()
 }

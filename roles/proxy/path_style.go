@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 )
 
 const usePathStyle = "Set the client to use path style: http://HOST:PORT/BUCKET/KEY."
@@ -13,7 +13,7 @@ const usePathStyle = "Set the client to use path style: http://HOST:PORT/BUCKET/
 // the body of an object is no configuration.
 func (q *request) checkForBucket() error {
 	if strings.HasSuffix(q.query.Get("x-id"), "Object") || q.r.Header.Get("X-Amz-Copy-Source") != "" {
-		return s3err.InvalidRequest.Errorf("The request is for an object, but its path names only a bucket. %s", usePathStyle)
+		return s3api.InvalidRequest.Errorf("The request is for an object, but its path names only a bucket. %s", usePathStyle)
 	}
 	if q.r.Method != http.MethodPut || q.r.ContentLength == 0 {
 		return nil
@@ -26,10 +26,10 @@ func (q *request) checkForBucket() error {
 		XMLName struct{} `xml:"CreateBucketConfiguration"`
 	}{})
 	switch {
-	case err == nil || errorOf(err).Code != s3err.MalformedXML && errorOf(err).Code != s3err.MaxMessageLengthExceeded:
+	case err == nil || errorOf(err).Code != s3api.MalformedXML && errorOf(err).Code != s3api.MaxMessageLengthExceeded:
 		return err
-	case errorOf(err).Code == s3err.MalformedXML && b.read == 0:
+	case errorOf(err).Code == s3api.MalformedXML && b.read == 0:
 		return nil
 	}
-	return s3err.MalformedXML.Errorf("The path names only a bucket, but the body is no CreateBucketConfiguration. %s", usePathStyle)
+	return s3api.MalformedXML.Errorf("The path names only a bucket, but the body is no CreateBucketConfiguration. %s", usePathStyle)
 }

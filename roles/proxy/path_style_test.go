@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
@@ -21,18 +21,18 @@ func TestBucketInTheHostName(t *testing.T) {
 		return s.send(signer.SignV4(*r, s.key.ID, s.key.Secret, "", "anywhere"))
 	}
 	s.do("PUT /empty", `<CreateBucketConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><LocationConstraint>x</LocationConstraint></CreateBucketConfiguration>`).ok()
-	at("other.localhost:9211", "PUT /bkt/k", "data").fails(s3err.NoSuchBucket)
+	at("other.localhost:9211", "PUT /bkt/k", "data").fails(s3api.NoSuchBucket)
 	at("bkt.localhost", "DELETE /empty", "").ok() // the key
-	at("bkt.s3.unknown.test", "PUT /empty/k", "data").fails(s3err.InvalidRequest)
+	at("bkt.s3.unknown.test", "PUT /empty/k", "data").fails(s3api.InvalidRequest)
 	at("bkt.s3.known.test:9211", "PUT /empty/k", "data").ok()
 	if got := at("bkt.s3.known.test", "GET /?list-type=2", "").ok().text("Key"); got != "empty/k" {
 		t.Errorf("the bucket lists %q", got)
 	}
 	s.do("DELETE /bkt/empty/k", "").ok()
-	s.do("DELETE /empty?x-id=DeleteObject", "").fails(s3err.InvalidRequest)
-	s.do("PUT /file", "", "X-Amz-Copy-Source: bkt/k").fails(s3err.InvalidRequest)
-	s.do("PUT /file", "data").fails(s3err.MalformedXML)
-	s.do("PUT /empty", "<Other/>").fails(s3err.MalformedXML)
+	s.do("DELETE /empty?x-id=DeleteObject", "").fails(s3api.InvalidRequest)
+	s.do("PUT /file", "", "X-Amz-Copy-Source: bkt/k").fails(s3api.InvalidRequest)
+	s.do("PUT /file", "data").fails(s3api.MalformedXML)
+	s.do("PUT /empty", "<Other/>").fails(s3api.MalformedXML)
 	at("s3.example.com", "PUT /bkt/plain", "data").ok()
 	if got := s.store(); len(got) != 1 || got["plain"] != "data" {
 		t.Errorf("the bucket has %v", got)

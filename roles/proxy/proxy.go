@@ -35,9 +35,9 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/internal/memory"
-	"goosefs/latency"
+	"goosefs/internal/meter"
 	"goosefs/roles/metrics"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 )
 
 // Options of a proxy. Only Client is needed.
@@ -122,9 +122,9 @@ type Proxy struct {
 	started  time.Time
 	answered atomic.Int64 // when the latest request ended, as the time since started
 	counts   struct {
-		took                   latency.ByName // by operation
-		failed                 sync.Map       // *atomic.Int64 by s3err.Code
-		received, sent, direct atomic.Int64   // bytes of objects; the last are those of sent that went by sendfile
+		took                   meter.ByName // by operation
+		failed                 sync.Map     // *atomic.Int64 by s3err.Code
+		received, sent, direct atomic.Int64 // bytes of objects; the last are those of sent that went by sendfile
 	}
 
 	cancel context.CancelFunc
@@ -195,7 +195,7 @@ func (p *Proxy) Metrics(page *metrics.Page) {
 		page.Histogram("goosefs_proxy_request_duration_seconds", "Time that an S3 request took.", d, "operation", name)
 	}
 	p.counts.failed.Range(func(code, n any) bool {
-		page.Counter("goosefs_proxy_failures_total", "S3 requests that ended with an error; NoSuchKey is one, too.", float64(n.(*atomic.Int64).Load()), "code", string(code.(s3err.Code)))
+		page.Counter("goosefs_proxy_failures_total", "S3 requests that ended with an error; NoSuchKey is one, too.", float64(n.(*atomic.Int64).Load()), "code", string(code.(s3api.Code)))
 		return true
 	})
 	page.Gauge("goosefs_proxy_requests", "S3 requests under way.", float64(p.running.Load()))

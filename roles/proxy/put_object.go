@@ -11,7 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/history"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -70,11 +70,11 @@ func (q *request) put(b *body, d *clusterpb.ObjectDescription) (modified time.Ti
 func (q *request) putDirectory(b *body, req *clusterpb.PutObjectRequest) error {
 	switch n, err := fill(b, make([]byte, 1)); {
 	case n > 0:
-		return s3err.InvalidArgument.Errorf("The key %s ends with a slash, so it is a directory, which has no bytes.", q.key)
+		return s3api.InvalidArgument.Errorf("The key %s ends with a slash, so it is a directory, which has no bytes.", q.key)
 	case err != io.EOF:
 		return err
 	case req.GetIfMatch() != "" || req.GetIfNoneMatch() != "" && req.GetIfNoneMatch() != "*":
-		return s3err.NotImplemented.Errorf("The only condition for a directory is If-None-Match: *.")
+		return s3api.NotImplemented.Errorf("The only condition for a directory is If-None-Match: *.")
 	}
 	if _, err := q.statBucket(q.bucket); err != nil {
 		return err
@@ -188,9 +188,9 @@ func (q *request) explainFull(err error, length int64) error {
 	}
 	cause, _, _ := strings.Cut(err.Error(), "; ") // the worker's advice is for other writers
 	if workers, failed := q.fs.Workers(q.ctx); failed != nil || length < capacityOf(workers) {
-		return s3err.SlowDown.Errorf("%s. If this lasts, see goosefs fsadmin doctor writes.", cause)
+		return s3api.SlowDown.Errorf("%s. If this lasts, see goosefs fsadmin doctor writes.", cause)
 	}
-	return s3err.InsufficientStorage.Errorf("%s. An object that no source gets must fit into the workers' caches: "+
+	return s3api.InsufficientStorage.Errorf("%s. An object that no source gets must fit into the workers' caches: "+
 		"increase their quota, or choose a write type with a source.", cause)
 }
 

@@ -14,8 +14,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/rights"
-	"goosefs/roles/proxy/internal/s3err"
-	"goosefs/roles/proxy/internal/sigv4"
+	"goosefs/roles/proxy/s3api"
 )
 
 // request is one of a client, with its answer.
@@ -30,7 +29,7 @@ type request struct {
 
 	// Once it is verified:
 	ctx       context.Context
-	signature sigv4.Signature
+	signature s3api.Signature
 	user      string
 	sources   sources    // with the clients that act for user
 	fs        *client.FS // the one that has the object
@@ -53,7 +52,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		p.running.Add(-1)
 	}()
 	if running > int64(p.options.Requests) {
-		q.fail(s3err.SlowDown.Errorf("The proxy has %d requests under way (goosefs.proxy.requests.max).", p.options.Requests))
+		q.fail(s3api.SlowDown.Errorf("The proxy has %d requests under way (goosefs.proxy.requests.max).", p.options.Requests))
 		return
 	}
 	op, err := q.admit()
@@ -80,11 +79,11 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 func (q *request) admit() (op operation, err error) {
 	if plain := q.proxy.options.Plain; plain != nil && !q.conn.encrypted() {
 		if from, _ := netip.ParseAddrPort(q.r.RemoteAddr); !plain(from.Addr().Unmap()) {
-			return op, s3err.AccessDenied.Errorf("This proxy requires TLS: use https, or name your network in goosefs.security.unverified.networks.")
+			return op, s3api.AccessDenied.Errorf("This proxy requires TLS: use https, or name your network in goosefs.security.unverified.networks.")
 		}
 	}
 	if q.query, err = url.ParseQuery(strings.ReplaceAll(q.r.URL.RawQuery, ";", "%3B")); err != nil {
-		return op, s3err.InvalidArgument.Errorf("The query cannot be read: %v.", err)
+		return op, s3api.InvalidArgument.Errorf("The query cannot be read: %v.", err)
 	}
 	if err := q.verify(); err != nil {
 		return op, err
@@ -101,14 +100,14 @@ func (q *request) admit() (op operation, err error) {
 }
 
 func (q *request) verify() error {
-	claim, err := sigv4.Parse(q.r, q.query)
+	claim, err := s3api.ParseClaim(q.r, q.query)
 	if err != nil {
 		return err
 	}
 	key, err := q.proxy.users.key(q.r.Context(), claim.KeyID)
-	if _, told := errors.AsType[*s3err.Error](err); err != nil && !told { // the caller is nobody yet, and the text may name hosts
+	if _, told := errors.AsType[*s3api.Error](err); err != nil && !told { // the caller is nobody yet, and the text may name hosts
 		q.proxy.log.Warn("cannot look up an access key", "err", err)
-		err = s3err.ServiceUnavailable.Errorf("The proxy cannot look up keys; its log says why.")
+		err = s3api.ServiceUnavailable.Errorf("The proxy cannot look up keys; its log says why.")
 	}
 	if err != nil {
 		return err
@@ -130,7 +129,7 @@ func (q *request) number(name string, least, most, otherwise int64) (int32, erro
 	n, err := otherwise, error(nil)
 	if q.query.Has(name) {
 		if n, err = strconv.ParseInt(q.query.Get(name), 10, 32); err != nil || n < least || n > most {
-			return 0, s3err.InvalidArgument.Errorf("%s must be a number from %d to %d.", name, least, most)
+			return 0, s3api.InvalidArgument.Errorf("%s must be a number from %d to %d.", name, least, most)
 		}
 	}
 	return int32(n), nil

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
 	"goosefs/wire/auth"
@@ -16,10 +16,10 @@ func TestFullCacheSlowsWritersDown(t *testing.T) {
 	for i := range 6 {
 		wait.Until(t, "the object is taken", func() bool { // as clients do; on a busy host the wait may end first
 			a := s.do(fmt.Sprint("PUT /bkt/", i), data)
-			if a.code() != s3err.SlowDown {
+			if a.code() != s3api.SlowDown {
 				a.ok()
 			}
-			return a.code() != s3err.SlowDown
+			return a.code() != s3api.SlowDown
 		})
 	}
 	if got := s.store(); len(got) != 6 || got["5"] != data {
@@ -30,7 +30,7 @@ func TestFullCacheSlowsWritersDown(t *testing.T) {
 func TestUnfinishedUploadFillsTheCache(t *testing.T) {
 	s, data := start(t, rolestest.Options{Quota: 4 * blockSize}, func(o *Options) { o.Writes = client.MustCache }), noise(1, 3*blockSize/2)
 	u := s.upload("dead").add(1, data).add(2, data) // no wait frees these
-	s.do("PUT /bkt/next", data).fails(s3err.SlowDown)
+	s.do("PUT /bkt/next", data).fails(s3api.SlowDown)
 	if uploads, err := s.fs.Uploads(t.Context()); err != nil || len(uploads) != 1 || uploads[0].Path != "/bkt/dead" || uploads[0].Bytes != 2*int64(len(data)) {
 		t.Errorf("the uploads are %v (%v)", uploads, err)
 	}
@@ -46,10 +46,10 @@ func TestObjectsNeedASource(t *testing.T) {
 	s.do("PUT /cached", "").ok()
 	s.another(func(o *Options) { o.Writes = client.MustCache }).do("PUT /cached/k", "x").ok()
 	for _, refusing := range []*stand{s, s.another(func(o *Options) { o.Client.Writes = client.CacheThrough })} {
-		refusing.do("PUT /cached/k", "y").fails(s3err.AccessDenied)
-		refusing.do("PUT /cached/deep/k", "y").fails(s3err.AccessDenied)
-		refusing.do("PUT /cached/copy", "", "X-Amz-Copy-Source: /cached/k").fails(s3err.AccessDenied)
-		refusing.do("POST /cached/k?uploads", "").fails(s3err.AccessDenied)
+		refusing.do("PUT /cached/k", "y").fails(s3api.AccessDenied)
+		refusing.do("PUT /cached/deep/k", "y").fails(s3api.AccessDenied)
+		refusing.do("PUT /cached/copy", "", "X-Amz-Copy-Source: /cached/k").fails(s3api.AccessDenied)
+		refusing.do("POST /cached/k?uploads", "").fails(s3api.AccessDenied)
 	}
 	s.do("GET /cached/k", "").is(200, "x")
 	s.do("DELETE /cached/k", "").ok()

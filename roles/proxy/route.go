@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 )
 
 // operation is a call of S3.
@@ -30,18 +30,18 @@ func route(method string, o object, query url.Values, h http.Header) (operation,
 	}
 	for name := range query {
 		if !strings.HasPrefix(strings.ToLower(name), "x-") && !slices.Contains(strings.Fields(op.parameters), name) {
-			return op, s3err.NotImplemented.Errorf("%s with ?%.64s is not implemented.", method, name)
+			return op, s3api.NotImplemented.Errorf("%s with ?%.64s is not implemented.", method, name)
 		}
 	}
 	if op.run == nil {
-		return op, s3err.NotImplemented.Errorf("This %.16s request is not implemented.", method)
+		return op, s3api.NotImplemented.Errorf("This %.16s request is not implemented.", method)
 	}
 	if query.Has("versionId") && query.Get("versionId") != nullVersion {
 		return op, errVersion()
 	}
 	for name, values := range h {
 		if unsupported(strings.ToLower(name), strings.Join(values, ",")) {
-			return op, s3err.NotImplemented.Errorf("The header %s is not implemented, or not with this value.", strings.ToLower(name))
+			return op, s3api.NotImplemented.Errorf("The header %s is not implemented, or not with this value.", strings.ToLower(name))
 		}
 	}
 	return op, nil
@@ -51,7 +51,7 @@ func route(method string, o object, query url.Values, h http.Header) (operation,
 const nullVersion = "null"
 
 func errVersion() error {
-	return s3err.InvalidArgument.Errorf("Invalid version id specified: objects have no versions but %s.", nullVersion)
+	return s3api.InvalidArgument.Errorf("Invalid version id specified: objects have no versions but %s.", nullVersion)
 }
 
 func onBucket(method string, query url.Values) operation {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 )
 
@@ -74,7 +74,7 @@ func (all sources) refusal() error {
 		names = append(names, "s3:/"+string(s.scope)+"/")
 	}
 	slices.Sort(names)
-	return s3err.AccessDenied.Errorf("This endpoint serves only %s.", strings.Join(names, " and "))
+	return s3api.AccessDenied.Errorf("This endpoint serves only %s.", strings.Join(names, " and "))
 }
 
 // chooseSource admits what is in a scope, and what clients ask on their way to one. Deletions are checked key by key.

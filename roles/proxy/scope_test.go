@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 	"goosefs/wire/auth"
 )
@@ -18,10 +18,10 @@ func TestScope(t *testing.T) {
 		s.do(line, "").ok()
 	}
 	for _, line := range []string{"PUT /bkt/a/bc", "PUT /bkt/a", "GET /bkt/x", "PUT /other", "GET /bkt?prefix=c", "DELETE /bkt/a/", "DELETE /bkt", "POST /bkt/x?uploads"} {
-		s.do(line, "").fails(s3err.AccessDenied)
+		s.do(line, "").fails(s3api.AccessDenied)
 	}
-	s.do("PUT /bkt/a/b/y", "", "X-Amz-Copy-Source: /bkt/x").fails(s3err.AccessDenied)
-	if got := s.do("POST /bkt?delete", "<Delete><Object><Key>x</Key></Object></Delete>").ok().text("Code"); got != string(s3err.AccessDenied) {
+	s.do("PUT /bkt/a/b/y", "", "X-Amz-Copy-Source: /bkt/x").fails(s3api.AccessDenied)
+	if got := s.do("POST /bkt?delete", "<Delete><Object><Key>x</Key></Object></Delete>").ok().text("Code"); got != string(s3api.AccessDenied) {
 		t.Errorf("the deletion of a key outside got %q", got)
 	}
 }
@@ -36,7 +36,7 @@ func TestSourcesOfTwoClusters(t *testing.T) {
 			o.Others = append(o.Others, Source{scope, other.ClientConfig(client.Config{})})
 		}
 	})
-	s.do("GET /bkt", "").fails(s3err.InvalidAccessKeyID)
+	s.do("GET /bkt", "").fails(s3api.InvalidAccessKeyID)
 	s.key = key
 	for _, bucket := range []string{"bkt", "second"} {
 		s.must(os.Mkdir(filepath.Join(other.Root, bucket), 0o755))
@@ -65,7 +65,7 @@ func TestSourcesOfTwoClusters(t *testing.T) {
 	if got := s.do("GET /bkt", "").ok().texts("Key"); !slices.Equal(got, []string{"in/b"}) {
 		t.Errorf("after a deletion the keys are %q", got)
 	}
-	s.do("GET /bkt/x", "").fails(s3err.AccessDenied)
+	s.do("GET /bkt/x", "").fails(s3api.AccessDenied)
 	s.key.Secret = "a guess"
-	s.do("GET /bkt/in/b", "").fails(s3err.SignatureDoesNotMatch)
+	s.do("GET /bkt/in/b", "").fails(s3api.SignatureDoesNotMatch)
 }

@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 	"goosefs/wire/auth"
 
@@ -171,7 +171,7 @@ func (s *stand) answerOf(r *http.Request, response *http.Response, err error) an
 	return a
 }
 
-func (a answer) code() s3err.Code {
+func (a answer) code() s3api.Code {
 	var e errorResult
 	xml.Unmarshal([]byte(a.body), &e) // what is no error has no code
 	return e.Code
@@ -193,7 +193,7 @@ func (a answer) is(status int, body string) answer {
 	return a
 }
 
-func (a answer) fails(code s3err.Code) {
+func (a answer) fails(code s3api.Code) {
 	a.t.Helper()
 	if a.status != code.Status() || a.code() != code {
 		a.t.Errorf("%s: %d %.400q, want %s", a.asked, a.status, a.body, code)

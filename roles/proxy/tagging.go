@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"slices"
 
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire/clusterpb"
 
 	"github.com/minio/minio-go/v7/pkg/tags"
@@ -25,12 +25,12 @@ func checkTags(list []tag) (map[string]string, error) {
 	set := map[string]string{}
 	for _, t := range list {
 		if _, twice := set[t.Key]; twice {
-			return nil, s3err.InvalidTag.Errorf("The tag %.128q is given twice.", t.Key)
+			return nil, s3api.InvalidTag.Errorf("The tag %.128q is given twice.", t.Key)
 		}
 		set[t.Key] = t.Value
 	}
 	if _, err := tags.NewTags(set, true); err != nil {
-		return nil, s3err.InvalidTag.Errorf("%v.", err)
+		return nil, s3api.InvalidTag.Errorf("%v.", err)
 	}
 	return set, nil
 }
@@ -39,7 +39,7 @@ func checkTags(list []tag) (map[string]string, error) {
 func tagsOf(h http.Header) (map[string]string, error) {
 	query, err := url.ParseQuery(h.Get("X-Amz-Tagging"))
 	if err != nil {
-		return nil, s3err.InvalidArgument.Errorf("x-amz-tagging must be escaped as the query of a URL.")
+		return nil, s3api.InvalidArgument.Errorf("x-amz-tagging must be escaped as the query of a URL.")
 	}
 	var list []tag
 	for key, values := range query {
@@ -87,7 +87,7 @@ func (q *request) deleteObjectTagging() error { return q.tag(nil, http.StatusNoC
 
 func (q *request) tag(set map[string]string, status int) error {
 	if q.directory() {
-		return s3err.NotImplemented.Errorf("The key %s ends with a slash, so it is a directory, whose tags cannot be changed.", q.key)
+		return s3api.NotImplemented.Errorf("The key %s ends with a slash, so it is a directory, whose tags cannot be changed.", q.key)
 	}
 	err := q.fs.TagObject(q.ctx, &clusterpb.TagObjectRequest{Path: q.path(), Tags: set})
 	if err == nil {

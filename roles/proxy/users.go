@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
-	"goosefs/roles/proxy/internal/sigv4"
+	"goosefs/roles/proxy/s3api"
 
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/sync/singleflight"
@@ -38,7 +37,7 @@ type users struct {
 
 type knownKey struct {
 	user   string
-	secret *sigv4.Secret
+	secret *s3api.Secret
 	asked  time.Time
 }
 
@@ -50,7 +49,7 @@ type userClient struct {
 }
 
 func newUsers(own *client.FS, only client.AccessKey) *users {
-	u := &users{own: own, only: only, onlyKnown: knownKey{user: only.User, secret: sigv4.NewSecret(only.Secret)},
+	u := &users{own: own, only: only, onlyKnown: knownKey{user: only.User, secret: s3api.NewSecret(only.Secret)},
 		keyID: regexp.MustCompile(`^[\w.-]{1,128}$`), strangers: semaphore.NewWeighted(strangersMax)}
 	u.mu.keys, u.mu.clients = map[string]knownKey{}, map[string]*userClient{}
 	return u
@@ -60,7 +59,7 @@ func newUsers(own *client.FS, only client.AccessKey) *users {
 func (u *users) key(ctx context.Context, id string) (knownKey, error) {
 	if u.only.ID != "" {
 		if id != u.only.ID {
-			return knownKey{}, s3err.InvalidAccessKeyID.Errorf("This endpoint takes only the key in AWS_ACCESS_KEY_ID, and not %.64q", id)
+			return knownKey{}, s3api.InvalidAccessKeyID.Errorf("This endpoint takes only the key in AWS_ACCESS_KEY_ID, and not %.64q", id)
 		}
 		return u.onlyKnown, nil
 	}
@@ -72,7 +71,7 @@ func (u *users) key(ctx context.Context, id string) (knownKey, error) {
 		return k, nil
 	case known:
 	case !u.keyID.MatchString(id):
-		return knownKey{}, s3err.InvalidAccessKeyID.Errorf("There is no access key %.64q", id)
+		return knownKey{}, s3api.InvalidAccessKeyID.Errorf("There is no access key %.64q", id)
 	default:
 		if err := u.strangers.Acquire(ctx, 1); err != nil {
 			return knownKey{}, err
@@ -86,14 +85,14 @@ func (u *users) key(ctx context.Context, id string) (knownKey, error) {
 func (u *users) lookUp(ctx context.Context, id string) (knownKey, error) {
 	asked := time.Now()
 	found, err := u.own.FindAccessKey(ctx, id)
-	k := knownKey{found.User, sigv4.NewSecret(found.Secret), asked}
+	k := knownKey{found.User, s3api.NewSecret(found.Secret), asked}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if err == nil {
 		u.mu.keys[id] = k
 	} else if isAbsent(err) {
 		delete(u.mu.keys, id)
-		err = s3err.InvalidAccessKeyID.Errorf("%v", err)
+		err = s3api.InvalidAccessKeyID.Errorf("%v", err)
 	}
 	return k, err
 }

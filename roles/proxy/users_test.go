@@ -15,7 +15,7 @@ import (
 	"goosefs/internal/clitest"
 	"goosefs/internal/pki"
 	"goosefs/internal/pki/pkitest"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
 	"goosefs/wire"
@@ -43,8 +43,8 @@ func TestKeysAreIssuedAndRevoked(t *testing.T) {
 	s.must(json.Unmarshal([]byte(out), &s.key))
 	presigned := signer.PreSignV4(*s.unsigned("GET /bkt/k", ""), s.key.ID, s.key.Secret, "", "anywhere", 3600)
 	s.send(presigned).is(200, "x")
-	s.send(s.unsigned("GET /bkt/k", "")).fails(s3err.AccessDenied)
-	for code, key := range map[s3err.Code]client.AccessKey{s3err.SignatureDoesNotMatch: {ID: s.key.ID, Secret: "x"}, s3err.InvalidAccessKeyID: {ID: "NONE", Secret: s.key.Secret}} {
+	s.send(s.unsigned("GET /bkt/k", "")).fails(s3api.AccessDenied)
+	for code, key := range map[s3api.Code]client.AccessKey{s3api.SignatureDoesNotMatch: {ID: s.key.ID, Secret: "x"}, s3api.InvalidAccessKeyID: {ID: "NONE", Secret: s.key.Secret}} {
 		other := *s
 		other.key = key
 		other.do("GET /bkt/k", "").fails(code)
@@ -61,21 +61,21 @@ func TestKeysAreIssuedAndRevoked(t *testing.T) {
 	}
 
 	unfit := s.another(func(o *Options) { o.Client.Login.User = "ann" })
-	unfit.do("GET /bkt/k", "").fails(s3err.ServiceUnavailable)
+	unfit.do("GET /bkt/k", "").fails(s3api.ServiceUnavailable)
 	if s.proxy.Ready(t.Context()) != nil || unfit.proxy.Ready(t.Context()) == nil {
 		t.Error("only a proxy with the rights of a worker is ready")
 	}
 
 	_, err = s.accesskey("", "revoke", s.key.ID)
 	s.must(err)
-	wait.Until(s.t, "the key is refused", func() bool { return s.send(presigned).code() == s3err.InvalidAccessKeyID })
+	wait.Until(s.t, "the key is refused", func() bool { return s.send(presigned).code() == s3api.InvalidAccessKeyID })
 }
 
 func TestProxyActsAsTheUserOfTheKey(t *testing.T) {
 	s := start(t, rolestest.Options{Permissions: true})
 	ann, bob, large := s.as("ann"), s.as("bob"), noise(1, blockSize)
-	ann.do("PUT /bkt/k", "x").fails(s3err.AccessDenied)
-	ann.do("PUT /hers", "").fails(s3err.AccessDenied)
+	ann.do("PUT /bkt/k", "x").fails(s3api.AccessDenied)
+	ann.do("PUT /hers", "").fails(s3api.AccessDenied)
 	s.must(s.fs.Chmod(t.Context(), "/bkt", 0o777))
 	for _, key := range []string{"d/open", "d/secret", "d/closed/k", "shared"} {
 		ann.do("PUT /bkt/"+key, large).ok()
@@ -91,10 +91,10 @@ func TestProxyActsAsTheUserOfTheKey(t *testing.T) {
 		"PUT /bkt/d/open", "PUT /bkt/d/new/k", "PUT /bkt/d/new/", "DELETE /bkt/d/open", "POST /bkt/d/open?uploads", "DELETE /bkt",
 		"GET " + u.target, "PUT " + u.target + "&partNumber=2", "DELETE " + u.target,
 	} {
-		bob.do(line, "").fails(s3err.AccessDenied)
+		bob.do(line, "").fails(s3api.AccessDenied)
 	}
-	(&upload{bob, u.target, u.parts}).complete().fails(s3err.AccessDenied)
-	bob.do("PUT /bkt/stolen", "", "X-Amz-Copy-Source: bkt/d/secret").fails(s3err.AccessDenied)
+	(&upload{bob, u.target, u.parts}).complete().fails(s3api.AccessDenied)
+	bob.do("PUT /bkt/stolen", "", "X-Amz-Copy-Source: bkt/d/secret").fails(s3api.AccessDenied)
 	if a := bob.do("POST /bkt?delete", "<Delete><Object><Key>d/open</Key></Object></Delete>"); a.text("Code") != "AccessDenied" || bob.do("GET /bkt?uploads", "").text("Key") != "" {
 		t.Errorf("bob deletes: %s", a.body)
 	}
@@ -140,7 +140,7 @@ func TestTLS(t *testing.T) {
 			}
 		}
 		secured := s.another(func(to *Options) { to.Certificate, to.Plain = o.Certificate, func(netip.Addr) bool { return false } })
-		secured.do("GET /", "").fails(s3err.AccessDenied)
+		secured.do("GET /", "").fails(s3api.AccessDenied)
 		https := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // the certificates name no host
 		defer https.CloseIdleConnections()
 		for _, r := range []*http.Request{secured.signed("PUT /bkt/k", data), secured.signed("GET /bkt/k", "")} {

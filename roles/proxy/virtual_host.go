@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/s3api"
 	"goosefs/wire"
 )
 
@@ -81,7 +81,7 @@ func (q *request) target() (string, error) {
 		case err != nil:
 			return "", err
 		case is:
-			return "", s3err.InvalidRequest.Errorf("The host name %.200s begins with the bucket %s, and the proxy does not know it. Add the proxy's own name to %s.",
+			return "", s3api.InvalidRequest.Errorf("The host name %.200s begins with the bucket %s, and the proxy does not know it. Add the proxy's own name to %s.",
 				q.r.Host, name, domainsProperty)
 		}
 	}

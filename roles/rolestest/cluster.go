@@ -16,7 +16,6 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/client"
-	"goosefs/internal/limits"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
 	"goosefs/wire"
@@ -77,7 +76,7 @@ type Options struct {
 	Auth        auth.Options // of masters and workers, which log in as who this process runs as
 	Permissions bool
 	Supergroup  string
-	Limits      limits.Limits // of masters and workers; as in production by default
+	Limits      auth.Limits // of masters and workers; as in production by default
 }
 
 // Cluster is a running cluster. It ends with the test.

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/limits"
 	"goosefs/roles/metrics"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -30,7 +29,7 @@ import (
 )
 
 // limited is a cluster with one master, and a source with the file data of three blocks.
-func limited(t *testing.T, workers int, l limits.Limits) (*Cluster, []byte) {
+func limited(t *testing.T, workers int, l auth.Limits) (*Cluster, []byte) {
 	t.Parallel()
 	c := Start(t, Options{Masters: 1, Workers: workers, BlockSize: 1 << 20, Auth: auth.Options{Scheme: auth.SIMPLE}, Limits: l})
 	data := make([]byte, 2<<20+17)
@@ -140,7 +139,7 @@ func TestGreedyUser(t *testing.T) {
 		{"writes", pb.BlockWorker_WriteBlock_FullMethodName, false},
 	} {
 		t.Run(filepath.Base(of.method), func(t *testing.T) {
-			c, data := limited(t, 1, limits.Limits{Calls: places, Streams: places})
+			c, data := limited(t, 1, auth.Limits{Calls: places, Streams: places})
 			addr, tell := WorkerName(0)+":9203", c.Workers[0].Metrics
 			if of.master {
 				addr, tell = c.Addresses()[0], c.Masters[0].Metrics
@@ -169,7 +168,7 @@ func TestGreedyUser(t *testing.T) {
 
 // Logins that never end do not use up the sessions of a server for other hosts.
 func TestGreedyHost(t *testing.T) {
-	c, data := limited(t, 1, limits.Limits{Sessions: 8})
+	c, data := limited(t, 1, auth.Limits{Sessions: 8})
 	conn, err := wire.Dial(c.Net.Host("greedy"), c.Addresses()[0])
 	if err != nil {
 		t.Fatal(err)
@@ -177,7 +176,7 @@ func TestGreedyHost(t *testing.T) {
 	defer conn.Close()
 	holding, release := context.WithCancel(t.Context())
 	defer release()
-	if _, refused := limits.Refused(occupy(holding, t, conn, pb.SaslAuthenticationService_Authenticate_FullMethodName, 8)); !refused {
+	if _, refused := auth.LimitRefused(occupy(holding, t, conn, pb.SaslAuthenticationService_Authenticate_FullMethodName, 8)); !refused {
 		t.Fatal("the login has ended for another reason")
 	}
 	if err := work(t.Context(), c.ClientOf("other"), "/other", client.MustCache, data); err != nil {
@@ -195,7 +194,7 @@ func TestGreedyHost(t *testing.T) {
 // With one place of each kind nobody waits in a circle: not writers with two streams, nor a client and the worker that it shares its user
 // and its host with.
 func TestOnePlace(t *testing.T) {
-	c, data := limited(t, 2, limits.Limits{Calls: 1, Streams: 1, Rate: 200})
+	c, data := limited(t, 2, auth.Limits{Calls: 1, Streams: 1, Rate: 200})
 	f := c.newClient(client.Config{Login: c.Login(""), Network: c.Net.Host(WorkerName(0)), DurableCopies: 2})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*Patience)
 	defer cancel()
@@ -219,7 +218,7 @@ func TestOnePlace(t *testing.T) {
 
 // A worker reads the parts of a patched file through a client of its own, while the reader holds its only place.
 func TestWorkerReadsBesideItsUser(t *testing.T) {
-	c, data := limited(t, 1, limits.Limits{Streams: 1})
+	c, data := limited(t, 1, auth.Limits{Streams: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), Patience)
 	defer cancel()
 	conn, err := c.Login("").Dial(c.Net.Host(WorkerName(0)), WorkerName(0)+":9203")
@@ -257,7 +256,7 @@ func TestWorkerReadsBesideItsUser(t *testing.T) {
 
 // A message that is too large is refused and counted, and its connection goes on.
 func TestLargeMessages(t *testing.T) {
-	c, _ := limited(t, 1, limits.Limits{Calls: 1, Message: 1})
+	c, _ := limited(t, 1, auth.Limits{Calls: 1, Message: 1})
 	files := pb.NewFileSystemMasterClientServiceClient(dial(t, c, "ann", c.Addresses()[0]))
 	stat := func(size int) error {
 		_, err := files.GetStatus(t.Context(), &pb.GetStatusPRequest{Path: new("/data" + strings.Repeat("/", size))})
@@ -267,23 +266,23 @@ func TestLargeMessages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stream.Send(&pb.WriteRequest{Value: &pb.WriteRequest_Chunk{Chunk: &pb.Chunk{Data: make([]byte, limits.LeastMessage)}}}) // Recv has the error
+	stream.Send(&pb.WriteRequest{Value: &pb.WriteRequest_Chunk{Chunk: &pb.Chunk{Data: make([]byte, auth.LeastMessage)}}}) // Recv has the error
 	_, err = stream.Recv()
-	for _, err := range []error{stat(limits.LeastMessage), err} {
-		if _, again := limits.Refused(err); status.Code(err) != codes.ResourceExhausted || again || !strings.Contains(err.Error(), "larger than max") {
+	for _, err := range []error{stat(auth.LeastMessage), err} {
+		if _, again := auth.LimitRefused(err); status.Code(err) != codes.ResourceExhausted || again || !strings.Contains(err.Error(), "larger than max") {
 			t.Errorf("got %v", err)
 		}
 	}
 	awaitRefusals(t, c, c.Masters[0].Metrics, "message", 0)
 	awaitRefusals(t, c, c.Workers[0].Metrics, "message", 0)
-	if err := limits.Wait(t.Context(), slog.New(slog.DiscardHandler), func() error { return stat(0) }); err != nil {
+	if err := auth.LimitWait(t.Context(), slog.New(slog.DiscardHandler), func() error { return stat(0) }); err != nil {
 		t.Error(err)
 	}
 }
 
 // The defaults leave room for all that a client's connections carry at once.
 func TestDefaultsRefuseNoClient(t *testing.T) {
-	c, _ := limited(t, 1, limits.Limits{})
+	c, _ := limited(t, 1, auth.Limits{})
 	if err := os.WriteFile(filepath.Join(c.Root, "small"), []byte("data"), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"goosefs/conf"
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 	"goosefs/manifest"
 	"goosefs/roles/internal/units"
 
@@ -144,7 +144,7 @@ func write(out string, files []file) error {
 	}
 	for _, f := range files {
 		for _, pattern := range []string{"*.service", "*.env", "dataset.yaml", keyFile, tlsFolder + "/*"} {
-			old, err := glob.In(filepath.Join(out, f.host), pattern)
+			old, err := host.FindIn(filepath.Join(out, f.host), pattern)
 			if err != nil {
 				return err
 			}

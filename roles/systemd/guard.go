@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"goosefs/roles/internal/guard"
-
 	"github.com/urfave/cli/v2"
 )
 
@@ -29,7 +27,7 @@ func guardCommand() *cli.Command {
 			}
 			notice := ""
 			point, err := filepath.Abs(c.Args().First())
-			switch host := guard.ThisHost(); {
+			switch host := ThisHost(); {
 			case all:
 				err = host.ReleaseAll()
 			case err != nil:

@@ -14,7 +14,6 @@ import (
 
 	"goosefs/conf"
 	"goosefs/manifest"
-	"goosefs/manifest/properties"
 	"goosefs/roles/internal/units"
 )
 
@@ -139,11 +138,11 @@ func (c cluster) hosts() []string {
 // properties are those that all hosts have: site may be read by everybody, secret may not.
 func (c cluster) properties() (site, secret map[string]string, err error) {
 	standard := conf.Defaults()
-	masterPort, err := properties.Port(c.runtime, c.runtime.Master.Process, "goosefs.master.rpc.port", standard.Int("goosefs.master.rpc.port"))
+	masterPort, err := manifest.PortProperty(c.runtime, c.runtime.Master.Process, "goosefs.master.rpc.port", standard.Int("goosefs.master.rpc.port"))
 	if err != nil {
 		return nil, nil, err
 	}
-	journalPort, err := properties.Port(c.runtime, c.runtime.Master.Process, "goosefs.master.embedded.journal.port", standard.Int("goosefs.master.embedded.journal.port"))
+	journalPort, err := manifest.PortProperty(c.runtime, c.runtime.Master.Process, "goosefs.master.embedded.journal.port", standard.Int("goosefs.master.embedded.journal.port"))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -160,22 +159,22 @@ func (c cluster) properties() (site, secret map[string]string, err error) {
 			levels[i].Paths = append(levels[i].Paths, filepath.Join(p, c.dataset.Namespace, c.runtime.Name))
 		}
 	}
-	maps.Copy(site, properties.OfTiers(levels))
-	root, _ := properties.OfRoot(c.dataset.Mounts)
+	maps.Copy(site, manifest.TierProperties(levels))
+	root, _ := manifest.RootProperties(c.dataset.Mounts)
 	maps.Copy(site, root)
 	maps.Copy(site, map[string]string{
 		"goosefs.master.rpc.addresses":              addresses(c.masters, masterPort),
 		"goosefs.master.rpc.port":                   strconv.Itoa(masterPort),
 		"goosefs.master.embedded.journal.addresses": addresses(c.masters, journalPort),
 		"goosefs.master.embedded.journal.port":      strconv.Itoa(journalPort),
-		"goosefs.fuse.mount.options":                strings.Join(properties.FuseOptions(c.dataset, c.runtime, true), ","),
+		"goosefs.fuse.mount.options":                strings.Join(manifest.FuseOptions(c.dataset, c.runtime, true), ","),
 	})
 	secret = map[string]string{}
 	for _, name := range slices.Collect(maps.Keys(site)) {
 		if !conf.IsSecret(name) && !slices.Contains(slices.Collect(maps.Keys(rootSecrets(c.dataset))), name) {
 			continue
 		}
-		if !strings.HasPrefix(name, properties.RootOption) {
+		if !strings.HasPrefix(name, manifest.RootOption) {
 			secret[name] = site[name]
 		}
 		delete(site, name)
@@ -189,7 +188,7 @@ func rootSecrets(d manifest.Dataset) map[string]string {
 	for _, m := range d.Mounts {
 		for name, value := range m.Options {
 			if m.AlluxioPath() == "/" && (slices.Contains(m.Secrets, name) || conf.IsSecret(name)) {
-				secrets[properties.RootOption+name] = value
+				secrets[manifest.RootOption+name] = value
 			}
 		}
 	}

@@ -11,8 +11,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/fuse/mountinfo"
-	"goosefs/fuse/servers"
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
@@ -62,7 +61,7 @@ func answers(c cluster, l layout) func(context.Context, Pod) error {
 func podMountAnswers(ctx context.Context, l layout, p Pod) error {
 	if text, err := os.ReadFile(l.pid(p.Name)); err == nil {
 		pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-		if top, mounted, _ := mountinfo.At(l.Mount); !mounted || !servers.MayServe(pid, top) {
+		if top, mounted, _ := proc.MountAt(l.Mount); !mounted || !proc.MayServe(pid, top) {
 			return fmt.Errorf("%s serves no mount at %s", p.Name, l.Mount)
 		}
 	}
@@ -98,7 +97,7 @@ func workerAnswers(ctx context.Context, c cluster, p Pod) error {
 
 // mountAnswers says whether somebody serves the mount: that of a process that was killed stays until it is replaced.
 func mountAnswers(ctx context.Context, mount string) error {
-	mounted, _, err := mountinfo.At(mount)
+	mounted, _, err := proc.MountAt(mount)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 
 	"golang.org/x/sys/unix"
 )
@@ -44,7 +44,7 @@ func disksOf(tiers []tier, workers int) ([]disk, error) {
 			}
 			at, known := byDevice[stat.Dev]
 			if !known {
-				free, _, err := diskspace.Free(path)
+				free, _, err := host.FreeSpace(path)
 				if err != nil {
 					return nil, err
 				}

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/test/program"
 )
 
@@ -74,7 +74,7 @@ func TestVolatile(t *testing.T) {
 	if volatile("/proc") || volatile("/none") {
 		t.Error("neither is in memory")
 	}
-	if mounted, _, err := mountinfo.At("/dev/shm"); err == nil && mounted.Type == "tmpfs" && !volatile("/dev/shm") {
+	if mounted, _, err := proc.MountAt("/dev/shm"); err == nil && mounted.Type == "tmpfs" && !volatile("/dev/shm") {
 		t.Error("/dev/shm is in memory")
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"goosefs/fuse/mountinfo"
-	"goosefs/internal/owneronly"
+	"goosefs/internal/proc"
+	"goosefs/wire/auth"
 )
 
 // layout names every file of a cluster. Both paths are absolute, and Mount has no symbolic links.
@@ -33,7 +33,7 @@ func newLayout(dir, mount string) (layout, error) {
 	if err != nil {
 		return layout{}, fmt.Errorf("--mount %s: %w", mount, err)
 	}
-	return layout{Dir: abs, Mount: mountinfo.Resolve(at)}, nil
+	return layout{Dir: abs, Mount: proc.ResolvePoint(at)}, nil
 }
 
 func (l layout) conf() string              { return filepath.Join(l.Dir, "conf") }
@@ -50,8 +50,8 @@ func (l layout) tiers() string             { return filepath.Join(l.Dir, "tiers"
 func (l layout) sample() string            { return filepath.Join(l.Dir, "sample") }
 
 // folder names all that is directly in Dir.
-func (l layout) folder() owneronly.Folder {
-	return owneronly.Folder{Dir: l.Dir, Readable: []string{"conf", "run", "logs", "state"}, Rest: []string{"secrets.key", "tiers", "sample", "mnt"}}
+func (l layout) folder() auth.OwnerFolder {
+	return auth.OwnerFolder{Dir: l.Dir, Readable: []string{"conf", "run", "logs", "state"}, Rest: []string{"secrets.key", "tiers", "sample", "mnt"}}
 }
 
 // short is a path as a user in the working directory would type it.

@@ -9,9 +9,8 @@ import (
 	"strings"
 
 	"goosefs/conf"
-	"goosefs/internal/owneronly"
 	"goosefs/manifest"
-	"goosefs/manifest/properties"
+	"goosefs/wire/auth"
 )
 
 // settings are what a plan needs besides the manifests.
@@ -40,7 +39,7 @@ func makePlan(d manifest.Dataset, r manifest.Runtime, s settings) (Plan, error) 
 	b.plan = Plan{
 		Name: r.Name, Namespace: d.Namespace, Mount: s.layout.Mount,
 		Hosts: map[string]string{}, Dataset: d.Mounts, Mounts: d.Mounts,
-		OwnerOnly: !strings.EqualFold(strings.TrimSpace(r.Properties[owneronly.Property]), "false"),
+		OwnerOnly: !strings.EqualFold(strings.TrimSpace(r.Properties[auth.OwnerOnlyProperty]), "false"),
 	}
 	b.chooseNames()
 	b.chooseRoot()
@@ -100,7 +99,7 @@ func (b *builder) choosePorts() error {
 		{&b.ports.proxy, "goosefs.proxy.web.port", portProxy, b.runtime.Proxy.Process},
 	} {
 		var err error
-		if *p.port, err = properties.Port(b.runtime, p.role, p.property, p.standard); err != nil {
+		if *p.port, err = manifest.PortProperty(b.runtime, p.role, p.property, p.standard); err != nil {
 			return usageError(err.Error())
 		}
 	}
@@ -127,7 +126,7 @@ func (b *builder) fuseName() string        { return b.runtime.Name + "-fuse-0" }
 
 // chooseRoot decides what / is: the mount of the dataset whose path is /, or else a folder of the cluster's own.
 func (b *builder) chooseRoot() {
-	b.root, b.plan.Mounts = properties.OfRoot(b.dataset.Mounts)
+	b.root, b.plan.Mounts = manifest.RootProperties(b.dataset.Mounts)
 	if b.root == nil {
 		b.root = map[string]string{"goosefs.master.mount.table.root.ufs": b.settings.layout.state("underFSStorage")}
 	}

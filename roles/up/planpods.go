@@ -10,10 +10,9 @@ import (
 	"strings"
 
 	"goosefs/conf"
-	"goosefs/internal/owneronly"
 	"goosefs/manifest"
-	"goosefs/manifest/properties"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 )
 
 // commonProperties are those that every process of the cluster has, from the manifest and then from us.
@@ -25,7 +24,7 @@ func (b *builder) commonProperties() map[string]string {
 		"goosefs.master.rpc.port":      strconv.Itoa(b.ports.master),
 		"goosefs.master.web.port":      strconv.Itoa(b.ports.masterWeb),
 		"goosefs.network.hosts":        wire.FormatHosts(b.plan.Hosts),
-		owneronly.Property:             strconv.FormatBool(b.plan.OwnerOnly),
+		auth.OwnerOnlyProperty:         strconv.FormatBool(b.plan.OwnerOnly),
 		"goosefs.logs.dir":             b.settings.layout.logs(),
 	})
 	return p
@@ -38,7 +37,7 @@ func (b *builder) properties(pod string, layers ...map[string]string) map[string
 	for _, l := range layers {
 		maps.Copy(p, l)
 	}
-	p[owneronly.Property] = b.common[owneronly.Property] // no pod differs from the others
+	p[auth.OwnerOnlyProperty] = b.common[auth.OwnerOnlyProperty] // no pod differs from the others
 	return p
 }
 
@@ -108,7 +107,7 @@ func (b *builder) tierProperties(worker int) (tiers map[string]string, folders [
 		folders = append(folders, l.Paths...)
 		levels = append(levels, l)
 	}
-	return properties.OfTiers(levels), folders
+	return manifest.TierProperties(levels), folders
 }
 
 const (
@@ -120,7 +119,7 @@ const (
 func (b *builder) fuse() Pod {
 	name := b.fuseName()
 	options := map[string]string{
-		mountOptions:                 strings.Join(properties.FuseOptions(b.dataset, b.runtime, b.settings.root && !b.plan.OwnerOnly), ","),
+		mountOptions:                 strings.Join(manifest.FuseOptions(b.dataset, b.runtime, b.settings.root && !b.plan.OwnerOnly), ","),
 		"goosefs.fuse.web.bind.host": b.plan.Hosts[name],
 	}
 	if b.common[unmountTimeout] == "" {
@@ -132,7 +131,7 @@ func (b *builder) fuse() Pod {
 	all := b.properties(name, options, b.runtime.Fuse.Properties)
 	if b.plan.OwnerOnly && slices.Contains(conf.SplitList(all[mountOptions]), "allow_other") { // which manifests have for the sake of Kubernetes
 		all[mountOptions] += ",no_allow_other"
-		b.plan.Notes = append(b.plan.Notes, "the mount is only yours, in spite of allow_other; to share the cluster, give -D"+owneronly.Property+"=false")
+		b.plan.Notes = append(b.plan.Notes, "the mount is only yours, in spite of allow_other; to share the cluster, give -D"+auth.OwnerOnlyProperty+"=false")
 	}
 	return Pod{
 		Name: name, Role: RoleFuse, Address: b.plan.Hosts[name],

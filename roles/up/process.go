@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/servers"
+	"goosefs/internal/proc"
 )
 
 // ProcessID names one process for all time: a pid alone may be somebody else's by now.
@@ -24,7 +24,7 @@ func identify(pid int) (ProcessID, error) {
 	if err != nil {
 		return ProcessID{}, err
 	}
-	start, _, err := servers.Stat(pid)
+	start, _, err := proc.ProcessStat(pid)
 	if err != nil {
 		return ProcessID{}, err
 	}
@@ -40,7 +40,7 @@ func (p *ProcessID) alive() bool {
 	if err != nil || now != *p {
 		return false
 	}
-	_, state, err := servers.Stat(p.PID)
+	_, state, err := proc.ProcessStat(p.PID)
 	if err != nil || state == 'X' {
 		return false
 	}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
@@ -197,7 +197,7 @@ func TestRealClusterLivesAndDies(t *testing.T) {
 	if out := r.goosefs("down", "--dir", r.dir); !strings.HasSuffix(out, "\nstopped\n") {
 		t.Errorf("down: %s", out)
 	}
-	if _, mounted, err := mountinfo.At(filepath.Join(r.dir, "mnt")); mounted || err != nil {
+	if _, mounted, err := proc.MountAt(filepath.Join(r.dir, "mnt")); mounted || err != nil {
 		t.Errorf("still mounted, %v", err)
 	}
 	assertNothingLeft(t, r.dir)
@@ -245,7 +245,7 @@ func TestRealManifests(t *testing.T) {
 			t.Errorf("it does not say %q", want)
 		}
 	}
-	if _, mounted, err := mountinfo.At(mount); mounted || err != nil {
+	if _, mounted, err := proc.MountAt(mount); mounted || err != nil {
 		t.Errorf("still mounted, %v", err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/internal/owneronly"
 	"goosefs/wire"
+	"goosefs/wire/auth"
 )
 
 // sampleServer is the web server of the quick start: the source of the dataset, within `up` itself. Its address is the
@@ -31,7 +31,7 @@ func sampleURL(address string) string {
 func serveSample(dir, address string, ownerOnly bool) (*sampleServer, error) {
 	var network wire.Network = wire.TCP{}
 	if ownerOnly {
-		network = owneronly.Network(network)
+		network = auth.OwnerNetwork(network)
 	}
 	l, err := network.Listen(net.JoinHostPort(address, strconv.Itoa(portSample)))
 	if err != nil {

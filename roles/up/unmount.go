@@ -8,8 +8,7 @@ import (
 	"os"
 	"os/exec"
 
-	"goosefs/fuse/mountinfo"
-	"goosefs/fuse/servers"
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
@@ -24,7 +23,7 @@ var errTaken = errors.New("unmount it, or choose another place by --mount")
 // stays: with [errTaken], unless it hangs and may be ours.
 func clearMount(path string) (cleared bool, err error) {
 	for range 8 { // mounts stack
-		mounted, ok, err := mountinfo.At(path)
+		mounted, ok, err := proc.MountAt(path)
 		if err != nil || !ok {
 			return cleared, err
 		}
@@ -34,7 +33,7 @@ func clearMount(path string) (cleared bool, err error) {
 		switch err := mountAnswers(context.Background(), path); {
 		case err == nil:
 			return cleared, fmt.Errorf("%s: another process serves a mount of goosefs there; %w", path, errTaken)
-		case !isDead(err) && !servers.AbortUnserved(mounted):
+		case !isDead(err) && !proc.AbortUnserved(mounted):
 			return cleared, fmt.Errorf("%w; stop its process, then run: fusermount3 -uz %s", err, path)
 		}
 		if err := detach(path); err != nil {

@@ -15,7 +15,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/manifest"
-	"goosefs/roles/internal/discovery"
+	"goosefs/roles/daemon"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 )
@@ -95,9 +95,9 @@ func run(ctx context.Context, o options) (err error) {
 
 // publish lets the commands in this folder find the cluster, until stop is called.
 func (u *session) publish() (stop func()) {
-	stop, err := discovery.Host.Publish(discovery.Record{
+	stop, err := daemon.HostRegistry.Publish(daemon.Record{
 		Role: "up", Masters: u.plan.Masters, Hosts: u.plan.Hosts, File: filepath.Join(u.layout.conf(), conf.SiteFile),
-		StateDir: discovery.RealPath(u.layout.Dir), WorkDir: discovery.RealPath("."), OwnerOnly: u.plan.OwnerOnly,
+		StateDir: daemon.RealPath(u.layout.Dir), WorkDir: daemon.RealPath("."), OwnerOnly: u.plan.OwnerOnly,
 	})
 	if err != nil {
 		u.warn("commands need GOOSEFS_CONF_DIR=%s to find this cluster: %v", u.layout.conf(), err)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/diskspace"
+	"goosefs/internal/host"
 	"goosefs/roles/rolestest"
 	"goosefs/wire/pb"
 
@@ -243,7 +243,7 @@ func TestOpenLocalBlockOnADisk(t *testing.T) {
 	must(t, err)
 	s.awaitCached(0, map[int64]int64{block: blockSize})
 	_, _, err = s.lend(0, block, blockSize)
-	if diskspace.InMemory(s.Dir()) {
+	if host.InMemory(s.Dir()) {
 		must(t, err)
 	} else {
 		want(t, "a cached block", err, codes.NotFound, "")

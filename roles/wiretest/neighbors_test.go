@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/need"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -43,7 +43,7 @@ func oneHost(t *testing.T, permissions bool) (p *pair, folder string, owner, nei
 	need.Root(t)
 	p = &pair{masterNet: wire.TCP{}, workerNet: wire.TCP{}, host: "127.26.0.1", permissions: permissions}
 	for i := range p.ports {
-		p.ports[i] = ports.Reserve(t)
+		p.ports[i] = host.ReservePort(t)
 	}
 	p.start(t)
 	folder = t.TempDir()

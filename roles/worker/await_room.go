@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/internal/room"
 	"goosefs/wire"
 )
 
@@ -24,7 +23,7 @@ func (w *Worker) withRoom(ctx context.Context, needed int64, write func() error)
 	}
 	waiting, cancel := context.WithTimeout(ctx, roomPatience)
 	defer cancel()
-	var short room.Shortage
+	var short wire.RoomShortage
 	for full(err) && short.Await(waiting, w.masters, needed, false) {
 		err = write()
 	}

@@ -5,15 +5,15 @@ import (
 	"sync/atomic"
 
 	"goosefs/blockcache"
-	"goosefs/roles/usage"
-	"goosefs/ufs/limit"
+	"goosefs/internal/link"
+	"goosefs/roles/metrics"
 	"goosefs/wire/clusterpb"
 )
 
 // counts are what a worker counts for its masters, since it started or since they were cleared.
 type counts struct {
 	cache                *blockcache.Cache
-	meters               *limit.Meters
+	meters               *link.Meters
 	fromCache            atomic.Int64 // bytes
 	fromUFS              atomic.Int64 // bytes
 	sent, loaded, wasted atomic.Int64 // bytes, see clusterpb.Counters
@@ -46,7 +46,7 @@ func (c *counts) report() *clusterpb.Counters {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	stats := c.cache.Stats()
-	requests, since := usage.Report(c.meters)
+	requests, since := metrics.UsageReport(c.meters)
 	return &clusterpb.Counters{
 		SinceMs: since, Requests: requests,
 		BytesFromCache: c.fromCache.Load(), BytesFromUfs: c.fromUFS.Load(),

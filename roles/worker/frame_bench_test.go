@@ -3,7 +3,7 @@ package worker
 import (
 	"testing"
 
-	"goosefs/internal/blockcodec"
+	"goosefs/internal/lane"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -14,8 +14,8 @@ import (
 // BenchmarkFrame is what a worker does to send 1 MiB, and what gRPC's own codec does.
 func BenchmarkFrame(b *testing.B) {
 	data := make([]byte, wire.MaxFrame)
-	for name, codec := range map[string]encoding.CodecV2{"ours": blockcodec.New(), "grpc": encoding.GetCodecV2("proto")} {
-		var message any = blockcodec.Chunk{In: blockcodec.ReadResponse, Data: mem.SliceBuffer(data)}
+	for name, codec := range map[string]encoding.CodecV2{"ours": lane.NewCodec(), "grpc": encoding.GetCodecV2("proto")} {
+		var message any = lane.Chunk{In: lane.ReadResponse, Data: mem.SliceBuffer(data)}
 		if name == "grpc" {
 			message = &pb.ReadResponse{Chunk: &pb.Chunk{Data: data}}
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"goosefs/internal/blockcodec"
+	"goosefs/internal/lane"
 	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -31,7 +31,7 @@ func TestFrames(t *testing.T) {
 		pool := new(poisoned)
 		buf := pool.Get(wire.MaxFrame)
 		*buf = (*buf)[:copy(*buf, data)]
-		got, err := blockcodec.New().Marshal(blockcodec.Chunk{In: blockcodec.ReadResponse, Data: mem.NewBuffer(buf, pool)})
+		got, err := lane.NewCodec().Marshal(lane.Chunk{In: lane.ReadResponse, Data: mem.NewBuffer(buf, pool)})
 		if err != nil || !bytes.Equal(got.Materialize(), want) {
 			t.Errorf("%d bytes: %d, %v", n, got.Len(), err)
 		}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"goosefs/internal/link"
-	"goosefs/internal/outage"
 	"goosefs/roles/worker/internal/fill"
 	"goosefs/secrets"
 	"goosefs/ufs"
@@ -35,7 +34,7 @@ type mounted struct {
 	probes      singleflight.Group
 
 	// Only [Worker.watchOutages] uses these.
-	outageLog outage.Log
+	outageLog link.OutageLog
 	probed    time.Time
 }
 

@@ -9,9 +9,8 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/conf"
-	"goosefs/internal/limits"
 	"goosefs/internal/memory"
-	"goosefs/roles/internal/ownstate"
+	"goosefs/roles/daemon"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 	"goosefs/wire"
@@ -45,7 +44,7 @@ type Options struct {
 	// WithoutLeader is how long permissions to read outlast the last leader; 0: only as long as they hold anyway.
 	WithoutLeader time.Duration
 
-	Limits limits.Limits // of each user; if all are zero, their properties' defaults
+	Limits auth.Limits // of each user; if all are zero, their properties' defaults
 
 	Network wire.Network
 	Log     *slog.Logger
@@ -78,7 +77,7 @@ func (o Options) WithDefaults() Options {
 	o.FillRange = cmp.Or(max(o.FillRange, 0), o.budget().Range)
 	o.FillConcurrency = cmp.Or(max(o.FillConcurrency, 0), d.FillConcurrency)
 	if o.OpenUFS == nil {
-		state := ownstate.New(o.Conf)
+		state := daemon.OwnState(o.Conf)
 		o.OpenUFS = func(uri string, options map[string]string) (ufs.UFS, string, error) {
 			return scheme.OpenHiding(uri, options, o.Log, state)
 		}
@@ -100,7 +99,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		Supergroup:      c.String("goosefs.security.authorization.permission.supergroup"),
 		WithoutLeader:   c.Duration("goosefs.leaderless.reads.duration"),
 		Network:         wire.TCP{Hosts: c.HostTable(), Log: log},
-		Limits: limits.Limits{
+		Limits: auth.Limits{
 			Calls: c.Int("goosefs.limits.user.calls"), Streams: c.Int("goosefs.limits.user.streams"), Sessions: c.Int("goosefs.limits.user.sessions"),
 			Message: int(c.Bytes("goosefs.worker.limits.message.size")),
 		},

@@ -11,7 +11,7 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/conf"
-	"goosefs/internal/blockcodec"
+	"goosefs/internal/lane"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/pb"
@@ -145,7 +145,7 @@ func TestWritesWithoutSession(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := wire.NewServer(slog.New(slog.DiscardHandler), append(g.ServerOptions(), grpc.ForceServerCodecV2(blockcodec.New()))...)
+	server := wire.NewServer(slog.New(slog.DiscardHandler), append(g.ServerOptions(), grpc.ForceServerCodecV2(lane.NewCodec()))...)
 	pb.RegisterBlockWorkerServer(server, pb.UnimplementedBlockWorkerServer{})
 	go server.Serve(l)
 	defer server.Stop()

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/outage"
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -51,7 +51,7 @@ func (s *sources) mounts() map[int64]*mounted {
 func (s *sources) outages() map[int64]string {
 	causes := make(map[int64]string)
 	for id, m := range s.mounts() {
-		if cause := outage.Cause(m.link.Status()); cause != "" {
+		if cause := link.OutageCause(m.link.Status()); cause != "" {
 			causes[id] = cause
 		}
 	}
@@ -94,5 +94,5 @@ func (s failoverService) CheckSource(ctx context.Context, req *clusterpb.SourceC
 	}
 	status := src.link.Status()
 	timedOut := errors.Is(status.Err, syscall.ETIMEDOUT) // which has taken its seconds before the link counts them
-	return &clusterpb.SourceState{Outage: timedOut || outage.Cause(status) != ""}, nil
+	return &clusterpb.SourceState{Outage: timedOut || link.OutageCause(status) != ""}, nil
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/internal/ping"
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
@@ -19,7 +19,7 @@ const sourceProbeWithin = 8 * time.Second
 func (w *Worker) probeSources(order *clusterpb.ProbeOrder) {
 	var all sync.WaitGroup
 	for _, m := range order.GetMounts() {
-		all.Go(func() { w.sources.health.noteProbe(m.GetMountId(), w.sources.probe(m, sourceProbeWithin, ping.Check)) })
+		all.Go(func() { w.sources.health.noteProbe(m.GetMountId(), w.sources.probe(m, sourceProbeWithin, link.Ping)) })
 	}
 	all.Wait()
 	w.sources.health.endRound(order.GetRound())

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/internal/blockcodec"
 	"goosefs/internal/extent"
 	"goosefs/internal/lane"
 	"goosefs/wire"
@@ -221,7 +220,7 @@ func (s *blockService) sendSome(stream readStream, req *pb.ReadRequest, at span,
 			defer file.Close()
 			n := int64(len(sums)) * chunk
 			count(n, n-s.fills.Consume(at.Info.ID, at.off, n))
-			return stream.SendMsg(blockcodec.FileRange{File: file, Off: at.off, Sums: sums})
+			return stream.SendMsg(lane.FileRange{File: file, Off: at.off, Sums: sums})
 		}
 		if p, release := s.buffers.Get(int(min(at.n, wire.MaxFrame))); p != nil {
 			defer release() // a lane has sent the bytes when SendMsg returns
@@ -254,7 +253,7 @@ func sendFrames(stream readStream, data mem.Buffer, size int64) error {
 	}
 	for off := 0; off < data.Len(); {
 		end := off + int(min(int64(data.Len()-off), size))
-		if err := stream.SendMsg(blockcodec.Chunk{In: blockcodec.ReadResponse, Data: data.Slice(off, end)}); err != nil {
+		if err := stream.SendMsg(lane.Chunk{In: lane.ReadResponse, Data: data.Slice(off, end)}); err != nil {
 			return err
 		}
 		off = end

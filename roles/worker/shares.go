@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/internal/shares"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/paths"
 )
 
 // assignEvery is how often the worker looks for cached files whose share it does not know.
@@ -63,8 +63,8 @@ func (s *cacheShares) assign(id int64, path string) {
 	if s == nil {
 		return
 	}
-	if paths := *s.paths.Load(); len(paths) > 0 && path != "" {
-		s.cache.Assign(id, shares.Of(paths, path))
+	if roots := *s.paths.Load(); len(roots) > 0 && path != "" {
+		s.cache.Assign(id, paths.ShareOf(roots, path))
 	}
 }
 
@@ -93,19 +93,19 @@ func (s *cacheShares) run(ctx context.Context) {
 // lookUp assigns files and written blocks by their paths. Those that the leader does not name are in no share.
 func (s *cacheShares) lookUp(ctx context.Context, ids []int64) error {
 	for some := range slices.Chunk(ids, wire.MaxPrefetch) {
-		paths := make(map[int64]string)
+		named := make(map[int64]string)
 		for _, id := range some {
-			paths[wire.FileID(id)] = ""
+			named[wire.FileID(id)] = ""
 		}
-		found, err := s.find(ctx, slices.Collect(maps.Keys(paths)))
+		found, err := s.find(ctx, slices.Collect(maps.Keys(named)))
 		if err != nil {
 			return err
 		}
 		for _, src := range found {
-			paths[src.GetFileId()] = src.GetPath()
+			named[src.GetFileId()] = src.GetPath()
 		}
 		for _, id := range some {
-			s.cache.Assign(id, shares.Of(*s.paths.Load(), paths[wire.FileID(id)]))
+			s.cache.Assign(id, paths.ShareOf(*s.paths.Load(), named[wire.FileID(id)]))
 		}
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"goosefs/internal/link"
-	"goosefs/internal/outage"
 	"goosefs/ufs"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -86,7 +85,7 @@ func (h *sourceHealth) noteFailure(mount int64, scope failureScope, err, cause e
 		return err
 	}
 	h.update(mount, func(s *sourceState) {
-		if s.lastError = outage.Describe(cause); scope == scopeSource {
+		if s.lastError = link.DescribeOutage(cause); scope == scopeSource {
 			s.read = sourceFault{s.lastError, time.Now().Add(sourceFailsFor)}
 		}
 	})
@@ -105,7 +104,7 @@ func (h *sourceHealth) noteFailover(mount int64) {
 func (h *sourceHealth) noteProbe(mount int64, err error) {
 	h.update(mount, func(s *sourceState) {
 		if s.probe = (sourceFault{}); err != nil {
-			s.probe = sourceFault{outage.Describe(err), time.Now().Add(sourceFailsFor)}
+			s.probe = sourceFault{link.DescribeOutage(err), time.Now().Add(sourceFailsFor)}
 		}
 	})
 }

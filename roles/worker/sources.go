@@ -11,7 +11,6 @@ import (
 	"goosefs/blockcache"
 	"goosefs/internal/link"
 	"goosefs/secrets"
-	"goosefs/ufs/limit"
 	"goosefs/wire/clusterpb"
 
 	"golang.org/x/sync/singleflight"
@@ -29,7 +28,7 @@ type sources struct {
 	masters masters
 	open    OpenUFS
 	flights singleflight.Group
-	meters  *limit.Meters
+	meters  *link.Meters
 	health  sourceHealth
 
 	patience link.Patience // of reads and uploads
@@ -50,7 +49,7 @@ type source struct {
 }
 
 func newSources(ctx context.Context, masters masters, open OpenUFS, deadline time.Duration) *sources {
-	s := &sources{ctx: ctx, masters: masters, open: open, meters: limit.NewMeters(), patience: link.Patience{Deadline: deadline}}
+	s := &sources{ctx: ctx, masters: masters, open: open, meters: link.NewMeters(), patience: link.Patience{Deadline: deadline}}
 	s.mu.files = make(map[int64]*source)
 	s.mu.ufs = make(map[int64]*mounted)
 	return s
@@ -139,7 +138,7 @@ func (s *sources) learn(reply *clusterpb.FileSource, asked time.Time, epoch int)
 	m, err := s.mount(reply)
 	if err != nil {
 		scope := scopeSource
-		if limit.Allowed("", reply.GetOptions()) != nil { // it is closed on purpose
+		if link.Allowed("", reply.GetOptions()) != nil { // it is closed on purpose
 			scope = scopeNone
 		}
 		return nil, s.health.noteFailure(reply.GetMountId(), scope, sourceFailed(err), err)
@@ -174,7 +173,7 @@ func (s *sources) mount(reply *clusterpb.FileSource) (*mounted, error) {
 		m.Retire() // the file is outside of every mount: no call may read or write it in an under file system
 		return m, nil
 	}
-	if err := limit.Allowed(secrets.MaskURI(reply.GetUfs()), reply.GetOptions()); err != nil {
+	if err := link.Allowed(secrets.MaskURI(reply.GetUfs()), reply.GetOptions()); err != nil {
 		return nil, err
 	}
 	u, _, err := s.open(reply.GetUfs(), reply.GetOptions())

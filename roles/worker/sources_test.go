@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/link"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/limit"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -111,7 +111,7 @@ func TestNoAccess(t *testing.T) {
 		b.masters.change(1, func(f *clusterpb.FileSource) { f.Options = options })
 		b.sources.forgetMounts([]int64{mount})
 	}
-	set(map[string]string{limit.NoAccess: "true"})
+	set(map[string]string{link.NoAccess: "true"})
 	if _, err := b.read(t.Context(), x, 0, 64*kib); err != nil {
 		t.Error(err)
 	}

@@ -17,7 +17,7 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/client"
-	"goosefs/internal/blockcodec"
+	"goosefs/internal/lane"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -141,7 +141,7 @@ func newStreamSite(b *testing.B) (*testWorker, *net.TCPAddr) {
 			cached = s.worker.cache.CachedBytes((id+1)<<24 | wire.BlockMask)
 		}
 	}
-	return s, listenTCP(b, wire.NewServer(slog.New(slog.DiscardHandler), grpc.ForceServerCodecV2(blockcodec.New())), func(g *grpc.Server) {
+	return s, listenTCP(b, wire.NewServer(slog.New(slog.DiscardHandler), grpc.ForceServerCodecV2(lane.NewCodec())), func(g *grpc.Server) {
 		pb.RegisterBlockWorkerServer(g, &blockService{Worker: s.worker})
 	})
 }

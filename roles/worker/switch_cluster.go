@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"goosefs/internal/history"
-	"goosefs/internal/history/roster"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -26,7 +25,7 @@ type membership struct {
 	id        atomic.Pointer[string]
 	leaving   atomic.Bool
 
-	roster   *roster.Roster
+	roster   *history.Roster
 	deciding sync.Mutex // held from the decision to change until the change is made; taken before switching
 }
 

@@ -15,16 +15,12 @@ import (
 	"goosefs/blockcache"
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/blockcodec"
 	"goosefs/internal/history"
-	"goosefs/internal/history/roster"
 	"goosefs/internal/lane"
-	"goosefs/internal/limits"
 	"goosefs/internal/memory"
 	"goosefs/internal/pagecache"
 	"goosefs/internal/portcheck"
-	"goosefs/roles/inspect"
-	"goosefs/roles/internal/ident"
+	"goosefs/roles/daemon"
 	"goosefs/roles/metrics"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -49,7 +45,7 @@ type Worker struct {
 	fills         *fetcher
 	reports       *reporter
 	calls         metrics.Calls
-	limiter       *limits.Limiter
+	limiter       *auth.Limiter
 	grants        *grants
 	uploads       uploadOrders
 	openWrites    *openWrites
@@ -71,7 +67,7 @@ type Worker struct {
 
 	epochs     epochs
 	membership membership
-	frames     *blockcodec.Buffers // what is read of the cache, until it is sent
+	frames     *lane.Buffers // what is read of the cache, until it is sent
 	buffers    pagecache.Buffers
 
 	ctx    context.Context // ends when the worker stops
@@ -91,9 +87,9 @@ func Start(o Options) (*Worker, error) {
 	o = o.WithDefaults()
 	w := &Worker{options: o, log: o.Log, started: time.Now(), async: semaphore.NewWeighted(asyncWaiting), relays: semaphore.NewWeighted(relaysAtOnce), loading: semaphore.NewWeighted(loadBytes)}
 	budget := o.budget()
-	w.frames, w.buffers.Bytes, w.uploads.memory = blockcodec.NewBuffers(budget.Frames), budget.Direct, memory.NewPool(budget.Uploads)
+	w.frames, w.buffers.Bytes, w.uploads.memory = lane.NewBuffers(budget.Frames), budget.Direct, memory.NewPool(budget.Uploads)
 	w.conf.Store(o.Conf)
-	w.limiter = limits.New(o.Limits, o.Log)
+	w.limiter = auth.NewLimiter(o.Limits, o.Log)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	if err := w.start(); err != nil {
 		w.Close()
@@ -108,7 +104,7 @@ func (w *Worker) start() (err error) {
 		return err
 	}
 	w.membership.join(w.cache.Cluster())
-	w.membership.roster = roster.New(o.Masters, o.rosterDir, o.Log)
+	w.membership.roster = history.NewRoster(o.Masters, o.rosterDir, o.Log)
 	w.masters, err = client.New(client.Config{
 		Masters: o.Masters, Network: o.Network, Login: o.Login, Worker: true, Cluster: w.membership.cluster, Log: o.Log,
 		RetryFor: mastersFor, RefusedFor: refusedFor, Roster: w.membership.roster, ReadAheadTotal: o.budget().ReadAhead,
@@ -133,17 +129,17 @@ func (w *Worker) start() (err error) {
 	}
 	o.Auth.Open = []string{clusterpb.Hosts_Owner_FullMethodName}
 	if n, ok := o.Network.(*wire.TLS); ok {
-		o.Auth.Remote = ident.Asker{Network: n, Masters: w.masters.Masters}.Remote
+		o.Auth.Remote = auth.IdentAsker{Network: n, Masters: w.masters.Masters}.Remote
 	}
 	gate := auth.NewGate(o.Auth)
 	pins := history.Guard{Own: w.membership.served}
 	w.lanes = lane.NewServer(wire.StreamStatus(w.log))
 	w.server = wire.NewServer(w.log, slices.Concat(w.lanes.Options(wire.ServerCredentials()), w.calls.ServerOptions(), gate.ServerOptions(), pins.ServerOptions(), w.limiter.ServerOptions(), w.newGuard().serverOptions(), []grpc.ServerOption{
-		grpc.ForceServerCodecV2(blockcodec.New()), experimental.BufferPool(w.frames.BufferPool), grpc.ChainStreamInterceptor(w.countStreams),
+		grpc.ForceServerCodecV2(lane.NewCodec()), experimental.BufferPool(w.frames.BufferPool), grpc.ChainStreamInterceptor(w.countStreams),
 		grpc.InitialWindowSize(int32(o.budget().Window)),
 	})...)
 	gate.Register(w.server)
-	clusterpb.RegisterHostsServer(w.server, ident.Host{Gate: o.Auth})
+	clusterpb.RegisterHostsServer(w.server, auth.IdentHost{Gate: o.Auth})
 	services := w.limiter.Registrar(w.server, gate)
 	pb.RegisterBlockWorkerServer(services, &blockService{Worker: w})
 	clusterpb.RegisterPeersServer(services, &peerService{peers: newPeers(w.ID()), worker: w})
@@ -151,7 +147,7 @@ func (w *Worker) start() (err error) {
 	clusterpb.RegisterHintsServer(services, hintService{worker: w})
 	clusterpb.RegisterProbeServer(services, probeService{})
 	clusterpb.RegisterFailoversServer(services, failoverService{worker: w})
-	inspect.Register(w.server, w.conf.Load, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) },
+	daemon.RegisterInspection(w.server, w.conf.Load, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) },
 		portcheck.Prober{Role: conf.RoleWorker, Network: o.Network, Known: w.knownAddresses})
 	w.wg.Go(func() {
 		if err := w.server.Serve(listener); err != nil && w.ctx.Err() == nil {

@@ -3,7 +3,7 @@ package worker
 import (
 	"io"
 
-	"goosefs/internal/blockcodec"
+	"goosefs/internal/lane"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/mem"
@@ -25,11 +25,11 @@ func (f *writeFrame) free() {
 	f.command, f.data, f.buf = nil, nil, nil
 }
 
-// Decode implements [blockcodec.Decoder].
+// Decode implements [lane.Decoder].
 func (f *writeFrame) Decode(message mem.BufferSlice) error {
 	r := message.Reader()
 	defer r.Close()
-	if blockcodec.SkipToData(r, blockcodec.WriteRequest) {
+	if lane.SkipToData(r, lane.WriteRequest) {
 		f.buf = f.pool.Get(r.Remaining())
 		f.data = *f.buf
 		_, err := io.ReadFull(r, f.data)

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"goosefs/internal/blockcodec"
+	"goosefs/internal/lane"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -33,7 +33,7 @@ func TestWriteFrames(t *testing.T) {
 			}
 			pool := new(poisoned)
 			got := writeFrame{pool: pool}
-			if err := blockcodec.New().Unmarshal(pieces, &got); err != nil {
+			if err := lane.NewCodec().Unmarshal(pieces, &got); err != nil {
 				t.Fatal(err)
 			}
 			if !bytes.Equal(got.data, want.GetChunk().GetData()) || !proto.Equal(got.command, want.GetCommand()) {
@@ -47,7 +47,7 @@ func TestWriteFrames(t *testing.T) {
 		}
 	}
 	for _, bad := range [][]byte{{0x12}, {0x12, 0xff}, {0x12, 5, 0x0a, 9, 1, 2}, bytes.Repeat([]byte{0xff}, 100)} {
-		if err := blockcodec.New().Unmarshal(mem.BufferSlice{mem.SliceBuffer(bad)}, &writeFrame{pool: new(poisoned)}); err == nil {
+		if err := lane.NewCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(bad)}, &writeFrame{pool: new(poisoned)}); err == nil {
 			t.Errorf("%x was taken for a request", bad)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/program"
 )
 
@@ -53,7 +53,7 @@ func (c *cluster) boot(masters, workers int) *cluster {
 	t := c.t
 	t.Helper()
 	executable(t)
-	c.ports = clusterPorts{ports.Reserve(t), ports.Reserve(t), ports.Reserve(t)}
+	c.ports = clusterPorts{host.ReservePort(t), host.ReservePort(t), host.ReservePort(t)}
 	c.masters, c.workers = make([]*program.Process, masters), make([]*program.Process, workers)
 	for i := range c.masters {
 		c.startMaster(i)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/program"
 	"goosefs/ufs/cosn/costest"
 	"goosefs/wire/auth"
@@ -39,7 +39,7 @@ func TestS3(t *testing.T) {
 // startProxy starts an S3 proxy, and returns its host:port.
 func (c *cluster) startProxy(i int) string {
 	c.t.Helper()
-	host, port := workerHost(i), fmt.Sprint(ports.Reserve(c.t))
+	host, port := workerHost(i), fmt.Sprint(host.ReservePort(c.t))
 	c.run("proxy", i, "goosefs.proxy.web.bind.host="+host, "goosefs.proxy.web.port="+port)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		conn, err := net.Dial("tcp", net.JoinHostPort(host, port))

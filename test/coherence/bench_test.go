@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/program"
 	"goosefs/wire"
 
@@ -22,7 +22,7 @@ func startServer(b *testing.B) (c *crowded, used func() time.Duration) {
 	args := []string{"local", "--dir", home + "/cluster", "-Dgoosefs.security.authentication.type=NOSASL"}
 	var addresses []string
 	for _, property := range []string{"master.rpc", "master.embedded.journal", "worker.rpc"} {
-		port := ports.Reserve(b)
+		port := host.ReservePort(b)
 		args, addresses = append(args, fmt.Sprintf("-Dgoosefs.%s.port=%d", property, port)), append(addresses, wire.HostPort("127.0.0.1", port))
 	}
 	cmd := exec.Command(program.Path(b, ""), append(args, "-Dgoosefs.master.hostname=127.0.0.1", "-Dgoosefs.worker.hostname=127.0.0.1", home+"/data")...)

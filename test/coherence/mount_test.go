@@ -13,7 +13,6 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
-	"goosefs/internal/coherence"
 	"goosefs/wire"
 )
 
@@ -103,7 +102,7 @@ func (m *mount) invalidate(paths []string, files []int64) {
 			return len(files) > 0
 		}
 		for i, p := range paths {
-			_, below := coherence.Relative(a.path, p)
+			_, below := wire.RelativePath(a.path, p)
 			switch {
 			case a.path == p, a.listing && a.path == path.Dir(p):
 				return true

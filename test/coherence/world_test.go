@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/coherence"
 	"goosefs/roles/rolestest"
+	"goosefs/wire"
 )
 
 const (
@@ -296,7 +296,7 @@ func (w *world) pick(random *rand.Rand, dir bool, mounts ...*mount) string {
 	var found []string
 	for p, info := range w.tree {
 		outside := func(m *mount) bool {
-			_, below := coherence.Relative(p, m.root)
+			_, below := wire.RelativePath(p, m.root)
 			return !below
 		}
 		if info.Dir == dir && info.Name != "idle" && !slices.ContainsFunc(mounts, outside) {

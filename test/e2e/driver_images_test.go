@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/test/wait"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -29,10 +29,10 @@ func TestDriverImages(t *testing.T) {
 	must(t, os.Mkdir(root+"/empty", 0o755))
 	n := newDriverNode(t, root, home)
 	driver, server := n.drive(), n.serve()
-	shows := func(volume, kind string, attributes map[string]string) mountinfo.Mount {
+	shows := func(volume, kind string, attributes map[string]string) proc.Mount {
 		t.Helper()
 		must(t, n.publish(volume, attributes))
-		at, _, err := mountinfo.At(n.target(volume))
+		at, _, err := proc.MountAt(n.target(volume))
 		if err != nil || at.Type != kind || !at.ReadOnly {
 			t.Fatalf("%s is %+v, %v; want %s\n%s", volume, at, err, kind, driver.Out)
 		}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 )
 
 // mistake is something a new user does, and what must come of it: an exit code, and one line that says what to do.
@@ -74,7 +74,7 @@ func TestMistakesAtStart(t *testing.T) {
 	root := publicDir(t)
 	file := filepath.Join(root, "file")
 	must(t, os.WriteFile(file, []byte("x"), 0o644))
-	deadURL := "http://" + ports.Address(t) + "/hbase/"
+	deadURL := "http://" + host.ReservedAddress(t) + "/hbase/"
 
 	elsewhere := publicDir(t)
 	for _, m := range []struct {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/test/need"
 )
 
@@ -84,7 +84,7 @@ func TestOneLineSnapshotAsImage(t *testing.T) {
 	for option, wanted := range map[string]bool{"ro": true, "no_image": false} {
 		said, err := o.mounting("a", "--snapshot", "v", "-o", option).CombinedOutput()
 		must(t, err)
-		at, _, err := mountinfo.At(o.path("a"))
+		at, _, err := proc.MountAt(o.path("a"))
 		must(t, err)
 		root, err := os.Stat(o.path("a"))
 		must(t, err)

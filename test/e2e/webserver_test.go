@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 )
@@ -41,7 +41,7 @@ func publicDir(t testing.TB) string {
 
 func freePort(t testing.TB) int {
 	t.Helper()
-	return ports.Reserve(t)
+	return host.ReservePort(t)
 }
 
 // url ends in a slash.

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/internal/dropped"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
+	"goosefs/wire"
 )
 
 func (h hosts) setQuota(t *testing.T, dir string, bytes int64) {
@@ -41,9 +41,9 @@ func (h hosts) drop(t *testing.T, name string, flags int) {
 	h.setQuota(t, "/q", 1<<20)
 }
 
-func (h hosts) wantDropped(t *testing.T, at string, want map[string]int64) dropped.Files {
+func (h hosts) wantDropped(t *testing.T, at string, want map[string]int64) wire.DroppedFiles {
 	t.Helper()
-	files, err := h.admin.Dropped(t.Context(), dropped.Query{Path: at})
+	files, err := h.admin.Dropped(t.Context(), wire.DroppedQuery{Path: at})
 	got := map[string]int64{}
 	for _, f := range files {
 		got[f.Path] = f.Bytes

@@ -12,9 +12,9 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/internal/linkscope"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -167,7 +167,7 @@ func TestNamedPathsLeadThroughLinks(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	s, ctx, f := newLinkedFolder(t, h, "/s", client.MountOptions{}), t.Context(), h.admin
 	check(t, f.Rename(ctx, "/s/exp/data/train", "/s/exp/data/renamed"))
-	check(t, f.Remove(linkscope.With(ctx, "/s/exp/data/renamed"), "/s/exp/data/renamed", client.RemoveOptions{}))
+	check(t, f.Remove(wire.WithLinkScope(ctx, "/s/exp/data/renamed"), "/s/exp/data/renamed", client.RemoveOptions{}))
 	s.wantGone("data/renamed")
 	dir, _ := showAs(t, h.Client(), fuse.Options{Root: "/s/exp/data", Writable: true, UID: -1, GID: -1, DraftDir: t.TempDir()})
 	check(t, os.RemoveAll(dir+"/sub"))

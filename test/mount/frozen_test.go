@@ -17,7 +17,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/roles/rolestest"
 	"goosefs/shell"
 	"goosefs/shell/shelltest"
@@ -112,7 +112,7 @@ func TestFrozen(t *testing.T) {
 	if err := m.Unmount(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, mounted, err := mountinfo.At(dir); mounted || err != nil {
+	if _, mounted, err := proc.MountAt(dir); mounted || err != nil {
 		t.Errorf("still mounted: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(c.Root, "tree/large"), randomBytes(9, 3<<20+5), 0o644); err != nil {
@@ -159,7 +159,7 @@ func TestFrozenDirectly(t *testing.T) {
 	f := c.Client()
 	goosefs(t, c, "fs", "freeze", "/", "all")
 	dir, _ := showFrozen(t, f, "all")
-	first, err := mountinfo.Read()
+	first, err := proc.Mounts()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,8 +167,8 @@ func TestFrozenDirectly(t *testing.T) {
 	goosefs(t, c, "fs", "load", frozen.Dir+"/all/"+frozen.Data)
 	show(t, f) // any new mount has the mount look whether it can do better
 	wait.Until(t, "a new image, and only that", func() bool {
-		now, err := mountinfo.Read()
-		here := slices.DeleteFunc(now, func(m mountinfo.Mount) bool { return m.Point != dir })
+		now, err := proc.Mounts()
+		here := slices.DeleteFunc(now, func(m proc.Mount) bool { return m.Point != dir })
 		return err == nil && len(here) == 1 && !slices.Contains(first, here[0])
 	})
 	if err := f.Free(t.Context(), frozen.Dir+"/all/"+frozen.Data, false); err != nil {
@@ -180,8 +180,8 @@ func TestFrozenDirectly(t *testing.T) {
 			t.Fatalf("%s: %d bytes, %v", name, len(got), err)
 		}
 	}
-	now, err := mountinfo.Read()
-	here := slices.DeleteFunc(now, func(m mountinfo.Mount) bool { return m.Point != dir })
+	now, err := proc.Mounts()
+	here := slices.DeleteFunc(now, func(m proc.Mount) bool { return m.Point != dir })
 	if err != nil || len(here) != 1 {
 		t.Errorf("mounted there: %v, %v", here, err)
 	}

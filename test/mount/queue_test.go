@@ -13,7 +13,6 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/internal/dropped"
 	"goosefs/internal/queue"
 	"goosefs/roles/rolestest"
 	"goosefs/test/need"
@@ -21,6 +20,7 @@ import (
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
+	"goosefs/wire"
 	"goosefs/wire/auth"
 
 	"golang.org/x/sys/unix"
@@ -115,7 +115,7 @@ func TestQueueIsParkedAtAConflict(t *testing.T) {
 	check(t, addPart(h.dirs[0]+"/d/both", os.O_CREATE|os.O_EXCL, []byte("kept"), 0))
 	h.Join("far")
 	wait.Until(t, "the leader knows where they are", func() bool {
-		files, _ := h.admin.Dropped(t.Context(), dropped.Query{Path: "/"})
+		files, _ := h.admin.Dropped(t.Context(), wire.DroppedQuery{Path: "/"})
 		return len(files) == 1 && strings.Contains(files[0].Reason, h.drafts)
 	})
 	failsWith(t, syscall.EIO, syncPath(h.dir+"/d"), syncPath(h.dir+"/d/1"))
@@ -198,7 +198,7 @@ func TestDamagedQueueIsReported(t *testing.T) {
 	stored(t, h.hosts, "/d/before", []byte("bytes of before"))
 	_, err = h.admin.Stat(t.Context(), "/d/after", client.StatOptions{})
 	failsWith(t, syscall.ENOENT, err)
-	parked := dropped.Unaccepted(left)
+	parked := wire.Unaccepted(left)
 	if len(parked) != 1 {
 		t.Fatalf("parked: %v", parked)
 	}
@@ -210,7 +210,7 @@ func TestDamagedQueueIsReported(t *testing.T) {
 
 	showAs(t, h.Client(), fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: left})
 	wait.Until(t, "the leader knows of the damage", func() bool {
-		files, _ := h.admin.Dropped(t.Context(), dropped.Query{Path: "/"})
+		files, _ := h.admin.Dropped(t.Context(), wire.DroppedQuery{Path: "/"})
 		return len(files) == 2 && strings.Contains(files[0].Reason, "damaged")
 	})
 

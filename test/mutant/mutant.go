@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 )
 
 // Mutant is a patch below testdata/mutants that puts a mistake into the program.
@@ -18,7 +18,7 @@ type Mutant string
 // All are the mutants of the package under test, which is a folder of test.
 func All(t *testing.T) (all []Mutant) {
 	t.Helper()
-	files, err := glob.In("testdata/mutants", "*.patch")
+	files, err := host.FindIn("testdata/mutants", "*.patch")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no mutants: %v", err)
 	}

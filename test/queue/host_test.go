@@ -12,11 +12,10 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
-	"goosefs/internal/exclusive"
-	"goosefs/internal/grant"
-	"goosefs/internal/listing"
 	"goosefs/internal/names"
 	"goosefs/internal/queue"
+	"goosefs/ufs"
+	"goosefs/wire"
 )
 
 // host is a mount without a kernel. One program at a time uses it.
@@ -31,7 +30,7 @@ type host struct {
 	files   *draft.Files
 	table   *names.Table
 	queue   *queue.Queue
-	holder  *exclusive.Holder
+	holder  *queue.Holder
 	kill    func()
 
 	clock atomic.Uint64 // the present moment
@@ -57,7 +56,7 @@ func (w *world) startHost(policy queue.Policy, folder string) *host {
 	h.queue = queue.New(fs, queue.Options{
 		Policy: policy, Dir: folder, Subscribe: h.session.SubscribeTree, CatchUp: h.session.Sync, Undo: h.forget, Parked: h.noteParked,
 	})
-	h.holder = exclusive.New(exclusive.Options{Table: h.table, Queue: h.queue, Reserve: fs.Reserve, Tick: h.tick, Believes: h.believes})
+	h.holder = queue.NewHolder(queue.HolderOptions{Table: h.table, Queue: h.queue, Reserve: fs.Reserve, Tick: h.tick, Believes: h.believes})
 	h.files = draft.New(fs, draft.Options{Dir: w.t.TempDir(), Queue: queuedFiles{h.queue, h}})
 	h.files.UseSession(h.session)
 	h.session.Declare(client.Interest{Root: w.top, Recalled: func(dir string) {
@@ -166,12 +165,12 @@ func (h *host) stat(ctx context.Context, at string) (client.Info, error) {
 }
 
 // nameOf looks up the directory of a path.
-func (h *host) nameOf(ctx context.Context, at string) (exclusive.Name, error) {
+func (h *host) nameOf(ctx context.Context, at string) (queue.HeldName, error) {
 	dir, err := h.lookup(ctx, path.Dir(at))
 	if err == nil && !dir.Dir {
 		err = syscall.ENOTDIR
 	}
-	return exclusive.Name{In: names.Dir{Path: path.Dir(at), Number: uint64(dir.ID)}, Dir: dir, Name: path.Base(at)}, err
+	return queue.HeldName{In: names.Dir{Path: path.Dir(at), Number: uint64(dir.ID)}, Dir: dir, Name: path.Base(at)}, err
 }
 
 // lookup answers from the table where a mount would.
@@ -213,8 +212,8 @@ func (h *host) list(ctx context.Context, dir names.Dir) {
 	date := h.now()
 	all := h.table.List(dir.Path, date)
 	defer all.End()
-	ctx, request := grant.Ask(ctx)
-	for info, err := range h.session.List(ctx, dir.Path, h.fs.List(listing.InPages(ctx), dir.Path, client.StatOptions{})) {
+	ctx, request := wire.AskGrant(ctx)
+	for info, err := range h.session.List(ctx, dir.Path, h.fs.List(ufs.InPages(ctx), dir.Path, client.StatOptions{})) {
 		if err != nil || info.Path == dir.Path {
 			return
 		}
@@ -223,7 +222,7 @@ func (h *host) list(ctx context.Context, dir names.Dir) {
 	h.keep(all, dir.Number, date, request)
 }
 
-func (h *host) keep(l *names.Listing, number uint64, date names.Date, request *grant.Request) {
+func (h *host) keep(l *names.Listing, number uint64, date names.Date, request *wire.GrantRequest) {
 	switch {
 	case !request.Granted() || !h.believes(date):
 	case request.Plain():
@@ -235,16 +234,16 @@ func (h *host) keep(l *names.Listing, number uint64, date names.Date, request *g
 
 // slot is a name that a program changes, as the kernel has looked it up.
 type slot struct {
-	exclusive.Name
+	queue.HeldName
 	info client.Info // zero: the name is free
 }
 
 func (h *host) slotOf(ctx context.Context, at string) (s slot, err error) {
-	if s.Name, err = h.nameOf(ctx, at); err != nil {
+	if s.HeldName, err = h.nameOf(ctx, at); err != nil {
 		return s, err
 	}
 	if s.info, err = h.lookup(ctx, at); errors.Is(err, syscall.ENOENT) {
-		return slot{Name: s.Name}, nil
+		return slot{HeldName: s.HeldName}, nil
 	}
 	return s, err
 }
@@ -284,13 +283,13 @@ func (h *host) do(ctx context.Context, c change) error {
 func (h *host) enqueue(ctx context.Context, c change, at, to slot) (err error) {
 	switch number := at.info.FileNumber(); c.verb {
 	case mkdir:
-		_, err = h.holder.Mkdir(ctx, at.Name, exclusive.NewEntry{Mode: c.mode})
+		_, err = h.holder.Mkdir(ctx, at.HeldName, queue.NewEntry{Mode: c.mode})
 	case chmod:
-		_, err = h.holder.SetAttributes(ctx, at.Name, number, client.Attributes{Mode: &c.mode})
+		_, err = h.holder.SetAttributes(ctx, at.HeldName, number, client.Attributes{Mode: &c.mode})
 	case remove:
-		_, err = h.holder.Remove(ctx, at.Name, number)
+		_, err = h.holder.Remove(ctx, at.HeldName, number)
 	default:
-		_, err = h.holder.Rename(ctx, at.Name, to.Name, number, to.info.FileNumber())
+		_, err = h.holder.Rename(ctx, at.HeldName, to.HeldName, number, to.info.FileNumber())
 	}
 	return err
 }
@@ -316,7 +315,7 @@ func (h *host) makeDirectory(ctx context.Context, c change) error {
 	}
 	empty := h.table.List(c.at, date)
 	defer empty.End()
-	ctx, request := grant.Ask(ctx)
+	ctx, request := wire.AskGrant(ctx)
 	info, err := h.fs.NewDirectory(ctx, c.at, c.mode)
 	if err == nil {
 		h.keep(empty, uint64(info.ID), date, request)
@@ -352,7 +351,7 @@ func (h *host) put(ctx context.Context, c change, at slot) error {
 	if err := h.session.Subscribe(ctx, at.In.Path); err != nil {
 		return err
 	}
-	ctx = context.WithValue(ctx, nameKey{}, at.Name)
+	ctx = context.WithValue(ctx, nameKey{}, at.HeldName)
 	var number int64
 	defer func() { h.session.Close(number) }()
 	question := h.table.Change(c.at)
@@ -392,7 +391,7 @@ func (h *host) writeAndClose(ctx context.Context, c change, at slot, f *draft.Fi
 
 // outdate makes the name of a file unknown, unless the table has its last version from the queue.
 func (h *host) outdate(at slot, f *draft.File) {
-	if h.table.Find(at.In, at.Name.Name).Info.ID != f.Published().ID {
+	if h.table.Find(at.In, at.HeldName.Name).Info.ID != f.Published().ID {
 		h.forget([]string{at.Path()})
 	}
 }
@@ -408,7 +407,7 @@ type queuedFiles struct {
 
 // Publish implements [draft.Queue].
 func (q queuedFiles) Publish(ctx context.Context, p client.Publication) (client.Info, bool, error) {
-	n, known := ctx.Value(nameKey{}).(exclusive.Name)
+	n, known := ctx.Value(nameKey{}).(queue.HeldName)
 	if !known {
 		return client.Info{}, false, nil
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"goosefs/client"
-	"goosefs/internal/coherence"
+	"goosefs/wire"
 )
 
 type verb string
@@ -67,7 +67,7 @@ func describeInfo(info client.Info) string { return describe(info.Dir, info.Mode
 type tree map[string]entry
 
 func within(p, dir string) bool {
-	_, is := coherence.Relative(p, dir)
+	_, is := wire.RelativePath(p, dir)
 	return is
 }
 

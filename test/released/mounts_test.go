@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/ufs/s3/s3test"
@@ -123,7 +123,7 @@ func (r *release) mount(point string, start func()) {
 	r.t.Cleanup(func() { unix.Unmount(point, unix.MNT_DETACH) }) // in case its process was killed
 	start()
 	wait.NoError(r.t, "the mount is up", func() error {
-		if _, mounted, err := mountinfo.At(point); !mounted {
+		if _, mounted, err := proc.MountAt(point); !mounted {
 			return errors.Join(err, fmt.Errorf("nothing is mounted at %s", point))
 		}
 		return nil

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/ufs/s3/s3test"
@@ -141,7 +141,7 @@ func TestKilledJobs(t *testing.T) {
 		job("run", nil, "s3://jobs/run", t.TempDir())
 		job("s3", nil, "--s3", "s3://jobs/s3")
 		var hosts sync.WaitGroup
-		port := ports.Reserve(t)
+		port := host.ReservePort(t)
 		for rank, folder := range []string{"node1", "node0"} {
 			launcher := []string{fmt.Sprint("RANK=", rank), "WORLD_SIZE=2", "MASTER_ADDR=127.0.0.1", fmt.Sprint("MASTER_PORT=", port)}
 			hosts.Go(func() { job(folder, launcher, "s3://jobs/nodes", t.TempDir()) })

@@ -14,8 +14,8 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse"
+	"goosefs/roles/mount"
 	"goosefs/roles/rolestest"
-	"goosefs/roles/standalone"
 	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
@@ -235,7 +235,7 @@ func TestImage(t *testing.T) {
 	if mode, err := exec.Command("stat", "-c", "%a", point+"/a").CombinedOutput(); string(mode) != "600\n" {
 		t.Errorf("the group has the rights of a named user: %s, %v", mode, err)
 	}
-	must(t, standalone.Unmount(t.Context(), point, 0, nil, t.Logf))
+	must(t, mount.Unmount(t.Context(), point, 0, nil, t.Logf))
 	<-m.Ended()
 	s.says(0, "snapshot image --load v", "goosefs fuse --snapshot v ", "Its contents are cached")
 	s.says(0, "snapshot create --sync /m/d unpinned")

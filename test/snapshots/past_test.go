@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/instant"
+	"goosefs/conf"
 	"goosefs/roles/rolestest"
 	"goosefs/wire/auth"
 
@@ -44,9 +44,9 @@ func (b *datedBucket) mark() string {
 		if must(b.t, o.Err); !o.IsLatest {
 			at = now.Add(-time.Millisecond)
 		}
-		b.times.LoadOrStore([2]string{o.Key, o.VersionID}, instant.Format(at))
+		b.times.LoadOrStore([2]string{o.Key, o.VersionID}, conf.FormatInstant(at))
 	}
-	return instant.Format(now)
+	return conf.FormatInstant(now)
 }
 
 func (b *datedBucket) cluster(o rolestest.Options) *site {
@@ -62,7 +62,7 @@ func (b *datedBucket) cluster(o rolestest.Options) *site {
 		if b.skips.Load() && strings.Contains(v.Key, "skipped") {
 			return nil
 		}
-		at, _ := b.times.LoadOrStore([2]string{v.Key, v.ID}, instant.Format(time.Now()))
+		at, _ := b.times.LoadOrStore([2]string{v.Key, v.ID}, conf.FormatInstant(time.Now()))
 		return bytes.Replace(entry, []byte(v.LastModified), []byte(at.(string)), 1)
 	}
 	return b.behindProxy(o, func(answer *http.Response) error {

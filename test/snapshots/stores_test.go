@@ -16,12 +16,12 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/conf"
 	"goosefs/internal/azurite"
-	"goosefs/internal/instant"
-	"goosefs/internal/ports"
-	"goosefs/internal/proof"
+	"goosefs/internal/host"
 	"goosefs/roles/rolestest"
 	"goosefs/test/program"
+	"goosefs/ufs"
 	"goosefs/ufs/s3/s3test"
 	"goosefs/ufs/scheme"
 	"goosefs/ufs/ufstest"
@@ -49,7 +49,7 @@ func TestRealStores(t *testing.T) {
 		{"MinIO, versioned", startMinIO, true, true}, {"Ceph, versioned", startCeph, true, true},
 		{"SeaweedFS", s3test.StartSeaweedFS, false, false}, {"SeaweedFS, versioned", s3test.StartSeaweedFS, true, false}, {"Azurite", nil, false, false},
 	}
-	found := map[string][]proof.Finding{}
+	found := map[string][]ufs.Finding{}
 	for _, store := range stores {
 		t.Run(store.name, func(t *testing.T) {
 			if store.start == nil {
@@ -72,7 +72,7 @@ func TestRealStores(t *testing.T) {
 				return
 			}
 			wantNoFailure(t, found[store.name])
-			left := minio.ListObjectsOptions{Prefix: proof.DirPrefix, Recursive: true, WithVersions: strings.HasPrefix(store.name, "MinIO")} // the library cannot read Ceph's
+			left := minio.ListObjectsOptions{Prefix: ufs.CheckDirPrefix, Recursive: true, WithVersions: strings.HasPrefix(store.name, "MinIO")} // the library cannot read Ceph's
 			for o := range g.Owner.ListObjectsIter(t.Context(), b.name, left) {
 				t.Errorf("the check has left %s: %v", o.Key, o.Err)
 			}
@@ -87,31 +87,31 @@ func TestRealStores(t *testing.T) {
 	}
 	table := "| store | warnings | failed |\n|---|---|---|\n"
 	for _, store := range stores {
-		by := map[proof.Status][]string{}
+		by := map[ufs.FindingStatus][]string{}
 		for _, f := range found[store.name] {
-			if f.Status == proof.Warning {
+			if f.Status == ufs.CheckWarning {
 				f.Name += "`: " + f.Detail
 			} else {
 				f.Name += "`"
 			}
 			by[f.Status] = append(by[f.Status], "`"+f.Name)
 		}
-		table += fmt.Sprintf("| %s | %s | %s |\n", store.name, strings.Join(by[proof.Warning], "<br>"), cmp.Or(strings.Join(by[proof.Failed], ", "), "none"))
+		table += fmt.Sprintf("| %s | %s | %s |\n", store.name, strings.Join(by[ufs.CheckWarning], "<br>"), cmp.Or(strings.Join(by[ufs.CheckFailed], ", "), "none"))
 	}
 	t.Logf("docs/reference/buckets.md sums up these findings:\n%s", table)
 }
 
-func check(t *testing.T, uri string, options map[string]string, flags ...string) []proof.Finding {
+func check(t *testing.T, uri string, options map[string]string, flags ...string) []ufs.Finding {
 	args := append([]string{"check", uri, "--json"}, flags...)
 	for name, value := range options {
 		args = append(args, "--option", name+"="+value)
 	}
 	began := time.Now()
 	out, _ := exec.Command(*storesProgram, args...).Output() // it fails with a check
-	var report struct{ Checks []proof.Finding }
+	var report struct{ Checks []ufs.Finding }
 	must(t, json.Unmarshal(out, &report))
 	for _, f := range report.Checks {
-		if f.Status != proof.Passed {
+		if f.Status != ufs.CheckPassed {
 			t.Logf("%s %s: %s", f.Name, f.Status, f.Detail)
 		}
 	}
@@ -119,8 +119,8 @@ func check(t *testing.T, uri string, options map[string]string, flags ...string)
 	return report.Checks
 }
 
-func wantNoFailure(t *testing.T, found []proof.Finding) {
-	if slices.ContainsFunc(found, func(f proof.Finding) bool { return f.Status == proof.Failed }) {
+func wantNoFailure(t *testing.T, found []ufs.Finding) {
+	if slices.ContainsFunc(found, func(f ufs.Finding) bool { return f.Status == ufs.CheckFailed }) {
 		t.Error("a check has failed")
 	}
 }
@@ -151,7 +151,7 @@ func undelete(t *testing.T, b bucket) {
 	must(t, b.remove(t.Context(), "d/earlier"))
 	s.says(0, "fs flush /m")
 	time.Sleep(1100 * time.Millisecond) // some times are in seconds
-	at := instant.Format(time.Now())
+	at := conf.FormatInstant(time.Now())
 	time.Sleep(1100 * time.Millisecond)
 	s.says(0, "fs rm -R /m/d")
 	s.says(0, "fs flush /m")
@@ -205,7 +205,7 @@ func connect(t testing.TB, g *s3test.Gateway) *s3test.Gateway {
 }
 
 func startMinIO(t testing.TB) *s3test.Gateway {
-	g := &s3test.Gateway{Endpoint: ports.Address(t), Key: "owner", Secret: "owners-secret"}
+	g := &s3test.Gateway{Endpoint: host.ReservedAddress(t), Key: "owner", Secret: "owners-secret"}
 	cmd := exec.Command("../../bin/minio/bin/minio", "server", "--quiet", "--address", g.Endpoint, t.TempDir())
 	cmd.Env = []string{"HOME=" + t.TempDir(), "MINIO_ROOT_USER=" + g.Key, "MINIO_ROOT_PASSWORD=" + g.Secret, "MINIO_UPDATE=off", "MINIO_BROWSER=off"}
 	launch(t, cmd)
@@ -218,7 +218,7 @@ func startCeph(t testing.TB) *s3test.Gateway {
 	dir, err := os.MkdirTemp("", "ceph") // short enough for its sockets
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	g, monitor := &s3test.Gateway{Endpoint: ports.Address(t), Key: "owner", Secret: "owners-secret"}, "v1:"+ports.Address(t)
+	g, monitor := &s3test.Gateway{Endpoint: host.ReservedAddress(t), Key: "owner", Secret: "owners-secret"}, "v1:"+host.ReservedAddress(t)
 	settings := strings.NewReplacer("DIR", dir, "; ", "\n").Replace(`[global]; fsid=` + fsid + `; mon_host=` + monitor + `; public_addr=127.0.0.1; ms_bind_msgr2=false
 auth_cluster_required=none; auth_service_required=none; auth_client_required=none
 run_dir=DIR; crash_dir=DIR; log_file=DIR/$name.log; mon_cluster_log_file=DIR/log; mon_data=DIR/mon; osd_data=DIR/osd; rgw_data=DIR/rgw

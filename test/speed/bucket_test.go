@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/ufs/s3/s3test"
 )
 
@@ -142,7 +142,7 @@ func listingMaster(t *testing.T, program string) (fs func(args ...string) []byte
 
 func freePort(t testing.TB) string {
 	t.Helper()
-	return strconv.Itoa(ports.Reserve(t))
+	return strconv.Itoa(host.ReservePort(t))
 }
 
 // memoryWatch notes the most memory that a process has had, in kB by name.

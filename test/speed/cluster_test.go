@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 
 	"golang.org/x/sys/unix"
 )
@@ -44,7 +44,7 @@ func startCluster(t *testing.T, program, source string, properties ...string) *c
 // port reserves a port until the test ends.
 func port(t *testing.T) string {
 	t.Helper()
-	return strconv.Itoa(ports.Reserve(t))
+	return strconv.Itoa(host.ReservePort(t))
 }
 
 func (c *cluster) runs(args ...string) bool {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 )
 
 func must(t testing.TB, err error) {
@@ -83,7 +83,7 @@ func serve(t testing.TB, ready func() bool, name string, args ...string) (pid st
 // nginx serves a folder.
 func nginx(t testing.TB, root string) string {
 	t.Helper()
-	address := ports.Address(t)
+	address := host.ReservedAddress(t)
 	dir := publicDir(t)
 	config := fmt.Sprintf(`daemon off; master_process off; pid %[1]s/pid; error_log stderr;
 events { }

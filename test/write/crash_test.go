@@ -13,9 +13,9 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
-	"goosefs/internal/dropped"
 	"goosefs/internal/history"
 	"goosefs/roles/rolestest"
+	"goosefs/wire"
 )
 
 // doomedMount is a mount whose host is about to lose power.
@@ -214,7 +214,7 @@ func TestRecoveryDoesNotRepeatAPatch(t *testing.T) {
 		})
 		succeeds(t, os.Remove(dir+"/synced"))
 		if left := m.next(t.Context(), parent, "c.1"); len(left) > 0 {
-			t.Errorf("left: %q; %v", left, dropped.Unaccepted(parent))
+			t.Errorf("left: %q; %v", left, wire.Unaccepted(parent))
 		}
 		same(t, m.fs, "/b/f", []byte("OLD bytes, more"))
 	})
@@ -240,7 +240,7 @@ func TestDraftThatCannotBeRecoveredIsParked(t *testing.T) {
 				}
 				m.next(t.Context(), parent, now)
 				same(t, m.fs, "/b/f", []byte("old bytes"))
-				parked := dropped.Unaccepted(parent)
+				parked := wire.Unaccepted(parent)
 				if len(parked) != 1 || !strings.Contains(parked[0].Error(), reason) {
 					t.Fatalf("parked: %v", parked)
 				}
@@ -262,7 +262,7 @@ func TestRecoveryWaitsForItsCluster(t *testing.T) {
 		m.cluster.StopMaster(0)
 		ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer stop()
-		if left := m.next(ctx, parent, "c.1"); len(left) != 1 || len(dropped.Unaccepted(parent)) > 0 {
+		if left := m.next(ctx, parent, "c.1"); len(left) != 1 || len(wire.Unaccepted(parent)) > 0 {
 			t.Fatalf("left: %q", left)
 		}
 		m.cluster.StartMaster(0)

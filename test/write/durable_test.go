@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/diskspace"
 	"goosefs/draft"
+	"goosefs/internal/host"
 	"goosefs/roles/rolestest"
 	"goosefs/test/wait"
 )
@@ -53,7 +53,7 @@ func flipBit(t *testing.T, path string, off int64) {
 // A worker with nothing but memory keeps unpersisted files over a restart of its host, however they came.
 func TestARebootLosesNoUnpersistedFile(t *testing.T) {
 	t.Parallel()
-	if diskspace.InMemory(t.TempDir()) {
+	if host.InMemory(t.TempDir()) {
 		t.Skip("needs a temporary folder on a disk")
 	}
 	c, sick := startMoody(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: blockSize, Memory: true})

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/namesonly"
 	"goosefs/test/standin"
+	"goosefs/wire"
 )
 
 func TestNamesCostNoRequestForEachFile(t *testing.T) {
@@ -25,7 +25,7 @@ func TestNamesCostNoRequestForEachFile(t *testing.T) {
 		names := func(when string, want int) map[string]int64 {
 			t.Helper()
 			ids, heads := map[string]int64{}, bucket.Asked(standin.Head)
-			for info, err := range b.fs.List(namesonly.Ask(b.ctx), "/", client.StatOptions{}) {
+			for info, err := range b.fs.List(wire.AskNamesOnly(b.ctx), "/", client.StatOptions{}) {
 				if ids[info.Name] = info.ID; err != nil {
 					t.Fatalf("%s: %v", when, err)
 				}
@@ -35,7 +35,7 @@ func TestNamesCostNoRequestForEachFile(t *testing.T) {
 			}
 			return ids
 		}
-		if ids := names("at first", files); ids["link"] != namesonly.Untyped || ids["large"] != namesonly.Typed {
+		if ids := names("at first", files); ids["link"] != wire.UntypedName || ids["large"] != wire.TypedName {
 			t.Errorf("the link has id %d, and the large file %d", ids["link"], ids["large"])
 		}
 		lists := bucket.Asked(standin.List)
@@ -76,7 +76,7 @@ func TestTimeOfADirectoryThatIsNotLoaded(t *testing.T) {
 		look := func(when string, moves bool) {
 			t.Helper()
 			time.Sleep(2 * time.Minute)
-			for _, err := range b.fs.List(namesonly.Ask(b.ctx), "/d", client.StatOptions{}) {
+			for _, err := range b.fs.List(wire.AskNamesOnly(b.ctx), "/d", client.StatOptions{}) {
 				b.did(err)
 			}
 			info, err := b.fs.Stat(b.ctx, "/d", client.StatOptions{})

@@ -10,8 +10,8 @@ import (
 	"os"
 	"strings"
 
+	"goosefs/internal/link"
 	"goosefs/ufs/internal/keys"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/object"
 
 	"github.com/minio/minio-go/v7"
@@ -74,7 +74,7 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 	if err := opt.ReadAttributeOptions(v); err != nil {
 		return opt, err
 	}
-	if opt.Limits, err = limit.Read(v, connections); err != nil {
+	if opt.Limits, err = link.ReadLimits(v, connections); err != nil {
 		return opt, err
 	}
 	switch strings.ToUpper(v[encryption]) {

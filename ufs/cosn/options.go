@@ -3,8 +3,8 @@ package cosn
 import (
 	"slices"
 
+	"goosefs/internal/link"
 	"goosefs/ufs/internal/keys"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/object"
 	"goosefs/ufs/options"
 )
@@ -47,7 +47,7 @@ func Options() options.Table {
 		{Name: partSize, Default: "8MB", Meaning: "length of an upload's parts, from 1MB"},
 		{Name: uploads, Meaning: "the most parts of one file that are uploaded in parallel; by default as many as the network carries"},
 		{Name: cleanAge, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
-	}, limit.Options("", connections), object.AttributeOptions(), foreign(), refused())
+	}, link.LimitOptions("", connections), object.AttributeOptions(), foreign(), refused())
 }
 
 // refused are options about security that goosefs cannot follow.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/escape"
 
 	"golang.org/x/sys/unix"
 )
@@ -113,7 +112,7 @@ func (u *UFS) describeEntry(name string, found fs.FileInfo) ufs.Info {
 	if info, err := u.describe(name, found); err == nil {
 		return info
 	}
-	return ufs.Info{Name: escape.Text(ufs.Base(name)), Size: found.Size(), ModTime: found.ModTime(), Mode: found.Mode().Perm(), Version: versionOf(found)}
+	return ufs.Info{Name: ufs.EscapeText(ufs.Base(name)), Size: found.Size(), ModTime: found.ModTime(), Mode: found.Mode().Perm(), Version: versionOf(found)}
 }
 
 // describeMoved describes a file that has just got a name. What another program has made of it since is not taken for it.

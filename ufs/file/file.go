@@ -29,9 +29,8 @@ import (
 	"time"
 
 	"goosefs/internal/hidden"
-	"goosefs/internal/hostmode"
+	"goosefs/internal/rights"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/escape"
 )
 
 // Options are the settings of one mount.
@@ -210,7 +209,7 @@ func (u *UFS) renew(op string) (*tree, error) {
 }
 
 // path is the absolute path of a name, for errors.
-func (u *UFS) path(name string) string { return escape.Text(filepath.Join(u.base, name)) }
+func (u *UFS) path(name string) string { return ufs.EscapeText(filepath.Join(u.base, name)) }
 
 // explain makes a caller's error of the operating system's.
 func (u *UFS) explain(op, name string, err error) error {
@@ -245,7 +244,7 @@ func (u *UFS) clean(op, name string) (string, error) {
 	if err != nil {
 		return "", &fs.PathError{Op: op, Path: u.base + "/" + name, Err: err}
 	}
-	return escape.Raw(cleaned), nil
+	return ufs.Unescape(cleaned), nil
 }
 
 const (
@@ -267,7 +266,7 @@ func device(info fs.FileInfo) uint64 { return uint64(info.Sys().(*syscall.Stat_t
 func (u *UFS) describe(name string, info fs.FileInfo) (ufs.Info, error) {
 	s := info.Sys().(*syscall.Stat_t)
 	out := ufs.Info{
-		Name: escape.Text(ufs.Base(name)), ModTime: info.ModTime(), Mode: hostmode.Of(filepath.Join(u.base, name), info),
+		Name: ufs.EscapeText(ufs.Base(name)), ModTime: info.ModTime(), Mode: rights.HostMode(filepath.Join(u.base, name), info),
 		Owner: u.owners.user(s.Uid), Group: u.owners.group(s.Gid),
 	}
 	switch {

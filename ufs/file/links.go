@@ -10,9 +10,8 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/internal/hostmode"
+	"goosefs/internal/rights"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/escape"
 )
 
 // leadsOut reports the error by which a [tree] refuses a link that leaves it: the only one without an errno.
@@ -83,7 +82,7 @@ func (u *UFS) modeOfLink(name string, target fs.FileInfo) fs.FileMode {
 	if err != nil || lost != nil { // it has changed just now
 		return target.Mode()&0o700 | 0o400
 	}
-	mode, _ := hostmode.Behind(to, target, func(dir string) bool { return dir == from || strings.HasPrefix(from, strings.TrimSuffix(dir, "/")+"/") })
+	mode, _ := rights.HostBehind(to, target, func(dir string) bool { return dir == from || strings.HasPrefix(from, strings.TrimSuffix(dir, "/")+"/") })
 	return mode
 }
 
@@ -93,10 +92,10 @@ func (u *UFS) targetOf(root *tree, name string) string {
 	place, _ := u.inside(root, name)
 	if text, err := root.Readlink(name); err == nil && !path.IsAbs(text) {
 		if joined, ok := u.inside(root, path.Join(ufs.Parent(name), text)); ok && joined == place {
-			return escape.Text(text)
+			return ufs.EscapeText(text)
 		}
 	}
-	return escape.Text(path.Join("/", place))
+	return ufs.EscapeText(path.Join("/", place))
 }
 
 var _ ufs.LinkFollower = (*UFS)(nil)
@@ -112,7 +111,7 @@ func (u *UFS) ReadLink(ctx context.Context, name string) (info ufs.Info, err err
 		if err != nil {
 			return err
 		}
-		text = escape.Text(text)
+		text = ufs.EscapeText(text)
 		info = u.describeEntry(name, found)
 		info.Size, info.Attributes = int64(len(text)), &ufs.Attributes{Link: text}
 		return nil
@@ -126,7 +125,7 @@ func (u *UFS) DeepestLink(_ context.Context, name string) (string, error) {
 	for ; err == nil && name != ""; name = ufs.Parent(name) {
 		switch found, err := os.Lstat(filepath.Join(u.base, name)); {
 		case err == nil && isLink(found):
-			return escape.Text(name), nil
+			return ufs.EscapeText(name), nil
 		case err != nil && !missing(err):
 			return "", u.explain("lstat", name, err)
 		}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"goosefs/internal/hostmode"
+	"goosefs/internal/rights"
 	"goosefs/ufs"
 
 	"golang.org/x/sys/unix"
@@ -47,7 +47,7 @@ func (u *UFS) dressNamed(root *tree, hidden string, staged fs.FileInfo, d ufs.Dr
 
 // allowedIn returns the permissions that the default access control list of a folder leaves to new files.
 func allowedIn(root *tree, dir string) (fs.FileMode, error) {
-	allowed, err := hostmode.Allowed(filepath.Join(root.root.Name(), dir))
+	allowed, err := rights.HostAllowed(filepath.Join(root.root.Name(), dir))
 	if err != unix.ENAMETOOLONG {
 		return allowed, err
 	}
@@ -56,7 +56,7 @@ func allowedIn(root *tree, dir string) (fs.FileMode, error) {
 		return 0, err
 	}
 	defer f.Close()
-	return hostmode.Allowed("/proc/self/fd/" + strconv.Itoa(int(f.Fd())))
+	return rights.HostAllowed("/proc/self/fd/" + strconv.Itoa(int(f.Fd())))
 }
 
 // succeed gives a file the access control list and the mode of the one that it is to replace, if it has the owner and the group of that, and
@@ -67,7 +67,7 @@ func (u *UFS) succeed(root *tree, f *os.File, name string, over ufs.Version, mod
 		return false, err
 	}
 	at := filepath.Join(u.base, name)
-	if shown := hostmode.Of(at, old); mode != shown && mode != shown&allowed {
+	if shown := rights.HostMode(at, old); mode != shown && mode != shown&allowed {
 		return false, nil
 	}
 	fresh, err := f.Stat()
@@ -77,9 +77,9 @@ func (u *UFS) succeed(root *tree, f *os.File, name string, over ufs.Version, mod
 	if a, b := old.Sys().(*syscall.Stat_t), fresh.Sys().(*syscall.Stat_t); a.Uid != b.Uid || a.Gid != b.Gid || names(fresh) > 1 {
 		return false, nil
 	}
-	if list := hostmode.ListOf(at); list != nil {
-		err = unix.Fsetxattr(int(f.Fd()), hostmode.ListXattr, list, 0)
-	} else if err = unix.Fremovexattr(int(f.Fd()), hostmode.ListXattr); err == unix.ENODATA || err == unix.EOPNOTSUPP {
+	if list := rights.HostList(at); list != nil {
+		err = unix.Fsetxattr(int(f.Fd()), rights.ACLXattr, list, 0)
+	} else if err = unix.Fremovexattr(int(f.Fd()), rights.ACLXattr); err == unix.ENODATA || err == unix.EOPNOTSUPP {
 		err = nil
 	}
 	if err != nil {

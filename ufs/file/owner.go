@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/accounts"
+	"goosefs/internal/host"
 	"goosefs/ufs"
 )
 
@@ -17,11 +17,11 @@ type owners struct {
 }
 
 func (o *owners) user(id uint32) string {
-	return remember(&o.users, id, accounts.UserName)
+	return remember(&o.users, id, host.UserName)
 }
 
 func (o *owners) group(id uint32) string {
-	return remember(&o.groups, id, accounts.GroupName)
+	return remember(&o.groups, id, host.GroupName)
 }
 
 func remember(known *sync.Map, id uint32, look func(string) (string, error)) string {
@@ -45,7 +45,7 @@ type knownID struct {
 
 // ids returns the numbers of an owner, as chown takes them: -1 for a name that this host does not know.
 func (o *owners) ids(owner ufs.Owner) (uid, gid int) {
-	return idOf(&o.uids, owner.User, accounts.UserID), idOf(&o.gids, owner.Group, accounts.GroupID)
+	return idOf(&o.uids, owner.User, host.UserID), idOf(&o.gids, owner.Group, host.GroupID)
 }
 
 func idOf(known *sync.Map, name string, look func(string) (string, error)) int {
@@ -56,7 +56,7 @@ func idOf(known *sync.Map, name string, look func(string) (string, error)) int {
 		return k.(knownID).id
 	}
 	k := knownID{-1, time.Now().Add(time.Minute)}
-	if id := accounts.NumberOr(name, math.MaxUint32, look); id != math.MaxUint32 {
+	if id := host.AccountNumberOr(name, math.MaxUint32, look); id != math.MaxUint32 {
 		k.id = int(id)
 	}
 	known.Store(name, k)

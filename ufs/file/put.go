@@ -9,7 +9,6 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/escape"
 
 	"golang.org/x/sys/unix"
 )
@@ -49,7 +48,7 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Inf
 
 // PutLink implements [ufs.Linker].
 func (u *UFS) PutLink(ctx context.Context, d ufs.Draft, target string) (ufs.Version, error) {
-	target = escape.Raw(target)
+	target = ufs.Unescape(target)
 	same := func(root *tree, name string, _ fs.FileInfo) bool {
 		now, err := root.Readlink(name)
 		return err == nil && now == target

@@ -11,7 +11,6 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/escape"
 )
 
 // Stat describes a file or folder; a symbolic link is what it leads to.
@@ -38,7 +37,7 @@ func (u *UFS) Stat(ctx context.Context, name string) (info ufs.Info, err error) 
 
 // List yields what a folder holds, except unfinished objects. Special files, links
 // that lead nowhere, out of the folder or to a folder above themselves, and names that
-// [escape.Element] refuses have [ufs.Info.Omitted].
+// [ufs.EscapeElement] refuses have [ufs.Info.Omitted].
 func (u *UFS) List(ctx context.Context, name string) iter.Seq2[ufs.Info, error] {
 	return func(yield func(ufs.Info, error) bool) {
 		dir, err := u.openDir(ctx, name)
@@ -124,7 +123,7 @@ func (d *folder) look(entry fs.DirEntry) (info ufs.Info, skip bool, err error) {
 	if unfinished(element) {
 		return info, true, nil
 	}
-	shown, why := escape.Element(element)
+	shown, why := ufs.EscapeElement(element)
 	if why != "" {
 		d.u.warn("a name cannot be shown", "folder", d.u.path(d.name), "name", element)
 		return d.omitted("", d.name, why), false, nil

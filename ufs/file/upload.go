@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/escape"
 
 	"golang.org/x/sys/unix"
 )
@@ -28,12 +27,12 @@ type upload struct {
 }
 
 func (up upload) handle() string {
-	return fmt.Sprintf("%s:%d:%s", up.proof, up.inode, escape.Text(up.hidden))
+	return fmt.Sprintf("%s:%d:%s", up.proof, up.inode, ufs.EscapeText(up.hidden))
 }
 
 func parseUpload(handle string) (up upload, err error) {
 	if parts := strings.SplitN(handle, ":", 3); len(parts) == 3 && ufs.IsStaged(ufs.Base(parts[2])) {
-		up.proof, up.hidden = parts[0], escape.Raw(parts[2])
+		up.proof, up.hidden = parts[0], ufs.Unescape(parts[2])
 		if up.inode, err = strconv.ParseUint(parts[1], 10, 64); err == nil {
 			return up, nil
 		}

@@ -6,14 +6,13 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/create"
 
 	"golang.org/x/sys/unix"
 )
 
 // Create implements [ufs.UFS].
 func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	return create.Source{Changer: u, Stat: u.Stat, Path: u.path}.Create(ctx, name, mode)
+	return ufs.CreateSource{Changer: u, Stat: u.Stat, Path: u.path}.Create(ctx, name, mode)
 }
 
 // Mkdir makes a folder.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/host"
 	"goosefs/internal/link"
-	"goosefs/internal/ports"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
 )
@@ -336,7 +336,7 @@ func TestSilence(t *testing.T) {
 }
 
 func TestNobodyListens(t *testing.T) {
-	address := ports.Address(t)
+	address := host.ReservedAddress(t)
 	u := impatient(mount(t, "hdfs://"+address, map[string]string{optionUser: "root"}))
 	_, err := u.Stat(t.Context(), "f")
 	ufstest.WantErrno(t, err, syscall.EIO)

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/ufs/ufstest"
@@ -34,7 +34,7 @@ func kdc(t *testing.T) (krb5conf, keytab string) {
 		}
 		programs[name] = path
 	}
-	address := ports.Address(t)
+	address := host.ReservedAddress(t)
 	krb5conf, keytab = filepath.Join(dir, "krb5.conf"), filepath.Join(dir, "keytab")
 	must(t, os.WriteFile(krb5conf, fmt.Appendf(nil, `[libdefaults]
 	default_realm = %[1]s

@@ -8,14 +8,13 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/create"
 
 	"github.com/colinmarc/hdfs/v2"
 )
 
 // Create implements [ufs.UFS].
 func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	return create.Source{Changer: u, Stat: u.Stat, Path: u.uri}.Create(ctx, name, mode)
+	return ufs.CreateSource{Changer: u, Stat: u.Stat, Path: u.uri}.Create(ctx, name, mode)
 }
 
 func join(dir, element string) string {

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/address"
 	"goosefs/ufs/ufstest"
 )
 
@@ -28,7 +28,7 @@ func TestMissing(t *testing.T) {
 }
 
 func TestDeniedAddress(t *testing.T) {
-	u, err := New("hf://o/r", map[string]string{optEndpoint: newHub(t).URL}, address.Rule{Deny: address.Loopback()})
+	u, err := New("hf://o/r", map[string]string{optEndpoint: newHub(t).URL}, link.AddressRule{Deny: link.LoopbackAddresses()})
 	must(t, err)
 	_, err = u.Pin(t.Context())
 	wantError(t, err, syscall.EACCES, "not allowed")

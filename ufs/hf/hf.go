@@ -29,9 +29,7 @@ import (
 
 	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/address"
 	"goosefs/ufs/internal/fetch"
-	"goosefs/ufs/limit"
 )
 
 const dialTimeout = 5 * time.Second
@@ -55,7 +53,7 @@ var (
 )
 
 // New opens hf://[datasets/|spaces/]OWNER/NAME[@REVISION][/FOLDER]. It does not connect.
-func New(uri string, options map[string]string, rule address.Rule) (*UFS, error) {
+func New(uri string, options map[string]string, rule link.AddressRule) (*UFS, error) {
 	u := &UFS{}
 	var err error
 	if u.place, err = parsePlace(uri); err == nil {
@@ -86,8 +84,8 @@ func (u *UFS) Close() error {
 	return nil
 }
 
-// CountOn implements [limit.Metered].
-func (u *UFS) CountOn(m *limit.Meter) { u.Link().CountOn((*link.Meter)(m)) }
+// CountOn implements [link.Metered].
+func (u *UFS) CountOn(m *link.RequestMeter) { u.Link().CountOn((*link.Meter)(m)) }
 
 // Link returns the link that carries all requests of the mount.
 func (u *UFS) Link() *link.Link { return u.client.Link }

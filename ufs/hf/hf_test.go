@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/ufs/address"
+	"goosefs/internal/link"
 	"goosefs/ufs/ufstest"
 )
 
@@ -66,7 +66,7 @@ func TestURIs(t *testing.T) {
 		"hf://gpt2", "hf://datasets/squad", "hf://o/r@", "hf://o/r@..", "hf://o/r@%zz", "hf://o/..", "hf://o/r/../x", "hf://o/r/a//b",
 		"hf://buckets/o/r", "hf://o/r?token=" + secret, "hf://ann:" + secret + "@o/r", "hf://" + secret + "@o/r",
 	} {
-		_, err := New(uri, nil, address.Rule{})
+		_, err := New(uri, nil, link.AddressRule{})
 		wantError(t, err, syscall.EINVAL, "")
 	}
 }
@@ -76,7 +76,7 @@ func TestBadOptions(t *testing.T) {
 		{optEndpoint: "hub.test"}, {optEndpoint: "https://ann:" + secret + "@hub.test"}, {optCommit: "main"},
 		{optCommit: strings.Repeat("b", 40)}, {optConnections: "0"},
 	} {
-		_, err := New("hf://o/r@"+strings.Repeat("a", 40), options, address.Rule{})
+		_, err := New("hf://o/r@"+strings.Repeat("a", 40), options, link.AddressRule{})
 		wantError(t, err, syscall.EINVAL, slices.Collect(maps.Keys(options))[0])
 	}
 }

@@ -18,7 +18,6 @@ import (
 
 	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/address"
 )
 
 const (
@@ -225,7 +224,7 @@ func (h *hub) open(t testing.TB, uri string, more ...string) *UFS {
 	for pair := range slices.Chunk(more, 2) {
 		options[pair[0]] = pair[1]
 	}
-	u, err := New(uri, options, address.Rule{})
+	u, err := New(uri, options, link.AddressRule{})
 	must(t, err)
 	u.client.Link = link.New(link.Options{Limits: link.Limits(u.limits), Retry: ufs.Retry{Base: time.Millisecond, Budget: link.MaxDeferred}})
 	t.Cleanup(func() { u.Close() })

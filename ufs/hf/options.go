@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"strings"
 
+	"goosefs/internal/link"
 	"goosefs/ufs/internal/fetch"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/options"
 )
 
@@ -25,7 +25,7 @@ func Options() options.Table {
 		{Name: optToken, Secret: true, Default: "$HF_TOKEN, or the file of hf auth login", Meaning: "access token, for private and gated repositories"},
 		{Name: optEndpoint, Default: "$HF_ENDPOINT or " + publicHub, Meaning: "URL of the hub, or of a mirror"},
 		{Name: optCommit, Default: "that of the revision", Meaning: "the commit that the mount shows; the master sets it, and it cannot be changed"},
-	}, limit.Options("32", optConnections)...)
+	}, link.LimitOptions("32", optConnections)...)
 }
 
 // Pins are those options of a mount that [UFS.Pin] has given.
@@ -41,7 +41,7 @@ type settings struct {
 	endpoint *url.URL // without a slash at the end
 	token    token
 	pinned   string // a commit, or ""
-	limits   limit.Limits
+	limits   link.MountLimits
 }
 
 func readSettings(given map[string]string, env func(string) string) (s settings, err error) {
@@ -58,7 +58,7 @@ func readSettings(given map[string]string, env func(string) string) (s settings,
 	if s.pinned = v.Or(optCommit, ""); s.pinned != "" && !isCommit(s.pinned) {
 		return s, invalid("the option " + optCommit + " takes the 40 digits of a commit; name a branch or tag in the URI, after @")
 	}
-	s.limits, err = limit.Read(v, optConnections)
+	s.limits, err = link.ReadLimits(v, optConnections)
 	s.limits.Connections = cmp.Or(s.limits.Connections, 32)
 	return s, err
 }

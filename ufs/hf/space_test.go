@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/ufs/address"
+	"goosefs/internal/link"
 )
 
 func TestSpaceIsNotAskedForItsGate(t *testing.T) {
@@ -22,7 +22,7 @@ func TestSpaceIsNotAskedForItsGate(t *testing.T) {
 	}))
 	defer hub.Close()
 	for _, uri := range []string{"hf://spaces/o/r", "hf://datasets/o/r", "hf://o/r"} {
-		u, err := New(uri, map[string]string{optEndpoint: hub.URL}, address.Rule{})
+		u, err := New(uri, map[string]string{optEndpoint: hub.URL}, link.AddressRule{})
 		must(t, err)
 		if pinned, err := u.Pin(t.Context()); err != nil || pinned[optCommit] != commit {
 			t.Errorf("%s: %v, %v", uri, pinned, err)

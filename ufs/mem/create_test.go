@@ -5,14 +5,13 @@ import (
 	"testing"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/create"
 )
 
 // Another program writes the name right after each of the first two looks at it.
 func TestCreateReplacesWhatCameMeanwhile(t *testing.T) {
 	for _, whole := range []int{0, 2, 100} {
 		u, looks := New(), 0
-		w, err := create.Source{Changer: u, Whole: whole, Stat: func(ctx context.Context, name string) (ufs.Info, error) {
+		w, err := ufs.CreateSource{Changer: u, Whole: whole, Stat: func(ctx context.Context, name string) (ufs.Info, error) {
 			if looks++; looks <= 2 {
 				defer u.Put(name, []byte("theirs"))
 			}

@@ -8,12 +8,11 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/create"
 )
 
 // Create implements [ufs.UFS].
 func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	return create.Source{Changer: u, Stat: u.Stat, Path: func(name string) string { return "mem:/" + name }, Whole: math.MaxInt}.Create(ctx, name, mode)
+	return ufs.CreateSource{Changer: u, Stat: u.Stat, Path: func(name string) string { return "mem:/" + name }, Whole: math.MaxInt}.Create(ctx, name, mode)
 }
 
 // targetLocked checks that name can be made or changed: it is not the base, and its parent is a directory.

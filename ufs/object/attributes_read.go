@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 )
 
@@ -71,10 +70,10 @@ func (u *UFS) describeListed(ctx context.Context, lister store.MetadataLister, d
 		}
 		switch o, known := lister.Listed(key, began); {
 		case e.Omitted != nil || known && o.Key == "" || !wanted(*e):
-		case !known || !e.Dir && (u.pinOf(o).version() != e.Version || s3fs.IsLink(o.Metadata)):
+		case !known || !e.Dir && (u.pinOf(o).version() != e.Version || store.IsLink(o.Metadata)):
 			group.Go(func() error { return u.describeByHead(inner, name, e) })
 		default:
-			e.ModTime, e.Attributes, e.Described = o.LastModified.UTC(), s3fs.Decode(o.Metadata), describedAt(o)
+			e.ModTime, e.Attributes, e.Described = o.LastModified.UTC(), store.DecodeAttributes(o.Metadata), describedAt(o)
 		}
 	}
 	return group.Wait()
@@ -138,7 +137,7 @@ func (u *UFS) probeFiles(ctx context.Context, dir string, entries []ufs.Info, si
 		if err != nil && !unreadable(err) { // the next listing tries again
 			return false
 		}
-		a := s3fs.Decode(o.Metadata)
+		a := store.DecodeAttributes(o.Metadata)
 		found := a != nil && a.HasMode
 		if u.markings.update(u.folder(dir), func(m *marking) { m.probed, m.modes = newest.ModTime.Unix(), m.modes || found }).modes {
 			since = 0
@@ -195,7 +194,7 @@ func (u *UFS) readMarker(ctx context.Context, dir string) (store.Object, marking
 		if o.Key == "" && m.confirmed.After(asked) { // it has been written meanwhile
 			return
 		}
-		m.s3fs = s3fs.MadeDirectory(o.Metadata)
+		m.s3fs = store.MadeDirectory(o.Metadata)
 		if m.own, m.read = o.Metadata[madeKey] != "", max(m.marker, o.LastModified.Unix()); m.own {
 			m.confirmed = asked
 		}
@@ -224,7 +223,7 @@ func (u *UFS) describeDir(ctx context.Context, name string, e *ufs.Info) error {
 	}
 	o, _, err := u.readMarker(ctx, name)
 	if e.Described = time.Unix(u.clock.now()-1, 0); o.Key != "" {
-		e.ModTime, e.Attributes, e.Described = o.LastModified, s3fs.Decode(o.Metadata), describedAt(o)
+		e.ModTime, e.Attributes, e.Described = o.LastModified, store.DecodeAttributes(o.Metadata), describedAt(o)
 	}
 	return err
 }
@@ -243,8 +242,8 @@ func (u *UFS) describeFile(ctx context.Context, name string, e *ufs.Info) error 
 		if u.pinOf(o).etag == "" || found.Version == e.Version { // what a HEAD lacks stays as it was listed
 			found = *e
 		}
-		found.Attributes, found.Described = s3fs.Decode(o.Metadata), describedAt(o)
-		if s3fs.IsLink(o.Metadata) {
+		found.Attributes, found.Described = store.DecodeAttributes(o.Metadata), describedAt(o)
+		if store.IsLink(o.Metadata) {
 			found.Attributes, err = u.readLink(ctx, name, found)
 		}
 		switch errno := ufs.Errno(err); {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 	"goosefs/ufs/options"
 )
@@ -43,14 +42,14 @@ func (o *Options) ReadAttributeOptions(v options.Values) error {
 	return err
 }
 
-func (u *UFS) notation() s3fs.Notation { return s3fs.Notation{RFC3339: u.opt.RFC3339Times} }
+func (u *UFS) notation() store.Notation { return store.Notation{RFC3339: u.opt.RFC3339Times} }
 
 // KeepsAttributes implements [ufs.AttributeKeeper].
 func (u *UFS) KeepsAttributes() bool { return !u.opt.NoAttributes }
 
 // HasRoomFor implements [ufs.AttributeKeeper].
 func (u *UFS) HasRoomFor(xattr map[string][]byte) bool {
-	return len(s3fs.EncodeXattr(xattr)) <= mostXattr
+	return len(store.EncodeXattr(xattr)) <= mostXattr
 }
 
 // markParent sees to it that readers look for the attributes of a name, if its object is no older than a time. See marks.go.
@@ -151,7 +150,7 @@ func (u *UFS) copyMarker(ctx context.Context, from, to string, taken bool) error
 		}
 	}
 	var err error
-	if s3fs.Decode(source.Metadata) != nil {
+	if store.DecodeAttributes(source.Metadata) != nil {
 		_, err = u.putMarkerWith(ctx, to, source)
 	} else if !taken {
 		_, err = u.putMarker(ctx, to, source)
@@ -162,7 +161,7 @@ func (u *UFS) copyMarker(ctx context.Context, from, to string, taken bool) error
 // dropAttributes takes the attributes from the marker of a directory.
 func (u *UFS) dropAttributes(ctx context.Context, dir string) error {
 	marker, _, err := u.readMarker(ctx, dir)
-	if err == nil && s3fs.Decode(marker.Metadata) != nil {
+	if err == nil && store.DecodeAttributes(marker.Metadata) != nil {
 		marker.Metadata = u.notation().Update(marker.Metadata, ufs.Attributes{}, true)
 		_, err = u.putMarker(ctx, dir, marker)
 	}
@@ -173,7 +172,7 @@ func (u *UFS) dropAttributes(ctx context.Context, dir string) error {
 func sameAttributes(a, b map[string]string) bool {
 	only := func(metadata map[string]string) map[string]string {
 		metadata = maps.Clone(metadata)
-		maps.DeleteFunc(metadata, func(key, _ string) bool { return !s3fs.IsKey(key) })
+		maps.DeleteFunc(metadata, func(key, _ string) bool { return !store.IsKey(key) })
 		return metadata
 	}
 	return maps.Equal(only(a), only(b))
@@ -198,7 +197,7 @@ func (u *UFS) UpdateAttributes(ctx context.Context, file ufs.Object, update func
 		return info, err
 	}
 	a := update(storedAttributes(old))
-	if !u.is(old, file.Version) || s3fs.IsLink(old.Metadata) != (a.Link != "") {
+	if !u.is(old, file.Version) || store.IsLink(old.Metadata) != (a.Link != "") {
 		return info, u.failed(op, file.Name, syscall.ESTALE, "the object changed")
 	}
 	wanted, now := old, old
@@ -215,7 +214,7 @@ func (u *UFS) UpdateAttributes(ctx context.Context, file ufs.Object, update func
 }
 
 func storedAttributes(o store.Object) ufs.Info {
-	return ufs.Info{ModTime: o.LastModified, Attributes: s3fs.Decode(o.Metadata)}
+	return ufs.Info{ModTime: o.LastModified, Attributes: store.DecodeAttributes(o.Metadata)}
 }
 
 // copyInPlace gives an object other metadata. Other hosts notice that by its new time, so it is copied in parts where a plain copy
@@ -270,7 +269,7 @@ func (u *UFS) replaceMarker(ctx context.Context, op, name string, update func(uf
 // written describes the object that the write of a draft has made or found. Another program's object with the same bytes has not got its attributes.
 func (u *UFS) written(name string, o store.Object, d ufs.Draft) ufs.Info {
 	info := u.info(name, o)
-	if answered := o.Key == ""; d.Attributes != nil && (answered || hasToken(o, d.Token) && s3fs.Decode(o.Metadata) != nil) {
+	if answered := o.Key == ""; d.Attributes != nil && (answered || hasToken(o, d.Token) && store.DecodeAttributes(o.Metadata) != nil) {
 		info.Described = info.ModTime
 	}
 	return info

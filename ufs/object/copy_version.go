@@ -8,7 +8,6 @@ import (
 
 	"goosefs/internal/uploads"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 )
 
@@ -45,7 +44,7 @@ func (u *UFS) CopyVersion(ctx context.Context, from, to ufs.Object) (info ufs.In
 	if source, err = u.withACL(ctx, op, from.Name, want.id, source); err != nil {
 		return info, err
 	}
-	if u.KeepsAttributes() && s3fs.Decode(source.Metadata) != nil {
+	if u.KeepsAttributes() && store.DecodeAttributes(source.Metadata) != nil {
 		if err := u.markParent(ctx, to.Name, u.clock.now(), false); err != nil {
 			return info, err
 		}

@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/create"
 	"goosefs/ufs/internal/store"
 )
 
@@ -18,8 +17,8 @@ func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Wr
 	return u.creator().Create(ctx, name, mode)
 }
 
-func (u *UFS) creator() create.Source {
-	return create.Source{Changer: u, Stat: u.Stat, Path: u.path, Whole: int(u.planParts(-1).Part)}
+func (u *UFS) creator() ufs.CreateSource {
+	return ufs.CreateSource{Changer: u, Stat: u.Stat, Path: u.path, Whole: int(u.planParts(-1).Part)}
 }
 
 // replaced describes the object that a write will replace; nil if the name has not that version.

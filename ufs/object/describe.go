@@ -13,7 +13,6 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 )
 
@@ -70,7 +69,7 @@ func (u *UFS) describeDraft(ctx context.Context, op string, old *store.Object, n
 			return p, u.errChanging(op, from)
 		}
 	}
-	if old == nil || s3fs.IsLink(old.Metadata) || d.Attributes != nil && d.Attributes.Link != "" {
+	if old == nil || store.IsLink(old.Metadata) || d.Attributes != nil && d.Attributes.Link != "" {
 		return u.firstVersion(name, d), nil
 	}
 	before, err := u.withCarried(ctx, op, from, *old)
@@ -142,7 +141,7 @@ func (u *UFS) nextVersion(old store.Object, name string, d ufs.Draft) store.Prop
 	optional := []string{tokenKey}
 	if d.Attributes != nil {
 		options.Metadata = u.notation().Update(options.Metadata, *d.Attributes, false)
-		optional = append(dispensable(old, *d.Attributes), s3fs.TimeKey)
+		optional = append(dispensable(old, *d.Attributes), store.TimeKey)
 	}
 	u.fit(options.Metadata, optional...)
 	return options
@@ -152,11 +151,11 @@ func (u *UFS) nextVersion(old store.Object, name string, d ufs.Draft) store.Prop
 // than its absence has.
 func dispensable(old store.Object, a ufs.Attributes) []string {
 	keys := []string{tokenKey}
-	if old.Metadata[s3fs.ModeKey] == "" && a.Mode == s3fs.UsualMode {
-		keys = append(keys, s3fs.ModeKey)
+	if old.Metadata[store.ModeKey] == "" && a.Mode == store.UsualMode {
+		keys = append(keys, store.ModeKey)
 	}
-	if old.Metadata[s3fs.TimeKey] == "" && a.ModTime.Unix() == old.LastModified.Unix() {
-		keys = append(keys, s3fs.TimeKey)
+	if old.Metadata[store.TimeKey] == "" && a.ModTime.Unix() == old.LastModified.Unix() {
+		keys = append(keys, store.TimeKey)
 	}
 	return keys
 }

@@ -7,7 +7,6 @@ import (
 	"iter"
 	"syscall"
 
-	"goosefs/ufs/internal/ranges"
 	"goosefs/ufs/internal/store"
 )
 
@@ -15,10 +14,10 @@ const repeatedPage = "the store gives the same page of its listing again"
 
 // versions yields the versions and delete markers of a query.
 func (u *UFS) versions(ctx context.Context, op, name string, q store.Query) iter.Seq2[store.Object, error] {
-	return itemsOf(ranges.Plain(ctx, u.versionStream(op, name, q)))
+	return itemsOf(listPlainly(ctx, u.versionStream(op, name, q)))
 }
 
-func (u *UFS) versionStream(op, name string, q store.Query) ranges.Stream[store.Object] {
+func (u *UFS) versionStream(op, name string, q store.Query) rangeStream[store.Object] {
 	return u.entryStream(op, name, func(ctx context.Context, token string) (store.Page, error) {
 		q.Token = token
 		return u.store.ListVersions(ctx, q)
@@ -27,14 +26,14 @@ func (u *UFS) versionStream(op, name string, q store.Query) ranges.Stream[store.
 
 // entries yields the entries of all pages of versions or uploads.
 func (u *UFS) entries(ctx context.Context, op, name string, list func(ctx context.Context, token string) (store.Page, error)) iter.Seq2[store.Object, error] {
-	return itemsOf(ranges.Plain(ctx, u.entryStream(op, name, list)))
+	return itemsOf(listPlainly(ctx, u.entryStream(op, name, list)))
 }
 
 // entryStream returns the pages of versions or uploads. Each is retried by itself. A listing without progress fails.
-func (u *UFS) entryStream(op, name string, list func(ctx context.Context, token string) (store.Page, error)) ranges.Stream[store.Object] {
+func (u *UFS) entryStream(op, name string, list func(ctx context.Context, token string) (store.Page, error)) rangeStream[store.Object] {
 	var seen seenPages
 	token := ""
-	return func(ctx context.Context) (ranges.Page[store.Object], error) {
+	return func(ctx context.Context) (rangePage[store.Object], error) {
 		var page store.Page
 		err := u.do(ctx, op, name, func(ctx context.Context) (err error) {
 			page, err = list(ctx, token)
@@ -44,11 +43,11 @@ func (u *UFS) entryStream(op, name string, list func(ctx context.Context, token 
 			err = u.failed(op, name, syscall.EIO, repeatedPage)
 		}
 		token = page.Next
-		return ranges.Page[store.Object]{Items: page.Objects, Last: !page.More}, err
+		return rangePage[store.Object]{Items: page.Objects, Last: !page.More}, err
 	}
 }
 
-func itemsOf(pages iter.Seq2[ranges.Page[store.Object], error]) iter.Seq2[store.Object, error] {
+func itemsOf(pages iter.Seq2[rangePage[store.Object], error]) iter.Seq2[store.Object, error] {
 	return func(yield func(store.Object, error) bool) {
 		for page, err := range pages {
 			if err != nil {

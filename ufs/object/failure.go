@@ -8,7 +8,6 @@ import (
 
 	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/rights"
 	"goosefs/ufs/internal/store"
 )
 
@@ -54,7 +53,7 @@ func (u *UFS) explain(ctx context.Context, op, name string, err error) error {
 }
 
 // rights returns what the store's maker calls them.
-func (u *UFS) rights() rights.Names {
+func (u *UFS) rights() store.RightNames {
 	scheme, _, _ := strings.Cut(strings.ToLower(u.opt.URI), "://")
-	return rights.Of(scheme)
+	return store.RightsOf(scheme)
 }

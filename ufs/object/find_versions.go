@@ -8,7 +8,6 @@ import (
 
 	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/ranges"
 	"goosefs/ufs/internal/store"
 )
 
@@ -71,17 +70,17 @@ func (u *UFS) findCurrent(ctx context.Context, dir string, files []ufs.Sought, c
 
 // findAmongVersions looks for files among all versions.
 func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sought, nullLasts bool, current func(ufs.Info)) error {
-	open := func(after string) ranges.Stream[store.Object] {
+	open := func(after string) rangeStream[store.Object] {
 		next := u.versionStream("list", dir, store.Query{Prefix: u.folder(dir), Flat: true, StartAfter: after})
-		return func(ctx context.Context) (ranges.Page[store.Object], error) {
+		return func(ctx context.Context) (rangePage[store.Object], error) {
 			page, err := next(ctx)
 			page.Items = slices.DeleteFunc(page.Items, func(o store.Object) bool { return o.IsDeleteMarker }) // some stores list those first
 			return page, err
 		}
 	}
-	all := ranges.Source[store.Object]{Open: open, Key: func(o store.Object) string { return o.Key }, Splits: u.splits}
+	all := rangeSource[store.Object]{Open: open, Key: func(o store.Object) string { return o.Key }, Splits: u.splits}
 	m := u.newMatcher(files, nullLasts, current)
-	for o, err := range itemsOf(ranges.List(link.WithPriority(ctx, link.Bulk), all)) {
+	for o, err := range itemsOf(listInRanges(link.WithPriority(ctx, link.Bulk), all)) {
 		if err != nil {
 			return err
 		}

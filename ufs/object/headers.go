@@ -8,7 +8,6 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 )
 
@@ -64,7 +63,7 @@ func (u *UFS) Headers(ctx context.Context, file ufs.Object) (h ufs.Headers, err 
 		}
 	}
 	if u.opt.RFC3339Times {
-		o.Metadata = s3fs.Notation{}.Convert(o.Metadata) // clients of S3 expect seconds
+		o.Metadata = store.Notation{}.Convert(o.Metadata) // clients of S3 expect seconds
 	}
 	for key, value := range o.Metadata {
 		if !isOwnKey(key) {
@@ -164,7 +163,7 @@ func (u *UFS) MarkerOf(ctx context.Context, dir string) (ufs.MarkerKind, error) 
 	switch {
 	case err != nil || o.Key == "" || o.Metadata[keptKey] != "":
 		return ufs.NoMarker, err
-	case s3fs.Decode(o.Metadata) != nil:
+	case store.DecodeAttributes(o.Metadata) != nil:
 		return ufs.AttributeMarker, nil
 	}
 	return ufs.PlainMarker, nil
@@ -178,7 +177,7 @@ func (u *UFS) Unmark(ctx context.Context, dir string) error {
 		return err
 	}
 	o, _, err := u.readMarker(ctx, dir)
-	if err != nil || o.Key == "" || s3fs.Decode(o.Metadata) != nil {
+	if err != nil || o.Key == "" || store.DecodeAttributes(o.Metadata) != nil {
 		return err
 	}
 	return u.remove(ctx, op, dir+"/")

@@ -10,11 +10,10 @@ import (
 	"time"
 
 	"goosefs/internal/link"
-	"goosefs/internal/listing"
 	"goosefs/ufs"
 )
 
-var _ listing.Pager = (*UFS)(nil)
+var _ ufs.Pager = (*UFS)(nil)
 
 // List yields the entries of a directory, page by page.
 func (u *UFS) List(ctx context.Context, name string) iter.Seq2[ufs.Info, error] {
@@ -26,7 +25,7 @@ func (u *UFS) ListAll(ctx context.Context, name string) iter.Seq2[ufs.Info, erro
 	return entriesOf(u.ListPages(ctx, name, "", true))
 }
 
-func entriesOf(pages iter.Seq2[listing.Page, error]) iter.Seq2[ufs.Info, error] {
+func entriesOf(pages iter.Seq2[ufs.ListPage, error]) iter.Seq2[ufs.Info, error] {
 	return func(yield func(ufs.Info, error) bool) {
 		for page, err := range pages {
 			if err != nil {
@@ -43,17 +42,17 @@ func entriesOf(pages iter.Seq2[listing.Page, error]) iter.Seq2[ufs.Info, error] 
 }
 
 // ListPages is List, or with flat ListAll, in pages and after a key. In a directory's listing, only directories come late.
-func (u *UFS) ListPages(ctx context.Context, name, after string, flat bool) iter.Seq2[listing.Page, error] {
-	return func(yield func(listing.Page, error) bool) {
+func (u *UFS) ListPages(ctx context.Context, name, after string, flat bool) iter.Seq2[ufs.ListPage, error] {
+	return func(yield func(ufs.ListPage, error) bool) {
 		name, err := u.enter(ctx, "list", name)
 		if err == nil && after != "" && !u.startsAtKeys() {
 			err = u.failed("list", name, syscall.ENOTSUP, noStartKey)
 		}
 		if err == nil {
-			err = u.newFolderScan(name, after, flat, link.PriorityOf(ctx)).run(ctx, func(page listing.Page) bool { return yield(page, nil) })
+			err = u.newFolderScan(name, after, flat, link.PriorityOf(ctx)).run(ctx, func(page ufs.ListPage) bool { return yield(page, nil) })
 		}
 		if err != nil {
-			yield(listing.Page{}, err)
+			yield(ufs.ListPage{}, err)
 		}
 	}
 }
@@ -85,7 +84,7 @@ func (u *UFS) newFolderScan(name, after string, flat bool, p link.Priority) *fol
 	return s
 }
 
-func (s *folderScan) run(ctx context.Context, yield func(listing.Page) bool) error {
+func (s *folderScan) run(ctx context.Context, yield func(ufs.ListPage) bool) error {
 	const op = "list"
 	u, identified, usable := s.u, s.q, byKey|byTree
 	if u.opt.Versioned {
@@ -108,7 +107,7 @@ func (s *folderScan) run(ctx context.Context, yield func(listing.Page) bool) err
 				break
 			}
 			entries, err := s.takePage(ctx)
-			if err != nil || !yield(listing.Page{Entries: entries}) {
+			if err != nil || !yield(ufs.ListPage{Entries: entries}) {
 				return err
 			}
 		}
@@ -120,7 +119,7 @@ func (s *folderScan) run(ctx context.Context, yield func(listing.Page) bool) err
 		}
 	}
 	s.entries.release("")
-	yield(listing.Page{Entries: s.ready, Last: true})
+	yield(ufs.ListPage{Entries: s.ready, Last: true})
 	return nil
 }
 

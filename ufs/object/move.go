@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 )
 
@@ -38,9 +37,9 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 		err = u.failed(op, from.Name, syscall.ESTALE, "the object changed")
 	}
 	var o store.Object
-	described := u.KeepsAttributes() && s3fs.Decode(source.Metadata) != nil
+	described := u.KeepsAttributes() && store.DecodeAttributes(source.Metadata) != nil
 	if err == nil && described {
-		err = u.markParent(ctx, to.Name, u.clock.now(), s3fs.IsLink(source.Metadata))
+		err = u.markParent(ctx, to.Name, u.clock.now(), store.IsLink(source.Metadata))
 	}
 	if err == nil {
 		o, err = u.copyOver(ctx, op, from.Name, to, source)
@@ -79,8 +78,8 @@ func (u *UFS) copyUnless(ctx context.Context, op, from string, to ufs.Object, so
 		if inParts && o.ETag == source.ETag && !o.LastModified.After(source.LastModified) {
 			return false, nil
 		}
-		link := s3fs.IsLink(source.Metadata)
-		return copied(o) && s3fs.IsLink(o.Metadata) == link && (!inPlace || sameAttributes(source.Metadata, o.Metadata)), nil
+		link := store.IsLink(source.Metadata)
+		return copied(o) && store.IsLink(o.Metadata) == link && (!inPlace || sameAttributes(source.Metadata, o.Metadata)), nil
 	}
 	ch := change{
 		op: op, name: to.Name, over: to.Version, request: copying, testable: source.Size <= mostTested && !inPlace,

@@ -13,7 +13,6 @@ import (
 	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
-	"goosefs/ufs/limit"
 )
 
 // UFS is one mounted prefix of a bucket. Make it with New.
@@ -87,8 +86,8 @@ func (u *UFS) Close() error {
 	return nil
 }
 
-// CountOn implements [limit.Metered].
-func (u *UFS) CountOn(m *limit.Meter) { u.Link().CountOn((*link.Meter)(m)) }
+// CountOn implements [link.Metered].
+func (u *UFS) CountOn(m *link.RequestMeter) { u.Link().CountOn((*link.Meter)(m)) }
 
 // Link returns the link that carries all requests of the mount.
 func (u *UFS) Link() *link.Link { return u.transport.Link }

@@ -8,11 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/hubstore"
 	"goosefs/ufs/internal/s3store"
 	"goosefs/ufs/internal/store"
-	"goosefs/ufs/limit"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -84,7 +83,7 @@ type Options struct {
 	IdleTimeout time.Duration // silence before an answer or within it; default 20 s
 	DialTimeout time.Duration // default 5 s
 	Retry       ufs.Retry
-	Limits      limit.Limits
+	Limits      link.MountLimits
 
 	Allow []netip.Prefix // addresses to connect to although they are reserved
 	Deny  []netip.Prefix // addresses not to connect to
@@ -135,7 +134,7 @@ func (o Options) backend() store.Backend {
 		InheritedACLs: o.InheritedACLs, CannedACLs: o.CannedACLs,
 	}
 	if o.Hub {
-		return hubstore.Config{Config: s3}
+		return s3store.HubConfig{Config: s3}
 	}
 	return s3
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 )
 
@@ -223,10 +222,10 @@ func (u *UFS) describeVersion(ctx context.Context, name string, version listed, 
 	if err != nil {
 		return false, err
 	}
-	if e.Attributes = s3fs.Decode(o.Metadata); !e.Dir && s3fs.IsLink(o.Metadata) {
+	if e.Attributes = store.DecodeAttributes(o.Metadata); !e.Dir && store.IsLink(o.Metadata) {
 		e.Attributes, err = u.readLink(ctx, name, *e)
 	}
-	return o.Metadata[madeKey] != "" || s3fs.MadeDirectory(o.Metadata), err
+	return o.Metadata[madeKey] != "" || store.MadeDirectory(o.Metadata), err
 }
 
 func (u *UFS) headVersion(ctx context.Context, name string, version listed) (o store.Object, err error) {

@@ -4,17 +4,16 @@ import (
 	"cmp"
 	"context"
 
-	"goosefs/internal/proof"
-	"goosefs/ufs/internal/probe"
+	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
 )
 
 // Prober returns the checks of the store, which write only into a directory. That, or the mount itself, must be in a directory of goosefs check.
-func (u *UFS) Prober(dir string) proof.Prober {
+func (u *UFS) Prober(dir string) ufs.Prober {
 	const op = "check"
-	return probe.New(probe.Bucket{
+	return newProber(probedBucket{
 		Store: u.store, Prefix: u.prefix, Dir: u.folder(dir),
-		Expected: probe.Expected{
+		probeExpectation: probeExpectation{
 			Absent: u.opt.Conditional || u.opt.Forbids, AbsentLapses: u.opt.Forbids && u.opt.ForbidLapses, ETags: u.opt.Conditional,
 			SingleRemovals: u.opt.SingleRemovals, ListV1: u.opt.ListV1, OpaqueMarkers: u.opt.OpaqueMarkers, UndatedDeletions: u.opt.UndatedDeletions,
 			CurrentListings: u.opt.Listings == CurrentListings, WriteInterval: u.opt.WriteInterval, LongestKey: u.opt.LongestKey, NoMetadata: u.opt.Hub,

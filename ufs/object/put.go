@@ -10,7 +10,6 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 )
 
@@ -53,7 +52,7 @@ func (u *UFS) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bo
 			return made, err
 		},
 		ours: func(ctx context.Context, o store.Object) (bool, error) {
-			if own := hasToken(o, d.Token); own || d.Strict && !tokenless || o.Size != size || u.is(o, d.Over) || s3fs.IsLink(o.Metadata) != link {
+			if own := hasToken(o, d.Token); own || d.Strict && !tokenless || o.Size != size || u.is(o, d.Over) || store.IsLink(o.Metadata) != link {
 				return own && o.Size == size, nil
 			}
 			return u.holds(ctx, name, o, content)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/ranges"
 	"goosefs/ufs/internal/store"
 )
 
@@ -41,7 +40,7 @@ func (l listed) object() store.Object {
 func (u *UFS) keeps(some orders) orders { return some &^ orders(u.broken.Load()) }
 
 // batch is some keys of a listing. Only the last may be empty.
-type batch = ranges.Page[listed]
+type batch = rangePage[listed]
 
 // scan yields all keys of a query in batches, each key once. The keys of a flat query are in one of the usable orders, of which byKey must
 // be one. Those of a directory are so within each batch.
@@ -111,7 +110,7 @@ func commonPrefixes(keys []listed) map[string]bool {
 
 // pages yields the pages of a query. Those of a directory are sorted by key.
 func (u *UFS) pages(ctx context.Context, op, name string, q query) iter.Seq2[batch, error] {
-	open := func(after string) ranges.Stream[listed] {
+	open := func(after string) rangeStream[listed] {
 		q, seq := q, sequence{flat: q.flat}
 		q.after = max(q.after, after)
 		return func(ctx context.Context) (batch, error) {
@@ -130,9 +129,9 @@ func (u *UFS) pages(ctx context.Context, op, name string, q query) iter.Seq2[bat
 		}
 	}
 	if !q.ahead {
-		return ranges.Plain(ctx, open(""))
+		return listPlainly(ctx, open(""))
 	}
-	return ranges.List(ctx, ranges.Source[listed]{Open: open, Key: func(l listed) string { return l.key }, Splits: u.splits})
+	return listInRanges(ctx, rangeSource[listed]{Open: open, Key: func(l listed) string { return l.key }, Splits: u.splits})
 }
 
 // startsAtKeys reports whether a listing can begin after any key, as far as is known.

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"goosefs/internal/link"
-	"goosefs/internal/listing"
 	"goosefs/internal/listing/listingtest"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
@@ -97,7 +96,7 @@ func overKeys(t *testing.T, seed uint64, pageSize int, keys []string) (*UFS, *ke
 // stableNames returns the entries of a listing that no other program has made. It fails if one comes twice, or too late for a cursor.
 func stableNames(t *testing.T, ctx context.Context, u *UFS, after string, flat bool) (names []string) {
 	t.Helper()
-	seen, cursor := map[string]bool{}, listing.Cursor{}
+	seen, cursor := map[string]bool{}, ufs.Cursor{}
 	for page, err := range u.ListPages(ctx, "", after, flat) {
 		if err != nil {
 			t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 )
 
@@ -30,7 +29,7 @@ func (u *UFS) StatKey(ctx context.Context, name string) (info ufs.Info, attribut
 		return info, false, u.failed(op, name, syscall.ENOTSUP, "")
 	}
 	// Many programs store a time alone. That is not worth a listing of marks.
-	a := s3fs.Decode(o.Metadata)
+	a := store.DecodeAttributes(o.Metadata)
 	_, unmarked := u.store.(store.MetadataLister)
 	attributed = a != nil && (a.HasMode || unmarked || u.markings.update(u.folder(ufs.Parent(name)), nil).since() != never)
 	return u.info(name, o), attributed, nil

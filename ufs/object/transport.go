@@ -10,13 +10,12 @@ import (
 	"time"
 
 	"goosefs/internal/link"
-	"goosefs/ufs/address"
 	"goosefs/ufs/internal/s3store"
 )
 
 // newTransport makes the link and the connection pool of a mount.
 func newTransport(opt Options) *link.Transport {
-	dialer := &net.Dialer{Timeout: opt.DialTimeout, Control: address.Rule{Allow: opt.Allow, Deny: opt.Deny, Configured: true}.Control}
+	dialer := &net.Dialer{Timeout: opt.DialTimeout, Control: link.AddressRule{Allow: opt.Allow, Deny: opt.Deny, Configured: true}.Control}
 	addresses := link.NewDialer()
 	base := &http.Transport{
 		Proxy: http.ProxyFromEnvironment,

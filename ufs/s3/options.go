@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"goosefs/internal/link"
 	"goosefs/ufs/internal/keys"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/object"
 	"goosefs/ufs/options"
 )
@@ -83,7 +83,7 @@ func Options() options.Table {
 		{Name: partSize, Aliases: []string{"alluxio.underfs.s3.streaming.upload.partition.size", "fs.s3a.multipart.size"}, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
 		{Name: uploads, Aliases: []string{"alluxio.underfs.s3.upload.threads.max", "fs.s3a.fast.upload.active.blocks"}, Meaning: "the most parts of one file that are uploaded in parallel; by default as many as the network carries"},
 		{Name: cleanAge, Aliases: []string{"alluxio.underfs.s3.intermediate.upload.clean.age"}, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
-	}, limit.Options("", connections, "alluxio.underfs.s3.threads.max", "fs.s3a.connection.maximum"), object.AttributeOptions(), foreign(), refused())
+	}, link.LimitOptions("", connections, "alluxio.underfs.s3.threads.max", "fs.s3a.connection.maximum"), object.AttributeOptions(), foreign(), refused())
 }
 
 // refused are options about security that goosefs cannot follow.

@@ -19,8 +19,8 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/address"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
@@ -54,7 +54,7 @@ func OpenQueue(uri string, given map[string]string, log *slog.Logger) (ufs.Event
 	if err != nil {
 		return nil, err
 	}
-	dialer := &net.Dialer{Timeout: 5 * time.Second, Control: address.Rule{Configured: true}.Control}
+	dialer := &net.Dialer{Timeout: 5 * time.Second, Control: link.AddressRule{Configured: true}.Control}
 	return &queue{
 		url: at.String(), endpoint: at.Scheme + "://" + at.Host + "/", region: cmp.Or(queueRegion(at.Hostname()), opt.Region, defaultRegion),
 		keys: opt.Credentials,

@@ -14,7 +14,6 @@ import (
 	"sync"
 	"testing"
 
-	"goosefs/internal/proof"
 	"goosefs/test/standin"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
@@ -203,7 +202,7 @@ func TestAdviceNamesTheRightsOfTheRefusedRequest(t *testing.T) {
 		if refusal == nil {
 			t.Fatalf("%s is not refused", step.request)
 		}
-		_, advice := proof.CutAdvice(refusal.Error())
+		_, advice := ufs.CutAdvice(refusal.Error())
 		if !strings.HasPrefix(advice, step.request+" was refused: grant ") {
 			t.Fatalf("%s: %v", step.request, refusal)
 		}

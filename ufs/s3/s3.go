@@ -10,9 +10,9 @@ import (
 	"path"
 	"strings"
 
-	"goosefs/internal/shorthand"
+	"goosefs/internal/link"
+	"goosefs/ufs"
 	"goosefs/ufs/internal/keys"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/object"
 
 	"github.com/minio/minio-go/v7"
@@ -41,7 +41,7 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 	if err != nil {
 		return opt, err
 	}
-	inHub := shorthand.IsHubBucket(uri)
+	inHub := ufs.IsHubBucket(uri)
 	if inHub {
 		if err := locateInHub(&opt, v); err != nil {
 			return opt, err
@@ -67,7 +67,7 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 	if err := opt.ReadAttributeOptions(v); err != nil {
 		return opt, err
 	}
-	if opt.Limits, err = limit.Read(v, connections); err != nil {
+	if opt.Limits, err = link.ReadLimits(v, connections); err != nil {
 		return opt, err
 	}
 	if v[QueueOption] != "" {

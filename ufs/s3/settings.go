@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"os"
 
-	"goosefs/ufs/address"
+	"goosefs/internal/link"
 	"goosefs/ufs/options"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -74,7 +74,7 @@ func libraryOptions() []func(*config.LoadOptions) error {
 // remote is the client for STS and SSO. It connects to no reserved address.
 func remote() *awshttp.BuildableClient {
 	return awshttp.NewBuildableClient().
-		WithDialerOptions(func(d *net.Dialer) { d.Control = address.Rule{Configured: true}.Control }).
+		WithDialerOptions(func(d *net.Dialer) { d.Control = link.AddressRule{Configured: true}.Control }).
 		WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives = true })
 }
 

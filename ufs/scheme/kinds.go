@@ -8,14 +8,14 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/internal/shorthand"
+	"goosefs/internal/link"
+	"goosefs/ufs"
 	"goosefs/ufs/cosn"
 	"goosefs/ufs/hdfs"
 	"goosefs/ufs/hf"
 	"goosefs/ufs/internal/azure"
 	"goosefs/ufs/internal/gs"
 	"goosefs/ufs/internal/oss"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/options"
 	"goosefs/ufs/s3"
 	"goosefs/ufs/web"
@@ -51,7 +51,7 @@ func webTable() options.Table {
 		{Name: webTitles, Default: "Index of,Directory listing for", Meaning: "How the titles of index pages begin."},
 		{Name: web.MirrorsOption, Meaning: "Hosts that files may be redirected to, such as mirror.example.org, *.example.org or *."},
 		{Name: web.FileOption, Default: "as the server says", Meaning: "true if the URL is that of one file. The master sets it, and it cannot be changed."},
-	}, addressTable(), limit.Options("32", webConnections), options.Table{options.Rest("goosefs.underfs.web.")})
+	}, addressTable(), link.LimitOptions("32", webConnections), options.Table{options.Rest("goosefs.underfs.web.")})
 }
 
 // addressTable has the options for all sources that redirect: web directories and the hub.
@@ -76,7 +76,7 @@ func Pins(uri string, given map[string]string) map[string]string {
 // kindOf finds the kind of a URI.
 func kindOf(uri string) (Kind, bool) {
 	scheme, _, found := strings.Cut(uri, "://")
-	if shorthand.IsHubBucket(uri) {
+	if ufs.IsHubBucket(uri) {
 		scheme = "s3"
 	}
 	for _, k := range Kinds() {

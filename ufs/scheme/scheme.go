@@ -26,9 +26,8 @@ import (
 	"syscall"
 
 	"goosefs/internal/hidden"
-	"goosefs/internal/shorthand"
+	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/address"
 	"goosefs/ufs/cosn"
 	"goosefs/ufs/file"
 	"goosefs/ufs/frozen"
@@ -37,7 +36,6 @@ import (
 	"goosefs/ufs/internal/azure"
 	"goosefs/ufs/internal/gs"
 	"goosefs/ufs/internal/oss"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/s3"
 	"goosefs/ufs/web"
 )
@@ -109,7 +107,7 @@ func OpenHiding(uri string, options map[string]string, log *slog.Logger, state *
 		opt.Logger = log
 		u, err = web.New(uri, opt)
 		kind = KindWeb
-	case found && scheme == "hf" && !shorthand.IsHubBucket(uri):
+	case found && scheme == "hf" && !ufs.IsHubBucket(uri):
 		rule, ruleErr := addressRule(uri, options)
 		if ruleErr != nil {
 			return nil, "", ruleErr
@@ -214,7 +212,7 @@ func webOptions(uri string, options map[string]string) (opt web.Options, err err
 			return opt, bad(webLastModified, err.Error())
 		}
 	}
-	if opt.Limits, err = limit.Read(webTable().Pick(options), webConnections); err != nil {
+	if opt.Limits, err = link.ReadLimits(webTable().Pick(options), webConnections); err != nil {
 		return opt, refused(uri, err.Error())
 	}
 	if opt.File, err = webTable().Pick(options).Bool(web.FileOption, false); err != nil {
@@ -233,7 +231,7 @@ func badOption(uri string, options map[string]string, key, why string) error {
 }
 
 // addressRule reads the options of addressTable.
-func addressRule(uri string, options map[string]string) (r address.Rule, err error) {
+func addressRule(uri string, options map[string]string) (r link.AddressRule, err error) {
 	if r.Allow, err = prefixes(options[webAllow]); err != nil {
 		return r, badOption(uri, options, webAllow, "not a list of addresses and networks such as 10.0.0.0/8: "+err.Error())
 	}
@@ -258,9 +256,9 @@ func prefixes(value string) (all []netip.Prefix, err error) {
 	for _, word := range list(value) {
 		switch ip, ipErr := netip.ParseAddr(word); {
 		case word == "loopback":
-			all = append(all, address.Loopback()...)
+			all = append(all, link.LoopbackAddresses()...)
 		case word == "private":
-			all = append(all, address.Private()...)
+			all = append(all, link.PrivateAddresses()...)
 		case ipErr == nil:
 			all = append(all, netip.PrefixFrom(ip.Unmap(), ip.Unmap().BitLen()))
 		default:

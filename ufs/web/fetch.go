@@ -9,14 +9,13 @@ import (
 	"strings"
 
 	"goosefs/internal/link"
-	"goosefs/ufs/address"
 	"goosefs/ufs/internal/fetch"
 )
 
 // newTransport makes the link and the connection pools of one mount.
 func newTransport(base *url.URL, opt Options) *link.Transport {
 	dialer := link.NewDialer()
-	t := fetch.NewTransport(dialer, address.Rule{Allow: opt.Allow, Deny: opt.Deny}, base, opt.DialTimeout, opt.Limits.Connections)
+	t := fetch.NewTransport(dialer, link.AddressRule{Allow: opt.Allow, Deny: opt.Deny}, base, opt.DialTimeout, opt.Limits.Connections)
 	d := newDirect(t, opt.Limits.Connections)
 	t.RegisterProtocol("http", d)
 	l := link.New(link.Options{Limits: link.Limits(opt.Limits), Silence: min(opt.IdleTimeout, opt.CallTimeout), Retry: opt.Retry})

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/escape"
 	"goosefs/ufs/internal/fetch"
 
 	"golang.org/x/net/html"
@@ -230,7 +229,7 @@ func elsewhere(base *url.URL, href, text string) entry {
 // escapes the text for HTML but not the link, so for a file named "a&amp;b" the link
 // reads as "a&b": there the text is right.
 func bareName(e entry, text string) (entry, bool) {
-	text = escape.Text(text)
+	text = ufs.EscapeText(text)
 	if text != e.name && html.UnescapeString(text) == e.name && ufs.ValidElement(text) {
 		e.name = text
 	}

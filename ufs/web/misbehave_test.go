@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
 )
@@ -411,7 +411,7 @@ func TestSlowCaller(t *testing.T) {
 
 // Nobody listens: an error after a few tries, soon, that is not "not found".
 func TestRefused(t *testing.T) {
-	nobody := "http://" + ports.Address(t)
+	nobody := "http://" + host.ReservedAddress(t)
 	u, err := New(nobody+"/data", Options{})
 	if err != nil {
 		t.Fatal(err)

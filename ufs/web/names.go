@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/escape"
 	"goosefs/ufs/internal/fetch"
 )
 
@@ -15,7 +14,7 @@ func (u *UFS) urlOf(name string, dir bool) *url.URL {
 	if name == "" {
 		return &to
 	}
-	name = escape.Raw(name)
+	name = ufs.Unescape(name)
 	escaped := make([]string, 0, 8)
 	for element := range strings.SplitSeq(name, "/") {
 		escaped = append(escaped, url.PathEscape(element))
@@ -103,7 +102,7 @@ func unshowable(at, to *url.URL) string {
 	if trap := strings.ToValidUTF8(name, "x"); !ufs.ValidElement(strings.ToValidUTF8(trap[:min(len(trap), ufs.MaxName)], "")) {
 		return ""
 	}
-	_, why := escape.Element(name)
+	_, why := ufs.EscapeElement(name)
 	return why
 }
 
@@ -115,7 +114,7 @@ func elements(u *url.URL) (path []string, ok bool) {
 	}
 	for part := range strings.SplitSeq(escaped, "/") {
 		raw, err := url.PathUnescape(part)
-		element, why := escape.Element(raw)
+		element, why := ufs.EscapeElement(raw)
 		if err != nil || why != "" {
 			return nil, false
 		}

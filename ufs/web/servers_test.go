@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/ufs"
@@ -202,7 +202,7 @@ func config(t *testing.T, dir, text string) string {
 }
 
 func startNginx(t *testing.T, root string) string {
-	dir, port := publicDir(t), ports.Reserve(t)
+	dir, port := publicDir(t), host.ReservePort(t)
 	path := config(t, dir, fmt.Sprintf(`
 daemon off; master_process off; pid %[1]s/pid; error_log stderr;
 events { }
@@ -220,7 +220,7 @@ func startApache(options string) func(t *testing.T, root string) string {
 		if _, err := os.Stat(modules); err != nil {
 			skip(t, "apache2 is not installed as Debian does it: no "+modules)
 		}
-		dir, port := publicDir(t), ports.Reserve(t)
+		dir, port := publicDir(t), host.ReservePort(t)
 		owner := ""
 		if os.Getuid() == 0 { // apache refuses to serve as root
 			name := "www-data"
@@ -264,7 +264,7 @@ func lookup(t *testing.T, name string) *user.User {
 
 func startLighttpd(more string) func(t *testing.T, root string) string {
 	return func(t *testing.T, root string) string {
-		dir, port := publicDir(t), ports.Reserve(t)
+		dir, port := publicDir(t), host.ReservePort(t)
 		path := config(t, dir, fmt.Sprintf(`
 server.document-root = "%s"
 server.bind = "127.0.0.1"
@@ -281,7 +281,7 @@ static-file.disable-pathinfo = "enable" # else /file/below is /file
 }
 
 func startPython(t *testing.T, root string) string {
-	port := ports.Reserve(t)
+	port := host.ReservePort(t)
 	return run(t, port, "python3", "-m", "http.server", strconv.Itoa(port), "--bind", "127.0.0.1", "--directory", root)
 }
 

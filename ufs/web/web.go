@@ -56,7 +56,6 @@ import (
 	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/fetch"
-	"goosefs/ufs/limit"
 )
 
 // Options are the settings of one mount; the zero value means the defaults.
@@ -66,7 +65,7 @@ type Options struct {
 	DialTimeout time.Duration // default 5 s
 	Retry       ufs.Retry
 
-	Limits limit.Limits // 32 connections by default
+	Limits link.MountLimits // 32 connections by default
 
 	Parallel   int   // HEADs at once for one List; default 16
 	MaxPage    int64 // bytes of an index page; default 1 GiB
@@ -175,8 +174,8 @@ func (u *UFS) Close() error {
 	return nil
 }
 
-// CountOn implements [limit.Metered].
-func (u *UFS) CountOn(m *limit.Meter) { u.Link().CountOn((*link.Meter)(m)) }
+// CountOn implements [link.Metered].
+func (u *UFS) CountOn(m *link.RequestMeter) { u.Link().CountOn((*link.Meter)(m)) }
 
 // Link returns the link that carries all requests of the mount.
 func (u *UFS) Link() *link.Link { return u.client.Link }

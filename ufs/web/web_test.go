@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/address"
 	"goosefs/ufs/ufstest"
 )
 
@@ -91,7 +91,7 @@ func TestDeniedAddress(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(good))
 	defer s.Close()
 	opt := impatient()
-	opt.Deny = address.Loopback()
+	opt.Deny = link.LoopbackAddresses()
 	for _, base := range []string{s.URL, strings.Replace(s.URL, "127.0.0.1", "localhost", 1)} {
 		u, err := New(base, opt)
 		if err != nil {

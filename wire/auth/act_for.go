@@ -6,7 +6,7 @@ import (
 	"math"
 	"strconv"
 
-	"goosefs/accounts"
+	"goosefs/internal/host"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -128,7 +128,7 @@ const noAccount = math.MaxUint32 - 1
 
 // accountOf looks up the number of a user, for [Groups] to remember it.
 func accountOf(user string) ([]string, error) {
-	uid, err := accounts.UserID(user)
+	uid, err := host.UserID(user)
 	return []string{uid}, err
 }
 

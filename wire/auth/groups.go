@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/accounts"
+	"goosefs/internal/host"
 )
 
 // groupsKept bounds how many users' groups are remembered: names come from outside.
@@ -60,13 +60,13 @@ func (g *Groups) Of(user string) []string {
 }
 
 // HostGroups asks this host which groups a user is in. Groups without a name are left out.
-func HostGroups(name string) ([]string, error) { return accounts.GroupsOf(name) }
+func HostGroups(name string) ([]string, error) { return host.GroupsOf(name) }
 
 // HostGroupIDs are the numbers of those groups.
 func HostGroupIDs(name string) (ids []string, err error) {
 	groups, err := HostGroups(name)
 	for _, group := range groups {
-		if id, err := accounts.GroupID(group); err == nil {
+		if id, err := host.GroupID(group); err == nil {
 			ids = append(ids, id)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"goosefs/accounts"
+	"goosefs/internal/host"
 	"goosefs/internal/pki"
 )
 
@@ -144,7 +144,7 @@ func ProcessUser() string {
 		return name
 	}
 	uid := strconv.Itoa(os.Getuid())
-	if name, err := accounts.UserName(uid); err == nil {
+	if name, err := host.UserName(uid); err == nil {
 		return name
 	}
 	return uid

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -137,7 +137,7 @@ func TestForgottenSession(t *testing.T) {
 
 // A server that is started anew knows nobody; its clients authenticate again by themselves.
 func TestRestart(t *testing.T) {
-	first := behind(t, Options{Scheme: SIMPLE}, ports.Address(t))
+	first := behind(t, Options{Scheme: SIMPLE}, host.ReservedAddress(t))
 	conn := as(t, Login{Scheme: SIMPLE, User: "alice"}, first.addr)
 	if name, err := who(t, conn, ""); name != "alice" {
 		t.Fatalf("a call is %q's (%v)", name, err)

@@ -12,7 +12,7 @@ import (
 	"time"
 	"weak"
 
-	"goosefs/accounts"
+	"goosefs/internal/host"
 	"goosefs/internal/pki"
 	"goosefs/wire"
 
@@ -203,7 +203,7 @@ func kernelOrigin(uid uint32, err error) (origin, error) {
 		return origin{proof: ByKernel, user: ProcessUser(), uid: uid, own: true}, nil
 	}
 	o := origin{proof: ByKernel, user: strconv.FormatUint(uint64(uid), 10), uid: uid, own: uid == 0}
-	if name, err := accounts.UserName(o.user); err == nil {
+	if name, err := host.UserName(o.user); err == nil {
 		o.user = name
 	}
 	return o, nil

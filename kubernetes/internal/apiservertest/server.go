@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -159,15 +159,15 @@ func Install(t testing.TB, version string) string {
 }
 
 // Addresses returns a random loopback address, and ports that are reserved until the test ends.
-func Addresses(t testing.TB, count int) (host string, reserved []string) {
+func Addresses(t testing.TB, count int) (address string, reserved []string) {
 	t.Helper()
 	var b [3]byte
 	rand.Read(b[:])
-	host = net.IPv4(127, 128|b[0]&63, b[1], 1+b[2]%254).String()
+	address = net.IPv4(127, 128|b[0]&63, b[1], 1+b[2]%254).String()
 	for range count {
-		reserved = append(reserved, fmt.Sprint(ports.Reserve(t)))
+		reserved = append(reserved, fmt.Sprint(host.ReservePort(t)))
 	}
-	return host, reserved
+	return address, reserved
 }
 
 // run spawns a program of the server's version, with a log in the server's folder.

@@ -19,7 +19,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/visitors"
+	"goosefs/wire/auth"
 )
 
 //go:embed assets templates
@@ -28,7 +28,7 @@ var embedded embed.FS
 // Options of a console.
 type Options struct {
 	Client   client.Config // how the master calls the cluster; its own address is the first
-	Visitors *visitors.Desk
+	Visitors *auth.Desk
 	Ready    func(context.Context) error // why the master does not do its part
 	Conf     *conf.Conf
 	Release  string

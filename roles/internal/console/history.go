@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/hits"
+	"goosefs/wire"
 )
 
 const (
@@ -75,7 +75,7 @@ type counter struct {
 func (h *history) record(ctx context.Context, f *client.FS) {
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
-	var ledger hits.Ledger
+	var ledger wire.HitLedger
 	for last := (reading{at: time.Now()}); ; {
 		if now, err := read(ctx, f); err == nil {
 			s := between(last, now)
@@ -108,7 +108,7 @@ func read(ctx context.Context, f *client.FS) (r reading, err error) {
 		return r, err
 	}
 	metrics, err := f.MasterMetrics(ctx)
-	local := hits.OfClients(metrics)
+	local := wire.HitsOfClients(metrics)
 	r = reading{time.Now(), map[string]counter{
 		fmt.Sprint(state.AnsweredBy, " ", state.Started.UnixMilli()): {state.Now.Sub(state.Started), traffic{Cache: local.Read, Passthrough: local.Passthrough, Changes: health.Changes}},
 	}}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"goosefs/internal/visitors"
+	"goosefs/wire/auth"
 )
 
 // mostOfForm is in bytes.
@@ -16,7 +16,7 @@ const mostOfForm = 4 << 10
 
 // askForLogin shows the login page. It tells no more than /readyz does.
 func (c *Console) askForLogin(w http.ResponseWriter, r *http.Request, status int, why error) {
-	if errors.Is(why, visitors.ErrNoLogin) {
+	if errors.Is(why, auth.ErrNoLogin) {
 		why = nil // the page says so
 	}
 	c.render(w, status, frame{Page: page{Title: "Login"}, NotReady: c.ready(r.Context()), Body: struct{ Refusal error }{why}})
@@ -32,7 +32,7 @@ func (c *Console) login(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.options.Visitors.Logout(sessionOf(r))
-	setSession(w, r, session, int(visitors.SessionLife.Seconds()))
+	setSession(w, r, session, int(auth.SessionLife.Seconds()))
 }
 
 func (c *Console) logout(w http.ResponseWriter, r *http.Request) {
@@ -65,8 +65,8 @@ func cookieName(r *http.Request) string {
 }
 
 // connOf is the connection of a request, which is one of TCP.
-func connOf(r *http.Request) visitors.Conn {
+func connOf(r *http.Request) auth.VisitorConn {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	remote, _ := netip.ParseAddrPort(r.RemoteAddr)
-	return visitors.Conn{Local: local, Remote: net.TCPAddrFromAddrPort(remote)}
+	return auth.VisitorConn{Local: local, Remote: net.TCPAddrFromAddrPort(remote)}
 }

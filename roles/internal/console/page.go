@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/visitors"
+	"goosefs/wire/auth"
 )
 
 // A page is one tab of the console. Its template has its title in lower case.
@@ -37,7 +37,7 @@ func (c *Console) pages() []page {
 
 // visit is one request for a page. It belongs to one goroutine.
 type visit struct {
-	visitors.Visitor
+	auth.Visitor
 	fs       *client.FS // calls in the visitor's place
 	query    url.Values
 	refresh  bool // the script asks, not a person
@@ -51,7 +51,7 @@ type frame struct {
 	Page     page
 	Release  string
 	Assets   string // see [assetsVersion]
-	Visitor  visitors.Visitor
+	Visitor  auth.Visitor
 	Quorum   quorum
 	NotReady error // why this master does not do its part
 	Failure  error // why the page lacks its body, or a part of it

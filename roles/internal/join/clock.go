@@ -109,7 +109,7 @@ func reissue(has *pki.Credentials, now time.Time) (pki.Files, error) {
 }
 
 // compareClocks warns of a clock that differs from that of a master which serves, and refuses one with which nothing would work.
-func (h *host) compareClocks(ctx context.Context, s *setup, c *conf.Conf, has *pki.Credentials) error {
+func (h *localHost) compareClocks(ctx context.Context, s *setup, c *conf.Conf, has *pki.Credentials) error {
 	clocks := readClocks(ctx, c, s.otherMasters(c))
 	if err := checkClocks(clocks, time.Now(), has != nil && has.Authority != nil, func() bool { return unused(s.journal) }); err != nil {
 		return err

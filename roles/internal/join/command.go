@@ -45,18 +45,18 @@ type Deps struct {
 	ExplainStart func(error, conf.Role, *conf.Conf) error
 }
 
-// host is one run of a command.
-type host struct {
+// localHost is one run of a command.
+type localHost struct {
 	Deps
 	out  io.Writer
 	wait time.Duration // for one step
 }
 
-func (h *host) say(format string, args ...any) { fmt.Fprintf(h.out, format+"\n", args...) }
+func (h *localHost) say(format string, args ...any) { fmt.Fprintf(h.out, format+"\n", args...) }
 
 // Commands returns goosefs join and goosefs leave.
 func Commands(d Deps) []*cli.Command {
-	action := func(run func(context.Context, *host, *cli.Context) error) cli.ActionFunc {
+	action := func(run func(context.Context, *localHost, *cli.Context) error) cli.ActionFunc {
 		return func(c *cli.Context) error {
 			wait, err := conf.ParseDuration(c.String("wait"))
 			if c.Args().Present() || err != nil || wait <= 0 {
@@ -64,7 +64,7 @@ func Commands(d Deps) []*cli.Command {
 			}
 			ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			if err := run(ctx, &host{d, c.App.Writer, wait}, c); err != nil {
+			if err := run(ctx, &localHost{d, c.App.Writer, wait}, c); err != nil {
 				return cli.Exit(c.Command.Name+": "+err.Error(), 1)
 			}
 			return nil
@@ -90,7 +90,7 @@ func Commands(d Deps) []*cli.Command {
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the files, and change nothing"},
 			&cli.StringFlag{Name: "wait", Value: "2min", Usage: "fail if a unit is not ready within this `DURATION`; it keeps trying"},
 		},
-		Action: action(func(ctx context.Context, h *host, c *cli.Context) error {
+		Action: action(func(ctx context.Context, h *localHost, c *cli.Context) error {
 			if c.IsSet("restore") && c.String("restore") == "" {
 				return errors.New("--restore: the value is empty")
 			}
@@ -109,7 +109,7 @@ func Commands(d Deps) []*cli.Command {
 			&cli.BoolFlag{Name: "force", Usage: "stop and remove the units in any case, and say what stays unstored; for the cluster this host then counts as failed"},
 			&cli.StringFlag{Name: "wait", Value: "5min", Usage: "fail if nothing is handed over or stored for this `DURATION`"},
 		},
-		Action: action(func(ctx context.Context, h *host, c *cli.Context) error { return h.leave(ctx, c.Bool("force")) }),
+		Action: action(func(ctx context.Context, h *localHost, c *cli.Context) error { return h.leave(ctx, c.Bool("force")) }),
 	}}
 }
 

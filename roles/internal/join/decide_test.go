@@ -65,7 +65,7 @@ func TestAnotherList(t *testing.T) {
 
 func TestChecksOfTheStart(t *testing.T) {
 	s := must(newTestSetup("--masters=self --dir=/none --tier=HDD:/none/d:1G", nil))
-	h := &host{out: io.Discard}
+	h := &localHost{out: io.Discard}
 	for want, j := range map[string]offline.Journal{"give --masters a,b": {Moved: true, Members: []string{"a:1", "b:1"}}, "would not start: cause": {}} {
 		h.CheckMaster = func(*conf.Conf) (offline.Journal, error) { return j, errors.New("cause") }
 		_, err := h.checkJournal(s)
@@ -128,7 +128,7 @@ func TestMendAfterWrongTokenAndClock(t *testing.T) {
 		right, sec := newToken(), &security{folder: t.TempDir(), remedy: adoptToken}
 		files := must(newToken().Found("m1", time.Now().Add(off)))
 		err := cmp.Or(files.Write(sec.folder), sec.planMending(must(files.Parse()), right))
-		if err = cmp.Or(err, (&host{out: io.Discard}).mend(plan{setup: &setup{}, security: sec}), sec.mended.Write(sec.folder)); err != nil {
+		if err = cmp.Or(err, (&localHost{out: io.Discard}).mend(plan{setup: &setup{}, security: sec}), sec.mended.Write(sec.folder)); err != nil {
 			t.Fatal(err)
 		}
 		has := must(enroll.Installed(sec.folder))

@@ -11,22 +11,21 @@ import (
 	"syscall"
 
 	"goosefs/conf"
-	"goosefs/fuse/mountinfo"
-	"goosefs/fuse/servers"
-	"goosefs/roles/internal/discovery"
+	"goosefs/internal/proc"
+	"goosefs/roles/daemon"
 	"goosefs/roles/internal/units"
 )
 
 // predecessor is a process that does the job of one of the setup's units.
 type predecessor struct {
-	discovery.Record
+	daemon.Record
 	managed bool // it is that unit's
 }
 
 // predecessors returns the running processes of the setup's roles: the units', and those of its cluster that root has started by hand.
 func (s *setup) predecessors() (list []predecessor, err error) {
 	owner, _ := units.LookupOwner(units.User) // root, if there is none yet
-	records, _ := discovery.Host.List(func(uid int) bool { return uid == 0 || uid == owner.UID })
+	records, _ := daemon.HostRegistry.List(func(uid int) bool { return uid == 0 || uid == owner.UID })
 	for _, role := range slices.Backward(s.roles()) {
 		c, err := s.conf(role)
 		if err != nil {
@@ -61,7 +60,7 @@ func mountsAt(pid int, point string) bool {
 		if !filepath.IsAbs(arg) {
 			arg = filepath.Join(cwd, arg)
 		}
-		return mountinfo.Resolve(arg) == point
+		return proc.ResolvePoint(arg) == point
 	})
 }
 
@@ -78,9 +77,9 @@ func (s *setup) currentMode(before *record, running []predecessor) string {
 }
 
 // stopForeground ends the processes that were started by hand, as Ctrl-C does.
-func (h *host) stopForeground(ctx context.Context, running []predecessor) error {
+func (h *localHost) stopForeground(ctx context.Context, running []predecessor) error {
 	for _, p := range running {
-		started, _, err := servers.Stat(p.PID)
+		started, _, err := proc.ProcessStat(p.PID)
 		if p.managed || err != nil {
 			continue
 		}
@@ -89,7 +88,7 @@ func (h *host) stopForeground(ctx context.Context, running []predecessor) error 
 			return err
 		}
 		for {
-			if now, state, err := servers.Stat(p.PID); err != nil || now != started || state == 'Z' {
+			if now, state, err := proc.ProcessStat(p.PID); err != nil || now != started || state == 'Z' {
 				break
 			}
 			if err := pause(ctx); err != nil {

@@ -30,7 +30,7 @@ type plan struct {
 	services []service
 }
 
-func (h *host) join(ctx context.Context, r request, dry bool) error {
+func (h *localHost) join(ctx context.Context, r request, dry bool) error {
 	if !dry {
 		release, err := claim()
 		if err != nil {
@@ -69,7 +69,7 @@ func (h *host) join(ctx context.Context, r request, dry bool) error {
 	return err
 }
 
-func (h *host) plan(ctx context.Context, r request, dry bool) (p plan, err error) {
+func (h *localHost) plan(ctx context.Context, r request, dry bool) (p plan, err error) {
 	file, err := readSite()
 	if err != nil {
 		return p, err
@@ -112,7 +112,7 @@ func (h *host) plan(ctx context.Context, r request, dry bool) (p plan, err error
 }
 
 // retireRoles removes the mount and the worker of an earlier join, if the new setup has no place for them.
-func (h *host) retireRoles(ctx context.Context, p plan) error {
+func (h *localHost) retireRoles(ctx context.Context, p plan) error {
 	if p.before == nil {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (h *host) retireRoles(ctx context.Context, p plan) error {
 }
 
 // install writes everything that the units need, and returns their fingerprints.
-func (h *host) install(ctx context.Context, p plan) (map[string]string, error) {
+func (h *localHost) install(ctx context.Context, p plan) (map[string]string, error) {
 	owner, err := h.ensureUser()
 	if err != nil {
 		return nil, err
@@ -189,7 +189,7 @@ func (h *host) install(ctx context.Context, p plan) (map[string]string, error) {
 	return fingerprints, systemctl(enable...) // which also reloads the units
 }
 
-func (h *host) ensureUser() (units.Owner, error) {
+func (h *localHost) ensureUser() (units.Owner, error) {
 	if owner, err := units.LookupOwner(units.User); err == nil {
 		return owner, nil
 	}
@@ -264,7 +264,7 @@ func (sec *security) install(owner units.Owner) (newToken bool, err error) {
 }
 
 // removeUnit stops a unit, and removes it.
-func (h *host) removeUnit(name string) error {
+func (h *localHost) removeUnit(name string) error {
 	path := filepath.Join(unitDir, name)
 	if _, err := os.Stat(path); err != nil { // an interrupted run has removed it
 		return nil

@@ -22,7 +22,7 @@ const forceRemedy = "; goosefs leave --force stops this host all the same"
 // settleTime is how long a new leader may take to hear of the masters that run.
 const settleTime = 2 * time.Second
 
-func (h *host) leave(ctx context.Context, force bool) error {
+func (h *localHost) leave(ctx context.Context, force bool) error {
 	release, err := claim()
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (h *host) leave(ctx context.Context, force bool) error {
 
 // secureData ends the mount, and returns when the sources or other hosts have all that this host has. If it fails, the host serves as before.
 // final says that no master or no worker stays.
-func (h *host) secureData(ctx context.Context, f *client.FS, c *conf.Conf, r *record, lastMaster bool) (final bool, err error) {
+func (h *localHost) secureData(ctx context.Context, f *client.FS, c *conf.Conf, r *record, lastMaster bool) (final bool, err error) {
 	if err := checkMountMayEnd(ctx, f, r.Mount); err != nil {
 		return false, err
 	}
@@ -191,7 +191,7 @@ func checkMajority(members []client.Master, own string) error {
 }
 
 // checkMasterMayLeave reports whether this is the only master, which may leave only as the last host.
-func (h *host) checkMasterMayLeave(ctx context.Context, c *conf.Conf) (last bool, err error) {
+func (h *localHost) checkMasterMayLeave(ctx context.Context, c *conf.Conf) (last bool, err error) {
 	f, err := h.Open(c, nil)
 	if err != nil {
 		return false, err
@@ -211,7 +211,7 @@ func (h *host) checkMasterMayLeave(ctx context.Context, c *conf.Conf) (last bool
 	return true, err
 }
 
-func (h *host) isOwnWorker(c *conf.Conf, w client.Worker) bool {
+func (h *localHost) isOwnWorker(c *conf.Conf, w client.Worker) bool {
 	return w.Port == c.Int("goosefs.worker.rpc.port") && (w.Host == c.String("goosefs.worker.hostname") || h.IsLocal(w.Host))
 }
 
@@ -228,7 +228,7 @@ func servingWorker() (pid int, err error) {
 }
 
 // handOver returns when others have all that only this host's worker had. If it fails, the worker stays in the cluster.
-func (h *host) handOver(ctx context.Context, c *conf.Conf) (err error) {
+func (h *localHost) handOver(ctx context.Context, c *conf.Conf) (err error) {
 	pid, err := servingWorker()
 	if pid == 0 {
 		return err
@@ -271,7 +271,7 @@ func (h *host) handOver(ctx context.Context, c *conf.Conf) (err error) {
 }
 
 // removeMaster removes the master's unit. With deregister it first takes the master out of the quorum.
-func (h *host) removeMaster(ctx context.Context, c *conf.Conf, deregister bool) error {
+func (h *localHost) removeMaster(ctx context.Context, c *conf.Conf, deregister bool) error {
 	if !deregister {
 		return h.removeUnit(units.Master)
 	}

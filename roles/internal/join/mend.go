@@ -126,7 +126,7 @@ func moveAside(folder string, names []string, keep bool) (string, error) {
 }
 
 // mend sets aside what the plan has found not to fit.
-func (h *host) mend(p plan) error {
+func (h *localHost) mend(p plan) error {
 	sec := p.security
 	if p.Master && (sec.remedy == enrollAgain || p.backup != "") {
 		if err := h.emptyMaster(p); err != nil {
@@ -151,7 +151,7 @@ func (h *host) mend(p plan) error {
 }
 
 // emptyMaster stops the master, and has it start without its unused journal.
-func (h *host) emptyMaster(p plan) error {
+func (h *localHost) emptyMaster(p plan) error {
 	was, err := show(units.Master)
 	if err == nil && (was.pid != 0 || was.active == "activating") {
 		err = systemctl("stop", "--", units.Master)

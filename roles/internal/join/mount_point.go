@@ -10,9 +10,9 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
-	"goosefs/roles/internal/guard"
+	"goosefs/internal/proc"
 	"goosefs/roles/internal/units"
+	"goosefs/roles/systemd"
 )
 
 // checkMountPoint refuses a new mount point that holds files: it is probably a mistake. One that the host has already is mounted in any case.
@@ -20,7 +20,7 @@ func (s *setup) checkMountPoint(before *record) error {
 	if s.Mount == "" || before != nil && before.Mount == s.Mount {
 		return nil
 	}
-	if o, _, err := (fuse.Options{Raw: s.Options}).WithDefaults(); err != nil || o.NonEmpty || !guard.HidesFiles(s.Mount) {
+	if o, _, err := (fuse.Options{Raw: s.Options}).WithDefaults(); err != nil || o.NonEmpty || !systemd.HidesFiles(s.Mount) {
 		return err
 	}
 	return fmt.Errorf("the mount point %s is not empty: choose an empty folder, or add -o nonempty to hide what it holds", s.Mount)
@@ -33,7 +33,7 @@ func (p plan) guardUnit() (path, text string, err error) {
 }
 
 // guardMountPoint keeps writes out of the mount point from now on, also if its mount is running.
-func (h *host) guardMountPoint(p plan) error {
+func (h *localHost) guardMountPoint(p plan) error {
 	if p.Mount == "" {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (h *host) guardMountPoint(p plan) error {
 	if _, err := put(path, []byte(text), 0o644, units.Owner{}); err != nil {
 		return err
 	}
-	notice, err := guard.ThisHost().Set(p.Mount)
+	notice, err := systemd.ThisHost().Set(p.Mount)
 	if notice != "" {
 		h.say("warning: %s", notice)
 	}
@@ -52,23 +52,23 @@ func (h *host) guardMountPoint(p plan) error {
 }
 
 // removeMount ends the mount of a record for good, and gives its folder back.
-func (h *host) removeMount(r *record) error {
+func (h *localHost) removeMount(r *record) error {
 	if err := remove(filepath.Join(unitDir, units.GuardOf(r.Mount))); err != nil {
 		return err
 	}
 	if err := h.removeUnit(r.unit(conf.RoleFuse)); err != nil {
 		return err
 	}
-	return guard.ThisHost().Release(r.Mount)
+	return systemd.ThisHost().Release(r.Mount)
 }
 
 // checkMountMayEnd refuses to end a writable mount that programs use while no master could take what they have written.
 func checkMountMayEnd(ctx context.Context, f *client.FS, point string) error {
-	at, mounted, _ := mountinfo.At(point)
+	at, mounted, _ := proc.MountAt(point)
 	if !mounted || at.Type != fuse.Type || at.ReadOnly {
 		return nil
 	}
-	users := mountinfo.Users(point)
+	users := proc.MountUsers(point)
 	if len(users) == 0 {
 		return nil
 	}
@@ -79,7 +79,7 @@ func checkMountMayEnd(ctx context.Context, f *client.FS, point string) error {
 }
 
 // stopMount stops a mount's unit, which publishes what programs have written to open files. resume starts it again, if it was running.
-func (h *host) stopMount(r *record) (resume func() error, err error) {
+func (h *localHost) stopMount(r *record) (resume func() error, err error) {
 	name, began := r.unit(conf.RoleFuse), time.Now()
 	resume = func() error { return nil }
 	if r.Mount == "" {
@@ -104,7 +104,7 @@ func (h *host) stopMount(r *record) (resume func() error, err error) {
 		return nil
 	}
 	h.say("Unmounting %s.", r.Mount)
-	if users := mountinfo.Users(r.Mount); len(users) > 0 {
+	if users := proc.MountUsers(r.Mount); len(users) > 0 {
 		h.say("It waits for open files, such as that of %s", users[0])
 	}
 	err = systemctl("stop", "--", name)

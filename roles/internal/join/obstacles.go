@@ -17,7 +17,7 @@ import (
 )
 
 // unresolved returns the masters whose names have no address.
-func (h *host) unresolved(c *conf.Conf) []string {
+func (h *localHost) unresolved(c *conf.Conf) []string {
 	hosts := slices.Clone(c.JournalAddresses())
 	var lookups sync.WaitGroup
 	for i, addr := range hosts {
@@ -32,7 +32,7 @@ func (h *host) unresolved(c *conf.Conf) []string {
 }
 
 // checkNames refuses to take a host for no master because its name in the list does not resolve yet.
-func (h *host) checkNames(c *conf.Conf, listed, wasMaster bool) error {
+func (h *localHost) checkNames(c *conf.Conf, listed, wasMaster bool) error {
 	own, _ := os.Hostname()
 	short := func(name string) string {
 		first, _, _ := strings.Cut(strings.ToLower(name), ".")

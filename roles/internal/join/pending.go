@@ -33,7 +33,7 @@ var errNoProgress = errors.New("no progress")
 
 // drain returns when the sources have the changes that are pending now. It also gives up when nothing moves although nothing fails, as when the
 // bytes are on a worker that is away.
-func (h *host) drain(ctx context.Context, f pendingChanges) error {
+func (h *localHost) drain(ctx context.Context, f pendingChanges) error {
 	moving, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	stalled := time.AfterFunc(h.wait, func() { giveUp(errNoProgress) })
@@ -61,7 +61,7 @@ func (h *host) drain(ctx context.Context, f pendingChanges) error {
 }
 
 // drainAll is drain until nothing is pending, also of what other hosts change meanwhile.
-func (h *host) drainAll(ctx context.Context, f pendingChanges) error {
+func (h *localHost) drainAll(ctx context.Context, f pendingChanges) error {
 	for began := time.Now(); ; {
 		if err := h.drain(ctx, f); err != nil {
 			return err
@@ -122,7 +122,7 @@ func unstored(ctx context.Context, f pendingChanges) (list []string, err error) 
 }
 
 // sayUnstored warns of what stays unstored. folders are those with this host's data.
-func (h *host) sayUnstored(ctx context.Context, f pendingChanges, folders string) {
+func (h *localHost) sayUnstored(ctx context.Context, f pendingChanges, folders string) {
 	list, err := unstored(ctx, f)
 	for _, text := range list {
 		h.say("warning: not stored: %s", text)

@@ -59,7 +59,7 @@ func TestDrainStoresOrRefuses(t *testing.T) {
 		{backlogged{drain: func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, left: twoPending()}, "2 change(s) with 1.0 MiB are pending, and none was stored for 1m0s"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			wantError(t, (&host{out: io.Discard, wait: time.Minute}).drainAll(t.Context(), c.cluster), c.want)
+			wantError(t, (&localHost{out: io.Discard, wait: time.Minute}).drainAll(t.Context(), c.cluster), c.want)
 		})
 	}
 }
@@ -89,7 +89,7 @@ func TestSayUnstored(t *testing.T) {
 		"cannot tell":                                                      {away: io.EOF},
 	} {
 		var out strings.Builder
-		(&host{out: &out}).sayUnstored(t.Context(), cluster, "/state")
+		(&localHost{out: &out}).sayUnstored(t.Context(), cluster, "/state")
 		if said := out.String(); !strings.Contains(said, want) || strings.Contains(said, "keep /state") != (want != "") {
 			t.Errorf("want %q in %q", want, said)
 		}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 	"goosefs/wire"
 )
 
@@ -23,7 +23,7 @@ type Port struct {
 }
 
 // checkPorts refuses ports that the units could not open. Those of the processes that they replace count as free.
-func (h *host) checkPorts(s *setup, running []predecessor) error {
+func (h *localHost) checkPorts(s *setup, running []predecessor) error {
 	taken := map[int]Port{}
 	for _, role := range s.roles() {
 		c, err := s.conf(role)
@@ -93,7 +93,7 @@ func listeners(port int) (pids []int) {
 	if len(sockets) == 0 {
 		return nil
 	}
-	processes, _ := glob.In("/proc", "[0-9]*")
+	processes, _ := host.FindIn("/proc", "[0-9]*")
 	for _, path := range processes {
 		pid, _ := strconv.Atoi(filepath.Base(path))
 		if slices.ContainsFunc(openFiles(pid), func(file string) bool { return slices.Contains(sockets, file) }) {
@@ -105,7 +105,7 @@ func listeners(port int) (pids []int) {
 
 // openFiles returns what the descriptors of a process lead to.
 func openFiles(pid int) (files []string) {
-	links, _ := glob.In(fmt.Sprintf("/proc/%d/fd", pid), "*")
+	links, _ := host.FindIn(fmt.Sprintf("/proc/%d/fd", pid), "*")
 	for _, link := range links {
 		if file, err := os.Readlink(link); err == nil {
 			files = append(files, file)

@@ -50,7 +50,7 @@ func replaced(members []client.Master, listed []string) (client.Master, bool) {
 }
 
 // enterQuorum has the leader take this host's master in, if there is a leader and the master is no member. It fails only if trying again cannot help.
-func (h *host) enterQuorum(ctx context.Context, c *conf.Conf) error {
+func (h *localHost) enterQuorum(ctx context.Context, c *conf.Conf) error {
 	f, err := h.Open(c, nil)
 	if err != nil { // it has no certificate yet
 		return nil
@@ -86,7 +86,7 @@ func (h *host) enterQuorum(ctx context.Context, c *conf.Conf) error {
 }
 
 // awaitVote returns when this host's master has the journal. Until then the cluster cannot spare another master.
-func (h *host) awaitVote(ctx context.Context, c *conf.Conf) error {
+func (h *localHost) awaitVote(ctx context.Context, c *conf.Conf) error {
 	f, err := h.Open(c, nil)
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/backup"
+	"goosefs/roles/internal/offline"
 	"goosefs/roles/internal/units"
 	"goosefs/secrets"
 )
@@ -32,7 +32,7 @@ type restoration struct {
 
 // openBackup checks a backup, and opens its authority. keyFlag is --secrets-key.
 func openBackup(c *conf.Conf, file, keyFlag string) (r restoration, err error) {
-	sealed, err := backup.Check(file)
+	sealed, err := offline.CheckBackup(file)
 	if err != nil || keyFlag == noKey {
 		return r, err
 	}
@@ -66,7 +66,7 @@ func openBackup(c *conf.Conf, file, keyFlag string) (r restoration, err error) {
 }
 
 // planRestore refuses a restore that would lose data or have no effect.
-func (h *host) planRestore(ctx context.Context, s *setup, keyFlag string) (r restoration, err error) {
+func (h *localHost) planRestore(ctx context.Context, s *setup, keyFlag string) (r restoration, err error) {
 	if !s.Master {
 		return r, errors.New("--restore is for masters, and this host is not in --masters. The other hosts need no step")
 	}
@@ -74,7 +74,7 @@ func (h *host) planRestore(ctx context.Context, s *setup, keyFlag string) (r res
 	if err != nil {
 		return r, err
 	}
-	_, missing := os.Stat(backup.Staged(c.String(journalProperty)))
+	_, missing := os.Stat(offline.StagedBackup(c.String(journalProperty)))
 	switch {
 	case !unused(s.journal):
 		return r, fmt.Errorf("%s is a journal with data, so nothing is restored: leave out the backup to keep it, or stop the master and move "+
@@ -157,21 +157,21 @@ func stage(file, journal string, owner units.Owner) error {
 			return err
 		}
 	}
-	return replace(backup.Staged(journal), from, 0o600, owner)
+	return replace(offline.StagedBackup(journal), from, 0o600, owner)
 }
 
 // restore prepares the master's folders. Without a backup it sees to one that an earlier command has staged.
-func (h *host) restore(p plan, owner units.Owner) error {
+func (h *localHost) restore(p plan, owner units.Owner) error {
 	if !p.Master {
 		return nil
 	}
 	c := p.services[0].conf
 	journal := c.String(journalProperty)
 	if p.backup == "" {
-		if _, err := os.Stat(backup.Staged(journal)); err != nil {
+		if _, err := os.Stat(offline.StagedBackup(journal)); err != nil {
 			return nil
 		} else if p.before == nil { // the host has left since
-			return remove(backup.Staged(journal))
+			return remove(offline.StagedBackup(journal))
 		}
 		h.say("The restore of an earlier command goes on. To give it up, run goosefs leave --force.")
 		return nil

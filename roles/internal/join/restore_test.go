@@ -13,7 +13,6 @@ import (
 	"goosefs/conf"
 	"goosefs/internal/pki"
 	"goosefs/metastore"
-	"goosefs/roles/internal/backup"
 	"goosefs/roles/internal/offline"
 	"goosefs/roles/internal/units"
 	"goosefs/secrets"
@@ -26,7 +25,7 @@ func TestRestoreIsNotStored(t *testing.T) {
 			t.Errorf("%q, with %v", s.backup, s.properties)
 		}
 	}
-	_, err := (&host{}).newSetup(request{key: "k"}, site{}, nil)
+	_, err := (&localHost{}).newSetup(request{key: "k"}, site{}, nil)
 	wantOutcome(t, "a key alone", err, "needs --restore")
 }
 
@@ -45,7 +44,7 @@ func TestRestore(t *testing.T) {
 	image := must(store.Snapshot())
 	defer image.(io.Closer).Close()
 	var sealed, old bytes.Buffer
-	if err := cmp.Or(backup.Write(&sealed, image, must(backup.Seal(lost, must(secrets.ParseKeys(key))))), backup.Write(&old, image, "")); err != nil {
+	if err := cmp.Or(offline.WriteBackup(&sealed, image, must(offline.SealBackup(lost, must(secrets.ParseKeys(key))))), offline.WriteBackup(&old, image, "")); err != nil {
 		t.Fatal(err)
 	}
 	plain := must(io.ReadAll(must(gzip.NewReader(bytes.NewReader(sealed.Bytes())))))
@@ -53,7 +52,7 @@ func TestRestore(t *testing.T) {
 		t.Error("the backup shows the keys")
 	}
 
-	h := &host{out: io.Discard}
+	h := &localHost{out: io.Discard}
 	s := &setup{record: record{Master: true}, properties: map[string]string{workProperty: dir, folderProperty: dir + "/tls"}}
 	open := func(text []byte, keyFlag string) (restoration, error) {
 		s.backup = file("backup.gz", text)
@@ -109,7 +108,7 @@ func TestRestore(t *testing.T) {
 	for _, before := range []*record{{}, nil} { // it stays until the host has left
 		p.before = before
 		err := h.restore(p, owner)
-		if staged, _ := os.ReadFile(backup.Staged(dir + "/journal")); err != nil || bytes.Equal(staged, whole) != (before != nil) {
+		if staged, _ := os.ReadFile(offline.StagedBackup(dir + "/journal")); err != nil || bytes.Equal(staged, whole) != (before != nil) {
 			t.Errorf("%d bytes are staged: %v", len(staged), err)
 		}
 	}

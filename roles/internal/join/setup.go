@@ -14,7 +14,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/fuse"
-	"goosefs/fuse/mountinfo"
+	"goosefs/internal/proc"
 	"goosefs/roles/internal/offline"
 	"goosefs/roles/internal/units"
 )
@@ -137,7 +137,7 @@ func expandHome(args []string) []string {
 }
 
 // newSetup decides what the host runs. before is nil for a host that has not joined.
-func (h *host) newSetup(r request, file site, before *record) (*setup, error) {
+func (h *localHost) newSetup(r request, file site, before *record) (*setup, error) {
 	s := &setup{site: file, properties: map[string]string{}, backup: r.backup}
 	var args []string
 	for _, arg := range expandHome(r.properties) {
@@ -218,7 +218,7 @@ func (s *setup) takeMount(r request) error {
 	if _, _, err := (fuse.Options{Raw: r.options}).WithDefaults(); err != nil {
 		return err
 	}
-	s.Mount, s.Options = mountinfo.Resolve(point), r.options
+	s.Mount, s.Options = proc.ResolvePoint(point), r.options
 	return nil
 }
 

@@ -14,14 +14,14 @@ import (
 	"time"
 
 	"goosefs/conf"
-	"goosefs/fuse/servers"
-	"goosefs/internal/glob"
+	"goosefs/internal/host"
 	"goosefs/internal/pki"
+	"goosefs/internal/proc"
 	"goosefs/wire"
 )
 
 // start brings the units up to date, one after the other. Once one of them waits for other hosts, the rest are only queued.
-func (h *host) start(ctx context.Context, p plan, fingerprints map[string]string) error {
+func (h *localHost) start(ctx context.Context, p plan, fingerprints map[string]string) error {
 	missing := "" // the masters without which the cluster cannot serve
 	seen := openPorts{}
 	for _, v := range p.services {
@@ -84,7 +84,7 @@ const (
 )
 
 // await returns when a unit is ready, or else names the masters without which it cannot be.
-func (h *host) await(ctx context.Context, v service, role pki.Role, began time.Time, seen openPorts) (missing string, err error) {
+func (h *localHost) await(ctx context.Context, v service, role pki.Role, began time.Time, seen openPorts) (missing string, err error) {
 	last, said, look := unitState{restarts: -1}, map[string]bool{"": true}, began.Add(firstLook)
 	sayOnce := func(text string) {
 		if !said[text] {
@@ -217,7 +217,7 @@ func (v service) mountsAs(pid int, point string) bool {
 }
 
 // replaceServer has the holder of a mount start the installed program with the present properties. Open files stay open where the kernel allows that.
-func (h *host) replaceServer(ctx context.Context, v service, holder int, point string) error {
+func (h *localHost) replaceServer(ctx context.Context, v service, holder int, point string) error {
 	began, old := time.Now(), serverOf(holder)
 	if old == 0 {
 		return systemctl("restart", "--no-block", "--", v.name)
@@ -242,7 +242,7 @@ func (h *host) replaceServer(ctx context.Context, v service, holder int, point s
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("%s has not taken over its mount yet: %s", v.name, lastWarning(v.name, began))
-	case slices.ContainsFunc(servers.Fallbacks(), func(f servers.Fallback) bool { return f.Point == point }):
+	case slices.ContainsFunc(proc.Fallbacks(), func(f proc.Fallback) bool { return f.Point == point }):
 		return fmt.Errorf("the new program cannot take over the mount, so the earlier one serves it again: see journalctl -u '%s'", v.name)
 	}
 	return nil
@@ -250,7 +250,7 @@ func (h *host) replaceServer(ctx context.Context, v service, holder int, point s
 
 // serverOf returns the child that serves a holder's mount, or 0.
 func serverOf(holder int) int {
-	stats, _ := glob.In("/proc", "[0-9]*/stat")
+	stats, _ := host.FindIn("/proc", "[0-9]*/stat")
 	for _, path := range stats {
 		text, _ := os.ReadFile(path)
 		fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:])) // state, parent

@@ -23,7 +23,7 @@ import (
 )
 
 // checkStored refuses a setup with which a process would not start on what the host has stored, or would leave its cluster.
-func (h *host) checkStored(ctx context.Context, p *plan) error {
+func (h *localHost) checkStored(ctx context.Context, p *plan) error {
 	if os.Geteuid() != 0 { // a dry run, which cannot read the folders
 		return nil
 	}
@@ -56,7 +56,7 @@ func (h *host) checkStored(ctx context.Context, p *plan) error {
 }
 
 // checkJournal makes the checks of a master's start.
-func (h *host) checkJournal(s *setup) (offline.Journal, error) {
+func (h *localHost) checkJournal(s *setup) (offline.Journal, error) {
 	c, err := s.conf(conf.RoleMaster)
 	if err != nil {
 		return offline.Journal{}, err
@@ -82,7 +82,7 @@ func (h *host) checkJournal(s *setup) (offline.Journal, error) {
 }
 
 // checkTiers makes the checks of a worker's start, and refuses to leave out a folder with the only copy of a file. old is nil on a new host.
-func (h *host) checkTiers(p *plan, old *conf.Conf) error {
+func (h *localHost) checkTiers(p *plan, old *conf.Conf) error {
 	c, err := p.conf(conf.RoleWorker)
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ type sighting struct {
 const lookTimeout = 3 * time.Second
 
 // look returns the masters that answer at some addresses.
-func (h *host) look(ctx context.Context, s *setup, addresses []string) []sighting {
+func (h *localHost) look(ctx context.Context, s *setup, addresses []string) []sighting {
 	c, err := s.conf(conf.RoleUser, modeProperty+"="+modeOff)
 	if err != nil {
 		return nil

@@ -68,7 +68,7 @@ func (r record) certificateRole() pki.Role {
 }
 
 // secure asks the masters for what the host needs, and changes nothing on it. A dry run asks for no certificate.
-func (h *host) secure(ctx context.Context, s *setup, current string, restored restoration, dry bool) (*security, error) {
+func (h *localHost) secure(ctx context.Context, s *setup, current string, restored restoration, dry bool) (*security, error) {
 	c, err := s.conf(s.roles()[0])
 	if err != nil {
 		return nil, err
@@ -204,7 +204,7 @@ func trustsAny(has *pki.Credentials, answers enroll.Answers) bool {
 }
 
 // accepted reports whether the masters that answer take the certificate in a folder.
-func (h *host) accepted(ctx context.Context, s *setup, dir string, answers enroll.Answers) bool {
+func (h *localHost) accepted(ctx context.Context, s *setup, dir string, answers enroll.Answers) bool {
 	folder, err := pki.Open(dir, nil)
 	c, bad := s.conf(conf.RoleUser, modeProperty+"="+modeOff)
 	if err != nil || bad != nil {

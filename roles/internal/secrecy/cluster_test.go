@@ -25,10 +25,10 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/internal/pki"
+	"goosefs/roles/daemon"
 	"goosefs/roles/internal/console"
+	"goosefs/roles/internal/offline"
 	"goosefs/roles/master"
-	"goosefs/roles/master/journaldump"
-	"goosefs/roles/web"
 	"goosefs/roles/worker"
 	"goosefs/secrets"
 	"goosefs/test/marker"
@@ -296,17 +296,17 @@ func (c *cluster) work() {
 	c.must(hear(f.Backup(ctx, c.path("backups", ""))))
 	for i, m := range c.masters {
 		c.must(hear(f.ClusterOf(ctx, c.members[i].Address)))
-		c.fetchPages(web.Service{Ready: m.Ready, Leader: m.Leader, Metrics: m.Metrics})
+		c.fetchPages(daemon.PageService{Ready: m.Ready, Leader: m.Leader, Metrics: m.Metrics})
 		c.fetchConsole(m, c.members[i].Address)
 	}
-	c.fetchPages(web.Service{Metrics: c.worker.Metrics})
-	c.must(hear(journaldump.Write(c.path("journal", "m0"), c.path("dumps", ""), 0, 0)))
+	c.fetchPages(daemon.PageService{Metrics: c.worker.Metrics})
+	c.must(hear(offline.DumpJournal(c.path("journal", "m0"), c.path("dumps", ""), 0, 0)))
 }
 
-func (c *cluster) fetchPages(s web.Service) {
+func (c *cluster) fetchPages(s daemon.PageService) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	c.must(err)
-	server := web.Serve(l, web.Options{Log: c.logger("web")})
+	server := daemon.ServePages(l, daemon.PageOptions{Log: c.logger("web")})
 	defer server.Close()
 	server.Follow(s)
 	for _, page := range []string{"/", "/metrics", "/readyz"} {

@@ -1,14 +1,14 @@
 package workers
 
 import (
-	"goosefs/internal/shares"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/paths"
 
 	"google.golang.org/protobuf/proto"
 )
 
 // TellShares tells the worker on a stream the shares of the cache, unless it knows them.
-func (r *Registry) TellShares(s *Session, list []shares.Share) {
+func (r *Registry) TellShares(s *Session, list []paths.Share) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	told := &clusterpb.CacheShares{}

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"unsafe"
 
-	"goosefs/internal/kernel"
+	"goosefs/internal/host"
 
 	"golang.org/x/sys/unix"
 )
@@ -54,7 +54,7 @@ func installFilter() (listener uintptr, err error) {
 		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)},
 		{Code: equal, K: unix.SYS_READ, Jf: 3},
 		{Code: load, K: third},
-		{Code: equal, K: kernel.InitBuffer, Jf: 1},
+		{Code: equal, K: host.FuseInitBuffer, Jf: 1},
 		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_USER_NOTIF},
 		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
 	}
@@ -122,7 +122,7 @@ func readOldInit(c call) (int, error) {
 		return 0, err
 	}
 	defer unix.Close(device)
-	request, err := kernel.ReadInit(device)
+	request, err := host.ReadFuseInit(device)
 	if err != nil {
 		return 0, err
 	}

@@ -4,7 +4,6 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 )
 
@@ -45,7 +44,7 @@ func (l *listedBlobs) add(date time.Time, objects ...store.Object) {
 	for _, o := range objects {
 		var attributes map[string]string
 		for name, text := range o.Metadata {
-			if s3fs.IsKey(name) {
+			if store.IsKey(name) {
 				if attributes == nil {
 					attributes = map[string]string{}
 				}

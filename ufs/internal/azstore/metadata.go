@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
@@ -58,7 +57,7 @@ func encodeMetadata(metadata map[string]string) map[string]*string {
 	for name, text := range metadata {
 		encoded[encodeName(name)] = &text
 	}
-	if s3fs.IsLink(metadata) {
+	if store.IsLink(metadata) {
 		encoded[linkFlag] = new("true")
 	}
 	return encoded
@@ -77,8 +76,8 @@ func decodeMetadata(encoded map[string]*string) (metadata map[string]string, fol
 			metadata[decodeName(name)] = value(text)
 		}
 	}
-	if link && !s3fs.IsLink(metadata) {
-		maps.Copy(metadata, s3fs.Notation{}.Encode(ufs.Attributes{Mode: 0o777, Link: "unread"}, false))
+	if link && !store.IsLink(metadata) {
+		maps.Copy(metadata, store.Notation{}.Encode(ufs.Attributes{Mode: 0o777, Link: "unread"}, false))
 	}
 	return metadata, folder
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/runtime"
@@ -41,7 +40,7 @@ func (s *Store) metadataOf(ctx context.Context, p store.Properties) (map[string]
 func mayBeForeign(metadata map[string]string) (foreign bool) {
 	ours := metadata["Goosefs-Token"]+metadata["Goosefs-Made"] != ""
 	for name := range metadata {
-		foreign = foreign || isIdentifier(strings.ToLower(name)) && !(ours && s3fs.IsKey(name))
+		foreign = foreign || isIdentifier(strings.ToLower(name)) && !(ours && store.IsKey(name))
 	}
 	return foreign
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"goosefs/ufs/internal/keys"
-	"goosefs/ufs/internal/profile"
 	"goosefs/ufs/options"
 )
 
@@ -29,8 +28,8 @@ const (
 	tokenFile    = "fs.azure.account.oauth2.token.file"
 )
 
-func transfers() profile.Names {
-	return profile.Names{PartSize: "goosefs.underfs.azure.upload.part.size", Uploads: "goosefs.underfs.azure.upload.threads", Connections: "goosefs.underfs.azure.connections.max"}
+func transfers() keys.OptionNames {
+	return keys.OptionNames{PartSize: "goosefs.underfs.azure.upload.part.size", Uploads: "goosefs.underfs.azure.upload.threads", Connections: "goosefs.underfs.azure.connections.max"}
 }
 
 // Options are all the options of a mount of Azure Blob Storage, as the users of Hadoop write them.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"goosefs/internal/link"
-	"goosefs/internal/ping"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
 	"goosefs/ufs/ufstest"
@@ -102,7 +101,7 @@ func TestProbesOfASlowContainer(t *testing.T) {
 		silent := mountInMemory(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 		for u, alive := range map[*object.UFS]bool{(&sparseContainer{empty: 1000}).mount(t): true, silent: false} {
 			for _, probe := range []func(context.Context, ufs.UFS) error{
-				ping.Check, func(ctx context.Context, u ufs.UFS) error { _, err := ping.Top(ctx, u); return err },
+				link.Ping, func(ctx context.Context, u ufs.UFS) error { _, err := link.PingTop(ctx, u); return err },
 			} {
 				ctx, cancel := link.WithPagedTimeout(t.Context(), 10*time.Second)
 				began, err := time.Now(), probe(ctx, u)

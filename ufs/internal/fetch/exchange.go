@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"goosefs/internal/link"
-	"goosefs/ufs/address"
 )
 
 // Bounds of connections.
@@ -33,7 +32,7 @@ const (
 var errRedirects = errors.New("more than 5 redirects")
 
 // NewTransport makes the connection pool of one mount. endpoint is the URL that the mount names.
-func NewTransport(addresses *link.Dialer, rule address.Rule, endpoint *url.URL, dial time.Duration, connections int) *http.Transport {
+func NewTransport(addresses *link.Dialer, rule link.AddressRule, endpoint *url.URL, dial time.Duration, connections int) *http.Transport {
 	connect := func(ctx context.Context, network, to string) (net.Conn, error) {
 		dialer := net.Dialer{Timeout: dial, Control: ruleFor(rule, endpoint, to).Control}
 		return addresses.Dial(ctx, &dialer, network, to)
@@ -52,7 +51,7 @@ func NewTransport(addresses *link.Dialer, rule address.Rule, endpoint *url.URL, 
 }
 
 // ruleFor is the rule for a connection to host:port. Only the mount's own endpoint counts as configured, not where a redirect leads.
-func ruleFor(rule address.Rule, endpoint *url.URL, to string) address.Rule {
+func ruleFor(rule link.AddressRule, endpoint *url.URL, to string) link.AddressRule {
 	port := cmp.Or(endpoint.Port(), map[string]string{"http": "80", "https": "443"}[endpoint.Scheme])
 	rule.Configured = strings.EqualFold(to, net.JoinHostPort(endpoint.Hostname(), port))
 	return rule

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"goosefs/internal/link"
-	"goosefs/ufs/address"
 )
 
 // The body of a redirect does not cost the connection.
@@ -27,7 +26,7 @@ func TestRedirectKeepsConnection(t *testing.T) {
 	defer s.Close()
 	c := Client{Authorize: func(*http.Request) {}, Transport: &link.Transport{
 		Link: link.New(link.Options{Limits: link.Limits{Connections: 1}}), Listing: func(*http.Request) bool { return false },
-		Base: NewTransport(link.NewDialer(), address.Rule{}, &url.URL{}, time.Minute, 1),
+		Base: NewTransport(link.NewDialer(), link.AddressRule{}, &url.URL{}, time.Minute, 1),
 	}}
 	defer c.CloseIdleConnections()
 	at, _ := url.Parse(s.URL + "/a")

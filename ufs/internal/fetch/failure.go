@@ -15,7 +15,6 @@ import (
 
 	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/address"
 )
 
 // This file is the table from what servers and networks do to what callers see.
@@ -72,7 +71,7 @@ func Unanswered(op string, at *url.URL, err error) error {
 	}
 	reason := &ufs.Reason{Errno: syscall.EIO, Text: err.Error(), Temporary: true}
 	var (
-		closed  *address.Denied
+		closed  *link.DeniedAddress
 		away    *Strayed
 		timeout net.Error
 	)

@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"testing"
 
-	"goosefs/ufs/address"
+	"goosefs/internal/link"
 )
 
 func TestOnlyTheEndpointIsConfigured(t *testing.T) {
@@ -24,7 +24,7 @@ func TestOnlyTheEndpointIsConfigured(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := ruleFor(address.Rule{}, endpoint, test.to).Configured; got != test.want {
+		if got := ruleFor(link.AddressRule{}, endpoint, test.to).Configured; got != test.want {
 			t.Errorf("%+v: got %v", test, got)
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"os"
 
 	"goosefs/ufs/internal/keys"
-	"goosefs/ufs/internal/profile"
 	"goosefs/ufs/object"
 
 	"github.com/minio/minio-go/v7"
@@ -42,7 +41,7 @@ func configure(uri string, given map[string]string, cloud keys.Cloud, log *slog.
 	if err != nil {
 		return opt, err
 	}
-	if opt.Endpoint, opt.Plain, err = profile.Endpoint(endpoint, v.Or(endpoint, google)); err != nil {
+	if opt.Endpoint, opt.Plain, err = keys.ProfileEndpoint(endpoint, v.Or(endpoint, google)); err != nil {
 		return opt, err
 	}
 	if err := transfers().Read(&opt, v); err != nil {
@@ -87,7 +86,7 @@ func (d dialect) Request(r *http.Request) error {
 		r.Header.Set("X-Goog-If-Generation-Match", "0")
 	}
 	r.Header.Del(object.Forbid)
-	profile.Rename(r.Header, "X-Amz-", "X-Goog-")
+	keys.RenameOptions(r.Header, "X-Amz-", "X-Goog-")
 	token, err := d.tokens.GetWithContext(nil)
 	if token.SessionToken != "" {
 		r.Header.Set("Authorization", "Bearer "+token.SessionToken)
@@ -98,12 +97,12 @@ func (d dialect) Request(r *http.Request) error {
 // Answer implements [object.Dialect].
 func (d dialect) Answer(answer *http.Response) {
 	h := answer.Header
-	profile.Rename(h, "X-Goog-Meta-", "X-Amz-Meta-")
-	profile.Rename(h, "X-Goog-Storage-Class", classHeader)
+	keys.RenameOptions(h, "X-Goog-Meta-", "X-Amz-Meta-")
+	keys.RenameOptions(h, "X-Goog-Storage-Class", classHeader)
 	if h.Get(classHeader) == "ARCHIVE" {
 		h.Set(classHeader, online)
 	}
-	profile.Rename(h, "X-Guploader-Uploadid", "X-Amz-Request-Id")
+	keys.RenameOptions(h, "X-Guploader-Uploadid", "X-Amz-Request-Id")
 	if answer.StatusCode == http.StatusUnauthorized && d.tokens != nil {
 		d.tokens.Expire()
 	}

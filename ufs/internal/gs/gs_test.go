@@ -20,7 +20,6 @@ import (
 	"goosefs/ufs"
 	"goosefs/ufs/cosn/costest"
 	"goosefs/ufs/internal/keys"
-	"goosefs/ufs/internal/profile"
 	"goosefs/ufs/object"
 	"goosefs/ufs/ufstest"
 
@@ -65,7 +64,7 @@ func (s *standIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.conditions.Add(1)
 		r.Header.Set("X-Cos-Forbid-Overwrite", "true")
 	}
-	profile.Rename(r.Header, "X-Goog-", "X-Amz-")
+	keys.RenameOptions(r.Header, "X-Goog-", "X-Amz-")
 	r.Header.Set("X-Amz-Content-Sha256", "UNSIGNED-PAYLOAD")
 	r.Host, r.URL.Path, r.URL.RawPath = s.store.Bucket+".cos.localhost", "/"+key, ""
 	r.URL.Host = r.Host
@@ -79,7 +78,7 @@ func (s *standIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		costest.Refuse(w, http.StatusNotFound, "NoSuchKey", "")
 	default:
 		answer.Header().Del("X-Cos-Request-Id")
-		profile.Rename(answer.Header(), "X-Amz-", "X-Goog-")
+		keys.RenameOptions(answer.Header(), "X-Amz-", "X-Goog-")
 		if there && r.Method == http.MethodHead {
 			answer.Header().Set("X-Goog-Storage-Class", "ARCHIVE")
 		}

@@ -3,7 +3,7 @@ package gs
 import (
 	"slices"
 
-	"goosefs/ufs/internal/profile"
+	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/options"
 )
 
@@ -17,8 +17,8 @@ const (
 	storageClass = "goosefs.underfs.gs.storage.class"
 )
 
-func transfers() profile.Names {
-	return profile.Names{
+func transfers() keys.OptionNames {
+	return keys.OptionNames{
 		PartSize: "goosefs.underfs.gs.upload.part.size", Uploads: "goosefs.underfs.gs.upload.threads",
 		CleanAge: "goosefs.underfs.gs.intermediate.upload.clean.age", Connections: "goosefs.underfs.gs.connections.max",
 	}

@@ -8,13 +8,13 @@ import (
 	"net/url"
 	"time"
 
-	"goosefs/ufs/address"
+	"goosefs/internal/link"
 )
 
 // Local is a client for a service beside the host, such as a metadata service. It takes no proxy and follows no redirect, since either would
 // see keys or tokens. Of the reserved addresses it connects only to those in allow.
 func Local(timeout time.Duration, allow ...netip.Prefix) *http.Client {
-	dialer := &net.Dialer{Control: address.Rule{Allow: allow}.Control}
+	dialer := &net.Dialer{Control: link.AddressRule{Allow: allow}.Control}
 	return &http.Client{
 		Transport:     &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

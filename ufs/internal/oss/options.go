@@ -3,7 +3,7 @@ package oss
 import (
 	"slices"
 
-	"goosefs/ufs/internal/profile"
+	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/options"
 )
 
@@ -20,8 +20,8 @@ const (
 	encryption = "fs.oss.server-side-encryption-algorithm"
 )
 
-func transfers() profile.Names {
-	return profile.Names{
+func transfers() keys.OptionNames {
+	return keys.OptionNames{
 		PartSize: "fs.oss.multipart.upload.size", Uploads: "fs.oss.upload.active.blocks",
 		CleanAge: "goosefs.underfs.oss.intermediate.upload.clean.age", Connections: "fs.oss.connection.maximum",
 	}

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"goosefs/ufs/internal/keys"
-	"goosefs/ufs/internal/profile"
 	"goosefs/ufs/object"
 	"goosefs/ufs/options"
 
@@ -70,7 +69,7 @@ func where(opt *object.Options, v options.Values) (err error) {
 	if at == "" && opt.Region == "" {
 		return fmt.Errorf("no endpoint: set %s, such as oss-cn-hangzhou.aliyuncs.com", endpoint)
 	}
-	if opt.Endpoint, opt.Plain, err = profile.Endpoint(endpoint, cmp.Or(at, "oss-"+opt.Region+".aliyuncs.com")); err != nil {
+	if opt.Endpoint, opt.Plain, err = keys.ProfileEndpoint(endpoint, cmp.Or(at, "oss-"+opt.Region+".aliyuncs.com")); err != nil {
 		return err
 	}
 	tls, err := v.Bool(secure, !opt.Plain)
@@ -138,6 +137,6 @@ func (dialect) Request(r *http.Request) error {
 
 // Answer implements [object.Dialect]. Requests without a signature are answered with OSS's own headers.
 func (dialect) Answer(answer *http.Response) {
-	profile.Rename(answer.Header, "X-Oss-Request-Id", "X-Amz-Request-Id")
-	profile.Rename(answer.Header, "X-Oss-Meta-", "X-Amz-Meta-")
+	keys.RenameOptions(answer.Header, "X-Oss-Request-Id", "X-Amz-Request-Id")
+	keys.RenameOptions(answer.Header, "X-Oss-Meta-", "X-Amz-Meta-")
 }

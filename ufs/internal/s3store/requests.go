@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"goosefs/ufs/internal/rights"
+	"goosefs/ufs/internal/store"
 )
 
 // IsListing reports whether a request asks for a page of keys, versions or uploads.
@@ -18,7 +18,7 @@ func (Config) IsSlow(r *http.Request) bool {
 }
 
 // requestOf names a request, with the rights that Amazon documents for it.
-func requestOf(r *http.Request) rights.Request {
+func requestOf(r *http.Request) store.RightsRequest {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 		return readOf(r)
@@ -27,81 +27,81 @@ func requestOf(r *http.Request) rights.Request {
 	}
 	switch query := r.URL.Query(); {
 	case query.Has("uploadId"):
-		return request("AbortMultipartUpload", rights.AbortUploads)
+		return request("AbortMultipartUpload", store.RightAbortUploads)
 	case query.Has("tagging"):
-		return request("DeleteObjectTagging", rights.DeleteTags)
+		return request("DeleteObjectTagging", store.RightDeleteTags)
 	case query.Has("versionId"):
-		return request("DeleteObject of a version", rights.DeleteVersions)
+		return request("DeleteObject of a version", store.RightDeleteVersions)
 	}
-	return request("DeleteObject", rights.Delete)
+	return request("DeleteObject", store.RightDelete)
 }
 
-func request(name string, needs ...rights.Right) rights.Request {
-	return rights.Request{Name: name, Needs: needs}
+func request(name string, needs ...store.Right) store.RightsRequest {
+	return store.RightsRequest{Name: name, Needs: needs}
 }
 
-func readOf(r *http.Request) rights.Request {
+func readOf(r *http.Request) store.RightsRequest {
 	name, query := "GetObject", r.URL.Query()
 	if r.Method == http.MethodHead {
 		name = "HeadObject"
 	}
 	switch ofVersion := query.Has("versionId") || query.Has("generation"); {
 	case query.Has("location"), query.Has("uploadId"): // goosefs works without them
-		return rights.Request{}
+		return store.RightsRequest{}
 	case query.Has("versioning"):
-		return request("GetBucketVersioning", rights.ReadVersioning)
+		return request("GetBucketVersioning", store.RightReadVersioning)
 	case query.Has("lifecycle"):
-		return request("GetBucketLifecycleConfiguration", rights.ReadRules)
+		return request("GetBucketLifecycleConfiguration", store.RightReadRules)
 	case query.Has("versions"):
-		return request("ListObjectVersions", rights.ListVersions)
+		return request("ListObjectVersions", store.RightListVersions)
 	case query.Has("uploads"):
-		return request("ListMultipartUploads", rights.ListUploads)
+		return request("ListMultipartUploads", store.RightListUploads)
 	case IsListing(r):
-		return request("ListObjects", rights.List)
+		return request("ListObjects", store.RightList)
 	case query.Has("tagging") && ofVersion:
-		return request("GetObjectTagging of a version", rights.ReadVersionTags)
+		return request("GetObjectTagging of a version", store.RightReadVersionTags)
 	case query.Has("tagging"):
-		return request("GetObjectTagging", rights.ReadTags)
+		return request("GetObjectTagging", store.RightReadTags)
 	case query.Has("acl") && ofVersion:
-		return request("GetObjectAcl of a version", rights.ReadVersionACL)
+		return request("GetObjectAcl of a version", store.RightReadVersionACL)
 	case query.Has("acl"):
-		return request("GetObjectAcl", rights.ReadACL)
+		return request("GetObjectAcl", store.RightReadACL)
 	case ofVersion:
-		return request(name+" of a version", rights.ReadVersions)
+		return request(name+" of a version", store.RightReadVersions)
 	}
-	return request(name, rights.Read)
+	return request(name, store.RightRead)
 }
 
-func writeOf(r *http.Request) (made rights.Request) {
-	source, read, readTags := r.Header.Get("X-Amz-Copy-Source"), rights.Read, rights.ReadTags
+func writeOf(r *http.Request) (made store.RightsRequest) {
+	source, read, readTags := r.Header.Get("X-Amz-Copy-Source"), store.RightRead, store.RightReadTags
 	if strings.Contains(source, "?versionId=") {
-		read, readTags = rights.ReadVersions, rights.ReadVersionTags
+		read, readTags = store.RightReadVersions, store.RightReadVersionTags
 	}
 	switch query := r.URL.Query(); {
 	case query.Has("tagging"):
-		return request("PutObjectTagging", rights.WriteTags)
+		return request("PutObjectTagging", store.RightWriteTags)
 	case query.Has("delete"):
-		return request("DeleteObjects", rights.Delete)
+		return request("DeleteObjects", store.RightDelete)
 	case query.Has("partNumber") && source != "":
-		return request("UploadPartCopy", read, rights.Write)
+		return request("UploadPartCopy", read, store.RightWrite)
 	case query.Has("partNumber"):
-		return request("UploadPart", rights.Write)
+		return request("UploadPart", store.RightWrite)
 	case query.Has("uploadId"):
-		return request("CompleteMultipartUpload", rights.Write)
+		return request("CompleteMultipartUpload", store.RightWrite)
 	case query.Has("uploads"):
-		made = request("CreateMultipartUpload", rights.Write)
+		made = request("CreateMultipartUpload", store.RightWrite)
 	case source == "":
-		made = request("PutObject", rights.Write)
+		made = request("PutObject", store.RightWrite)
 	default:
-		if made = request("CopyObject", read, rights.Write); r.Header.Get(taggingDirective) == "" {
-			made.Tagged = []rights.Right{readTags, rights.WriteTags}
+		if made = request("CopyObject", read, store.RightWrite); r.Header.Get(taggingDirective) == "" {
+			made.Tagged = []store.Right{readTags, store.RightWriteTags}
 		}
 	}
 	if setsACL(r.Header) {
-		made.Needs = append(made.Needs, rights.WriteACL)
+		made.Needs = append(made.Needs, store.RightWriteACL)
 	}
 	if r.Header.Get(taggingHeader) != "" {
-		made.Name, made.Needs = made.Name+" with tags", append(made.Needs, rights.WriteTags)
+		made.Name, made.Needs = made.Name+" with tags", append(made.Needs, store.RightWriteTags)
 	}
 	return made
 }

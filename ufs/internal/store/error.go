@@ -10,9 +10,8 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/address"
-	"goosefs/ufs/internal/rights"
 )
 
 // Error is the failure of a request. If the transport fails with a [ufs.Reason], that is its Reason. An [fs.PathError], as from a
@@ -24,7 +23,7 @@ type Error struct {
 	Kind   Kind
 	Err    error // of the library or the transport
 
-	Denied rights.Request // that the credentials, which are valid, may not make; else zero
+	Denied RightsRequest // that the credentials, which are valid, may not make; else zero
 }
 
 // Kind tells apart the refusals that a caller can work around.
@@ -59,7 +58,7 @@ func Details(err error) Error {
 func Unanswered(err error) *ufs.Reason {
 	reason := &ufs.Reason{Errno: syscall.EIO, Text: withoutKey(err), Temporary: true}
 	var (
-		closed  *address.Denied
+		closed  *link.DeniedAddress
 		timeout net.Error
 	)
 	switch {

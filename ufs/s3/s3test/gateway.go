@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/ports"
+	"goosefs/internal/host"
 	"goosefs/test/need"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
@@ -90,7 +90,7 @@ func StartSeaweedFS(t testing.TB) *Gateway {
 	_, s3Port, _ := strings.Cut(g.Endpoint, ":")
 	args = append(args, "-s3.port="+s3Port)
 	for _, flag := range strings.Fields("s3.port.grpc master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc") {
-		args = append(args, fmt.Sprintf("-%s=%d", flag, ports.Reserve(t)))
+		args = append(args, fmt.Sprintf("-%s=%d", flag, host.ReservePort(t)))
 	}
 	server := exec.Command(program, args...)
 	server.Dir = dir
@@ -110,7 +110,7 @@ func StartRclone(t testing.TB, root string) *Gateway {
 // newGateway chooses an address.
 func newGateway(t testing.TB) *Gateway {
 	t.Helper()
-	return &Gateway{Endpoint: ports.Address(t), Key: "owner", Secret: "owners-secret"}
+	return &Gateway{Endpoint: host.ReservedAddress(t), Key: "owner", Secret: "owners-secret"}
 }
 
 // serve runs the server's program until the test ends, and waits until it answers.

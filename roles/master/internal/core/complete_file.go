@@ -7,7 +7,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -51,10 +50,10 @@ func (co *Core) CompleteFile(ctx context.Context, req *pb.CompleteFilePRequest) 
 	case r.Inode != nil && !r.Inode.Completed && (complete.Length < 0 || (complete.Length-1)/maxBlocksPerFile >= r.Inode.BlockSize):
 		return nil, &metastore.Error{
 			Text: fmt.Sprintf("Invalid file length %d: %s has blocks of %d bytes, at most %d of them; use larger blocks", complete.Length, r.Path, r.Inode.BlockSize, maxBlocksPerFile),
-			Err:  fserr.Path("complete", r.Path, syscall.EINVAL),
+			Err:  metastore.PathError("complete", r.Path, syscall.EINVAL),
 		}
 	case o.GetForcePersisted() && co.MayFallBack(r):
-		return nil, fserr.New("complete", r.Path, syscall.EINVAL, "The under file system has not received %s: write it again", r.Path)
+		return nil, metastore.NewError("complete", r.Path, syscall.EINVAL, "The under file system has not received %s: write it again", r.Path)
 	case IsWriteThrough(r):
 		if err := t.Writeback.CheckUpload(r, complete.Length); err != nil {
 			return nil, cmp.Or(co.Confirm(ctx), err) // the worker may have told a newer leader
@@ -83,7 +82,7 @@ func (co *Core) CompleteFile(ctx context.Context, req *pb.CompleteFilePRequest) 
 		Path: complete.Path, Header: complete.Header, Wait: through, CacheOnly: !through && complete.Persistence == metastore.NotPersisted,
 		Touched: []string{r.Path}, Command: func(h metastore.Header) writeback.Command { complete.Header = h; return complete },
 	})
-	if fserr.Errno(err) == syscall.EBUSY && t.Writeback.LandedLate(complete.IfID) { // the writer tries again
+	if metastore.ErrnoOf(err) == syscall.EBUSY && t.Writeback.LandedLate(complete.IfID) { // the writer tries again
 		if n, _, gone := co.Store.Get(complete.IfID); gone == nil && n.Completed && n.Length == complete.Length {
 			err = nil
 		}

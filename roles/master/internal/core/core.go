@@ -21,20 +21,19 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"goosefs/internal/hidden"
 	"goosefs/internal/history"
-	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/membership"
 	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/sealing"
 	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/auth"
+	"goosefs/wire/paths"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // Options are the master's options of the same names.
@@ -68,7 +67,7 @@ type Options struct {
 	PersistTries    time.Duration
 	Election        time.Duration
 	Heartbeat       time.Duration
-	CacheShares     []shares.Share
+	CacheShares     []paths.Share
 	Auth            auth.Options
 	Supergroup      string
 	User            string
@@ -83,7 +82,7 @@ type Core struct {
 	Started  time.Time
 	Now      func() time.Time
 	Sources  *sources.Pool
-	Keys     *sealing.Keyring
+	Keys     *sources.Keyring
 	Workers  *workers.Registry
 	Settings *Settings
 

@@ -7,7 +7,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
@@ -57,6 +56,6 @@ func (co *Core) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPRequest
 func LinkError(op, p, target string) error {
 	return &metastore.Error{
 		Text: p + " is a symbolic link to " + target + ": use the path of its target",
-		Err:  fserr.Path(op, p, syscall.EINVAL),
+		Err:  metastore.PathError(op, p, syscall.EINVAL),
 	}
 }

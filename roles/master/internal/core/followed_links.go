@@ -5,10 +5,8 @@ import (
 	"path"
 	"syscall"
 
-	"goosefs/internal/linkscope"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
+	"goosefs/wire"
 )
 
 // No recursive change passes through a followed link (see metastore/followed_link.go):
@@ -23,13 +21,13 @@ import (
 // CheckLinks refuses a change that passes through a followed link at or above p, unless that is on the path which a user has named.
 func (co *Core) CheckLinks(op, p, named string) error {
 	link, target := co.Store.FollowedLinkAt(p)
-	if link == "" || nspath.Within(path.Clean(named), link) {
+	if link == "" || metastore.PathWithin(path.Clean(named), link) {
 		return nil
 	}
 	if target = linkTarget(co.Store.MountAt(link), target); !path.IsAbs(target) {
 		target = path.Join(path.Dir(link), target)
 	}
-	return fserr.New(op, p, syscall.EPERM, "%s is a symbolic link to %s, and this change does not follow links: use the path of its target", link, target)
+	return metastore.NewError(op, p, syscall.EPERM, "%s is a symbolic link to %s, and this change does not follow links: use the path of its target", link, target)
 }
 
 // CheckLinksForAttributes is [Core.CheckLinks] for a change of the attributes of r, and perhaps of its tree.
@@ -40,7 +38,7 @@ func (co *Core) CheckLinksForAttributes(ctx context.Context, op string, r metast
 	case recursive && r.Inode.Dir:
 		return co.CheckLinks(op, r.Path, path.Dir(r.Path))
 	}
-	return co.CheckLinks(op, r.Path, linkscope.Of(ctx))
+	return co.CheckLinks(op, r.Path, wire.LinkScopeOf(ctx))
 }
 
 // CheckLinksForMove is [Core.CheckLinks] for a rename. One that stays behind a link takes nothing out of its target.
@@ -49,7 +47,7 @@ func (co *Core) CheckLinksForMove(ctx context.Context, from, to string) error {
 	if co.CheckLinks("rename", dir, to) == nil {
 		return nil
 	}
-	return co.CheckLinks("rename", dir, linkscope.Of(ctx))
+	return co.CheckLinks("rename", dir, wire.LinkScopeOf(ctx))
 }
 
 // checkLinksForDelete is [Core.CheckLinks] for the removal of r.
@@ -57,7 +55,7 @@ func (co *Core) checkLinksForDelete(ctx context.Context, c metastore.Delete, r m
 	if r.Inode == nil || !r.Inode.Completed || c.GoosefsOnly || c.Recursive && r.Inode.Dir {
 		return nil
 	}
-	return co.CheckLinks("delete", path.Dir(r.Path), linkscope.Of(ctx))
+	return co.CheckLinks("delete", path.Dir(r.Path), wire.LinkScopeOf(ctx))
 }
 
 // linkTarget returns the target of a followed link for clients: an absolute one is a path of the namespace.

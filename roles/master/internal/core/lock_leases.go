@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 )
@@ -35,7 +34,7 @@ func (co *Core) holdLocks(ctx context.Context, c writeback.Change) (release func
 	}
 	release, held := t.Locks.Hold(session, time.Now())
 	if !held {
-		return nil, fserr.New("write", c.Path, syscall.ENOLCK, "%s was written under a lock that its host has lost", c.Path)
+		return nil, metastore.NewError("write", c.Path, syscall.ENOLCK, "%s was written under a lock that its host has lost", c.Path)
 	}
 	return release, nil
 }

@@ -7,7 +7,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/ufs"
 )
 
@@ -38,7 +37,7 @@ func (co *Core) CheckName(op, p string, dir bool) error {
 		if reason.Errno == syscall.ENAMETOOLONG {
 			fault = " is too long: "
 		}
-		return &metastore.Error{Text: p + fault + reason.Text, Err: fserr.Path(op, p, reason.Errno)}
+		return &metastore.Error{Text: p + fault + reason.Text, Err: metastore.PathError(op, p, reason.Errno)}
 	}
 	return refusal
 }

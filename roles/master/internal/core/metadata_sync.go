@@ -6,9 +6,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/events"
 	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/refresh"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
 )
@@ -22,8 +20,8 @@ func (co *Core) newSyncer() *metasync.Syncer {
 	return metasync.New(o)
 }
 
-func (co *Core) newRefresher() *refresh.Refresher {
-	return refresh.New(refresh.Options{
+func (co *Core) newRefresher() *metasync.Refresher {
+	return metasync.NewRefresher(metasync.RefreshOptions{
 		Namespace: co.Store, Loader: co.Metadata.Loader(), Log: co.Log,
 		Mounted: func() bool { return len(co.Store.Sessions()) > 0 },
 	})
@@ -55,7 +53,7 @@ func (co *Core) StatNew(ctx context.Context, p string, max metasync.MaxAge, kind
 }
 
 // Refresher is nil unless this master leads.
-func (co *Core) Refresher() *refresh.Refresher {
+func (co *Core) Refresher() *metasync.Refresher {
 	if t := co.CurrentTerm(); t != nil {
 		return t.Refresher
 	}
@@ -71,8 +69,8 @@ func (co *Core) Look(ctx context.Context, dir string) (look *writeback.Look, err
 	return look, err
 }
 
-func (co *Core) newHints() *events.Hints {
-	return events.NewHints(events.Options{Namespace: co.Store, Look: co.Metadata.SyncKey, Log: co.Log})
+func (co *Core) newHints() *metasync.Hints {
+	return metasync.NewHints(metasync.HintOptions{Namespace: co.Store, Look: co.Metadata.SyncKey, Log: co.Log})
 }
 
 // MaxAgeForRead is what the options of a call that reads p demand: load, if it is set, and common.

@@ -5,7 +5,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -24,8 +23,8 @@ func (co *Core) CheckExpected(ctx context.Context) error {
 			continue // it is gone, or is a new file that has lost its name to another before the masters heard of it
 		}
 		// The answer tells what is not at the path, so the caller must be allowed to look there.
-		if err := co.Rights.Allow(ctx, &pb.GetStatusPRequest{Path: &e.Path}); err == nil || fserr.IsGone(err) {
-			return &metastore.Error{Text: e.Path + " has been moved", Err: fserr.Path("resolve", e.Path, syscall.EREMCHG)}
+		if err := co.Rights.Allow(ctx, &pb.GetStatusPRequest{Path: &e.Path}); err == nil || metastore.IsGone(err) {
+			return &metastore.Error{Text: e.Path + " has been moved", Err: metastore.PathError("resolve", e.Path, syscall.EREMCHG)}
 		}
 	}
 	return nil

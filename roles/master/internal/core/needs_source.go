@@ -3,7 +3,7 @@ package core
 import (
 	"syscall"
 
-	"goosefs/roles/master/internal/fserr"
+	"goosefs/metastore"
 	"goosefs/wire/pb"
 )
 
@@ -15,6 +15,6 @@ func (co *Core) CheckHasSource(op, p string, kind pb.WritePType) error {
 	if !Persists(kind) || co.Store.MountAt(p).ID != 0 {
 		return nil
 	}
-	return fserr.New(op, p, syscall.EROFS, "%s is outside all sources, so nothing would store it: write into a source, which goosefs fs mount lists, "+
+	return metastore.NewError(op, p, syscall.EROFS, "%s is outside all sources, so nothing would store it: write into a source, which goosefs fs mount lists, "+
 		"or set goosefs.user.file.writetype.default=MUST_CACHE for files that may be lost", p)
 }

@@ -7,7 +7,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/sessions"
 	"goosefs/wire"
 )
@@ -49,7 +48,7 @@ func (co *Core) BeginSync(ctx context.Context, p string, max metasync.MaxAge, li
 		return func() {}
 	}
 	top := r.Path
-	for r.Inode == nil && nspath.Below(path.Dir(top), r.DeepestPath) {
+	for r.Inode == nil && metastore.PathBelow(path.Dir(top), r.DeepestPath) {
 		top = path.Dir(top)
 	}
 	return func() { t.awaitMounts(ctx, t.Keeper.Table.Unacknowledged(top)) }

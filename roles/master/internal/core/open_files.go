@@ -7,10 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/linkscope"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/sessions"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
@@ -67,11 +64,11 @@ func (co *Core) deleteOpenFiles(ctx context.Context, c metastore.Delete, wait bo
 	for _, number := range t.Keeper.Table.OpenFiles() {
 		for {
 			f, err := co.Store.File(number)
-			if err != nil || f.Gone || !nspath.Below(f.Path, path.Clean(c.Path)) || co.CheckLinks("delete", path.Dir(f.Path), above) != nil {
+			if err != nil || f.Gone || !metastore.PathBelow(f.Path, path.Clean(c.Path)) || co.CheckLinks("delete", path.Dir(f.Path), above) != nil {
 				break
 			}
 			one := metastore.Delete{Header: co.Header(), Path: f.Path, GoosefsOnly: c.GoosefsOnly}
-			if err := co.Delete(linkscope.With(ctx, above), one, wait); fserr.Errno(err) == syscall.ENOENT {
+			if err := co.Delete(wire.WithLinkScope(ctx, above), one, wait); metastore.ErrnoOf(err) == syscall.ENOENT {
 				break
 			} else if err != nil {
 				return err
@@ -121,7 +118,7 @@ func (co *Core) MayBeRead(ctx context.Context, c metastore.LoadEntries) (ids []i
 	}
 	var dirs []metastore.File
 	check := func(name string, goes func(*metastore.Inode) bool) {
-		switch r, _ := co.Store.Resolve(nspath.Child(c.Dir, name)); { // the command refuses an invalid name
+		switch r, _ := co.Store.Resolve(metastore.ChildPath(c.Dir, name)); { // the command refuses an invalid name
 		case r.Inode == nil || r.Pending || !goes(r.Inode):
 		case r.Inode.Dir:
 			dirs = append(dirs, metastore.File{Inode: *r.Inode, Path: r.Path})
@@ -141,7 +138,7 @@ func (co *Core) MayBeRead(ctx context.Context, c metastore.LoadEntries) (ids []i
 		table.Poll(brief, "", dirs...)
 		for _, number := range table.OpenFiles() {
 			f, err := co.Store.File(number)
-			if err == nil && slices.ContainsFunc(dirs, func(dir metastore.File) bool { return nspath.Below(f.Path, dir.Path) }) {
+			if err == nil && slices.ContainsFunc(dirs, func(dir metastore.File) bool { return metastore.PathBelow(f.Path, dir.Path) }) {
 				add(&f.Inode)
 			}
 		}

@@ -11,13 +11,11 @@ import (
 	"time"
 
 	"goosefs/conf"
-	"goosefs/internal/shares"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pathsettings"
+	"goosefs/wire/paths"
 )
 
 // SettingsXattr is the extended attribute of / that holds what people set for paths. So all masters have it, and backups do.
@@ -43,13 +41,13 @@ type Settings struct {
 
 type knownSettings struct {
 	value    []byte
-	settings pathsettings.Settings
-	shares   []shares.Share // of the cache, with the configured ones
+	settings paths.Settings
+	shares   []paths.Share // of the cache, with the configured ones
 	read     time.Time
 }
 
 // Current is what is set, as this master has it.
-func (p *Settings) Current() pathsettings.Settings {
+func (p *Settings) Current() paths.Settings {
 	if k := p.known.Load(); k != nil && time.Since(k.read) < settingsAge {
 		return k.settings
 	}
@@ -57,7 +55,7 @@ func (p *Settings) Current() pathsettings.Settings {
 }
 
 // Shares are those of the cache, as this master has them.
-func (p *Settings) Shares() []shares.Share {
+func (p *Settings) Shares() []paths.Share {
 	p.Current()
 	if k := p.known.Load(); k != nil {
 		return k.shares
@@ -65,18 +63,18 @@ func (p *Settings) Shares() []shares.Share {
 	return nil
 }
 
-func (p *Settings) Reread() pathsettings.Settings {
+func (p *Settings) Reread() paths.Settings {
 	old := p.known.Load()
 	root, _, err := p.core.Store.Get(metastore.RootID)
 	if err != nil {
-		return pathsettings.Settings{}
+		return paths.Settings{}
 	}
 	value := root.Xattr[SettingsXattr]
 	k := &knownSettings{value: value, read: time.Now()}
 	if old != nil && bytes.Equal(old.value, value) {
 		k.settings, k.shares = old.settings, old.shares
 	} else {
-		if k.settings, err = pathsettings.Decode(value); err != nil {
+		if k.settings, err = paths.DecodeSettings(value); err != nil {
 			p.core.Log.Error("cannot read what is set for paths: it has no effect", "err", err)
 		}
 		k.shares = CacheShares(p.core.Options.CacheShares, k.settings)
@@ -88,7 +86,7 @@ func (p *Settings) Reread() pathsettings.Settings {
 }
 
 // Change replaces all settings by what do makes of them, if that says so.
-func (p *Settings) Change(ctx context.Context, do func(pathsettings.Settings) (pathsettings.Settings, bool, error)) error {
+func (p *Settings) Change(ctx context.Context, do func(paths.Settings) (paths.Settings, bool, error)) error {
 	p.changing.Lock()
 	defer p.changing.Unlock()
 	if err := p.core.Confirm(ctx); err != nil {
@@ -109,8 +107,8 @@ func (p *Settings) Change(ctx context.Context, do func(pathsettings.Settings) (p
 		set.RemoveXattr = []string{SettingsXattr}
 	}
 	_, err = p.core.Propose(ctx, set, "/")
-	if fserr.Errno(err) == syscall.E2BIG || fserr.Errno(err) == syscall.ENOSPC {
-		err = &metastore.Error{Text: "There are settings for too many paths: set something for directories rather than for each file", Err: fserr.Path("set", "/", syscall.ENOSPC)}
+	if metastore.ErrnoOf(err) == syscall.E2BIG || metastore.ErrnoOf(err) == syscall.ENOSPC {
+		err = &metastore.Error{Text: "There are settings for too many paths: set something for directories rather than for each file", Err: metastore.PathError("set", "/", syscall.ENOSPC)}
 	}
 	p.Reread()
 	return err
@@ -128,7 +126,7 @@ func (p *Settings) Follow(ctx context.Context, src, dst string) {
 	if _, changed := p.Current().Moved(src, dst); !changed {
 		return
 	}
-	err := p.Change(context.WithoutCancel(ctx), func(s pathsettings.Settings) (pathsettings.Settings, bool, error) {
+	err := p.Change(context.WithoutCancel(ctx), func(s paths.Settings) (paths.Settings, bool, error) {
 		s, changed := s.Moved(src, dst)
 		return s, changed, nil
 	})
@@ -213,7 +211,7 @@ func (p *Settings) repinFiles(files []int64) {
 
 const pinBatch = 10_000
 
-func (p *Settings) pinnedOf(settings pathsettings.Settings, files []int64) (pinned, others []int64) {
+func (p *Settings) pinnedOf(settings paths.Settings, files []int64) (pinned, others []int64) {
 	for _, id := range files {
 		if p.pinned(settings, id, "") {
 			pinned = append(pinned, id)
@@ -225,16 +223,16 @@ func (p *Settings) pinnedOf(settings pathsettings.Settings, files []int64) (pinn
 }
 
 // CacheShares are the shares that hold: those that are set for paths, and the configured ones of other paths.
-func CacheShares(configured []shares.Share, settings pathsettings.Settings) []shares.Share {
+func CacheShares(configured []paths.Share, settings paths.Settings) []paths.Share {
 	list := slices.Clone(configured)
 	for _, set := range settings.List() {
-		if terms, found := set.GetProperties()[shares.Property]; found {
-			if s, err := shares.ParseTerms(set.GetPath(), terms); err == nil { // they were checked when they were set
+		if terms, found := set.GetProperties()[paths.SharesProperty]; found {
+			if s, err := paths.ParseShareTerms(set.GetPath(), terms); err == nil { // they were checked when they were set
 				list = append(list, s)
 			}
 		}
 	}
-	return shares.Merge(list...)
+	return paths.MergeShares(list...)
 }
 
 const (

@@ -7,7 +7,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/snapshots"
 	"goosefs/ufs"
@@ -85,7 +84,7 @@ func ActingFor(ctx context.Context, user string) context.Context {
 // fileOf finds the file whose permissions apply to the bytes that have an id.
 func (co *Core) fileOf(id int64) (f metastore.File, reserved bool, err error) {
 	reserved = co.Store.Reserved(id) // first: when it is not any more, the file is published
-	if f.Inode, f.Path, err = co.Store.Get(id); fserr.Errno(err) != syscall.ENOENT {
+	if f.Inode, f.Path, err = co.Store.Get(id); metastore.ErrnoOf(err) != syscall.ENOENT {
 		return f, false, err
 	}
 	if u, is := co.Store.Unnamed(id); is {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
 )
@@ -41,15 +40,15 @@ func Persistable(r metastore.Resolution) error {
 	case r.Inode == nil:
 		return r.Absent("persist")
 	case r.Inode.Dir:
-		return &metastore.Error{Text: "Cannot persist directory " + r.Path + ": persist the files in it", Err: fserr.Path("persist", r.Path, syscall.EISDIR)}
+		return &metastore.Error{Text: "Cannot persist directory " + r.Path + ": persist the files in it", Err: metastore.PathError("persist", r.Path, syscall.EISDIR)}
 	case r.Inode.Symlink != "":
 		return LinkError("persist", r.Path, r.Inode.Symlink)
 	case !r.Inode.Completed:
-		return &metastore.Error{Text: "Cannot persist " + r.Path + ": it is being written", Err: fserr.Path("persist", r.Path, syscall.EBUSY)}
+		return &metastore.Error{Text: "Cannot persist " + r.Path + ": it is being written", Err: metastore.PathError("persist", r.Path, syscall.EBUSY)}
 	case r.Mount.ReadOnly:
-		return &metastore.Error{Text: "Cannot persist " + r.Path + ": it is under a readonly mount point " + r.Mount.Path, Err: fserr.Path("persist", r.Path, syscall.EROFS)}
+		return &metastore.Error{Text: "Cannot persist " + r.Path + ": it is under a readonly mount point " + r.Mount.Path, Err: metastore.PathError("persist", r.Path, syscall.EROFS)}
 	case r.Mount.ID == 0:
-		return fserr.New("persist", r.Path, syscall.EINVAL, "%s cannot be persisted: it is outside all sources; move it into one with goosefs fs distributedMv", r.Path)
+		return metastore.NewError("persist", r.Path, syscall.EINVAL, "%s cannot be persisted: it is outside all sources; move it into one with goosefs fs distributedMv", r.Path)
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/grants"
+	"goosefs/roles/master/internal/sessions"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -89,7 +89,7 @@ func (co *Core) obstacle(answer any) func(context.Context) error {
 			return co.WithLog(func(l *writeback.Log) error { return l.AwaitHeld(ctx, answer) })
 		}
 	case *metastore.GrantedError:
-		return func(ctx context.Context) error { return co.Recall(ctx, answer.Grants, grants.Contending) }
+		return func(ctx context.Context) error { return co.Recall(ctx, answer.Grants, sessions.Contending) }
 	}
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/clusterpb"
 )
 
@@ -27,7 +26,7 @@ func (co *Core) CheckContent(p string, content []byte, persist bool) error {
 	default:
 		return nil
 	}
-	return &metastore.Error{Text: "The masters do not keep the bytes of " + p + ": " + why, Err: fserr.Path("publish", p, syscall.ENOTSUP)}
+	return &metastore.Error{Text: "The masters do not keep the bytes of " + p + ": " + why, Err: metastore.PathError("publish", p, syscall.ENOTSUP)}
 }
 
 // FirstLostBlock finds the first block of a file of which nothing is left anywhere.
@@ -62,7 +61,7 @@ func InodeOfPart(p metastore.Part) *metastore.Inode {
 // CheckBytes is why new bytes for a path are refused. E2BIG says to write them to workers.
 func (co *Core) CheckBytes(p string, b *clusterpb.NewBytes, persist bool) error {
 	if err := co.CheckContent(p, b.GetContent(), persist); err != nil {
-		return &metastore.Error{Text: err.Error(), Err: fserr.Path("write", p, syscall.E2BIG)}
+		return &metastore.Error{Text: err.Error(), Err: metastore.PathError("write", p, syscall.E2BIG)}
 	}
 	return co.Workers.CheckLength(p, b.GetId(), RoundBlockSize(0, co.Options.BlockSize), b.GetSize())
 }

@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/docker/go-units"
-
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/clusterpb"
+
+	"github.com/docker/go-units"
 )
 
 // A directory with a quota takes no file that would exceed it. The metastore keeps the sums. Files count when they are
@@ -26,7 +25,7 @@ func (co *Core) CheckQuota(ctx context.Context, at string, more int64) error {
 			return &metastore.Error{
 				Text: fmt.Sprintf("%s exceeds the quota of %s: %s of %s are used; remove files there, or raise it by goosefs fs setQuota",
 					at, set.GetPath(), units.BytesSize(float64(used)), units.BytesSize(float64(set.GetQuota()))),
-				Err: fserr.Path("write", at, syscall.EDQUOT),
+				Err: metastore.PathError("write", at, syscall.EDQUOT),
 			}
 		}
 	}

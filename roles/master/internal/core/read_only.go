@@ -8,8 +8,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs/frozen"
 )
@@ -29,7 +27,7 @@ func isFrozenState(mount metastore.Mount) bool {
 	return frozen.Is(mount.UFS) && inFrozenDir(mount.Path)
 }
 
-func inFrozenDir(p string) bool { return p == frozen.Dir || nspath.Below(p, frozen.Dir) }
+func inFrozenDir(p string) bool { return p == frozen.Dir || metastore.PathBelow(p, frozen.Dir) }
 
 // checkUnmount refuses to remove the directory of frozen states, if this master is read-only.
 func (co *Core) checkUnmount(p string) error {
@@ -37,7 +35,7 @@ func (co *Core) checkUnmount(p string) error {
 		return nil
 	}
 	return &metastore.Error{
-		Text: frozen.Dir + " stays mounted while goosefs.master.readonly is true; drop its states with goosefs fs freeze --drop", Err: fserr.Path("unmount", p, syscall.EROFS),
+		Text: frozen.Dir + " stays mounted while goosefs.master.readonly is true; drop its states with goosefs fs freeze --drop", Err: metastore.PathError("unmount", p, syscall.EROFS),
 	}
 }
 
@@ -57,11 +55,11 @@ func (co *Core) CheckWritable(op, p string, recursive bool) error {
 		if exempt && (isFrozenState(mount) || !inFrozenDir(mount.Path)) {
 			continue
 		}
-		if p == mount.Path || nspath.Below(p, mount.Path) || recursive && nspath.Below(mount.Path, p) {
+		if p == mount.Path || metastore.PathBelow(p, mount.Path) || recursive && metastore.PathBelow(mount.Path, p) {
 			return &metastore.Error{
 				Text: fmt.Sprintf("A write operation on %s under a readonly mount point %s is not allowed: goosefs.master.readonly is true; "+
 					"in Kubernetes, use a Dataset with accessModes ReadWriteMany", p, mount.Path),
-				Err: fserr.Path(op, p, syscall.EROFS),
+				Err: metastore.PathError(op, p, syscall.EROFS),
 			}
 		}
 	}

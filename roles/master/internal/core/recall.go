@@ -4,9 +4,7 @@ import (
 	"context"
 	"path"
 
-	"goosefs/internal/grant"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/grants"
 	"goosefs/roles/master/internal/sessions"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -15,8 +13,8 @@ import (
 // A grant is recalled in two places. A call recalls those around its paths before it looks at the namespace ([Core.RecallFor]). And the store
 // turns away each command that concerns one, which also covers the masters' own work and a grant that has come in between.
 
-func (co *Core) newRecalls(t *Term) *grants.Recalls {
-	return grants.New(t.Ctx, grants.Options{
+func (co *Core) newRecalls(t *Term) *sessions.Recalls {
+	return sessions.NewRecalls(t.Ctx, sessions.RecallOptions{
 		Began: t.began, Grants: co.Store.Grants, Notify: t.Keeper.Table.Recall, LeasedUntil: t.Keeper.Table.LeasedUntil, Go: co.Go,
 		Revoke: func(g metastore.Grant) error {
 			co.Log.Warn("taking a tree from a mount that has not released it", "path", g.Tree, "session", g.Session)
@@ -27,7 +25,7 @@ func (co *Core) newRecalls(t *Term) *grants.Recalls {
 }
 
 // Recall returns when some grants have ended.
-func (co *Core) Recall(ctx context.Context, held []metastore.Grant, cause grants.Cause) error {
+func (co *Core) Recall(ctx context.Context, held []metastore.Grant, cause sessions.RecallCause) error {
 	t := co.CurrentTerm()
 	if t == nil {
 		return co.NotLeader()
@@ -40,7 +38,7 @@ func (co *Core) Recall(ctx context.Context, held []metastore.Grant, cause grants
 }
 
 // RecallFor returns when the namespace has all changes that mounts had made before a call, where that call reaches.
-func (co *Core) RecallFor(ctx context.Context, s grants.Scope) error {
+func (co *Core) RecallFor(ctx context.Context, s sessions.RecallScope) error {
 	if s.Empty() || wire.AsksForKnown(ctx) { // those calls look for grants when their master has caught up
 		return nil
 	}
@@ -57,7 +55,7 @@ func (co *Core) RecallFor(ctx context.Context, s grants.Scope) error {
 	}
 	var held []metastore.Grant
 	for _, p := range s.Paths {
-		held = append(held, co.Store.GrantsAround(path.Clean(p), s.Reach, grant.HolderOf(ctx))...)
+		held = append(held, co.Store.GrantsAround(path.Clean(p), s.Reach, wire.HolderOf(ctx))...)
 	}
 	return co.Recall(ctx, held, s.Cause)
 }

@@ -6,9 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 )
@@ -33,7 +31,7 @@ func (co *Core) Remove(ctx context.Context, c metastore.Delete) error {
 	case err == nil:
 		co.Settings.Follow(ctx, c.Path, "")
 		wire.TellChangeTime(ctx, c.Time)
-	case fserr.Errno(err) == syscall.ESTALE:
+	case metastore.ErrnoOf(err) == syscall.ESTALE:
 		co.LookAgain(ctx, c.Path) // so that the caller can see what is there, and remove that
 	}
 	return err
@@ -95,7 +93,7 @@ func (co *Core) removable(r metastore.Resolution) bool {
 		return false
 	}
 	for _, mount := range co.Store.Mounts() {
-		if nspath.Below(mount.Path, r.Path) {
+		if metastore.PathBelow(mount.Path, r.Path) {
 			return false
 		}
 	}
@@ -109,7 +107,7 @@ func (co *Core) RemoveUnfinished(ctx context.Context, id int64) (removed bool) {
 		return false
 	}
 	err = co.Delete(ctx, metastore.Delete{Header: co.Header(), Path: p, IfID: id, IfIncomplete: true, GoosefsOnly: co.ReadOnly(co.Store.MountAt(p))}, false)
-	if errno := fserr.Errno(err); err != nil && errno != syscall.ENOENT && errno != syscall.ESTALE && ctx.Err() == nil {
+	if errno := metastore.ErrnoOf(err); err != nil && errno != syscall.ENOENT && errno != syscall.ESTALE && ctx.Err() == nil {
 		co.Log.Warn("cannot remove an unfinished file", "path", p, "err", err)
 	}
 	return err == nil

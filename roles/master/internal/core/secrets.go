@@ -7,8 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/sealing"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/wire/clusterpb"
@@ -50,15 +49,15 @@ func (co *Core) SealMount(mount, stored metastore.Mount) (metastore.Mount, error
 	if err != nil {
 		return mount, &metastore.Error{
 			Text: fmt.Sprintf("cannot store the credentials of %s: master %s cannot read its key (%v); see goosefs fsadmin doctor masters", mount.Path, co.Options.Address, err),
-			Err:  fserr.Path("mount", mount.Path, syscall.EIO),
+			Err:  metastore.PathError("mount", mount.Path, syscall.EIO),
 		}
 	}
-	id, _ := sealing.ChooseKey(own, co.KeyHolders())
+	id, _ := sources.ChooseKey(own, co.KeyHolders())
 	return co.Keys.Seal(mount, id), nil
 }
 
 // KeyHolders are the members, with what they last said of their keys.
-func (co *Core) KeyHolders() (members []sealing.Member) {
+func (co *Core) KeyHolders() (members []sources.SealingMember) {
 	me := &clusterpb.Peer{}
 	co.DescribeKeys(me)
 	known := map[uint64]*clusterpb.Peer{}
@@ -68,7 +67,7 @@ func (co *Core) KeyHolders() (members []sealing.Member) {
 	known[co.Identity.ID] = me
 	for _, s := range co.Raft.Status().Members {
 		p := known[s.ID]
-		members = append(members, sealing.Member{
+		members = append(members, sources.SealingMember{
 			ID: s.ID, Address: s.Address, Heard: p != nil, Keys: p.GetKeyIds(), Problem: p.GetKeyProblem(),
 			MayLead: s.ID != co.Identity.ID && s.Active && !s.Learner && !p.GetFull() && !p.GetSlow(),
 		})

@@ -2,11 +2,11 @@ package core
 
 import (
 	"goosefs/metastore"
-	"goosefs/wire/pathsettings"
+	"goosefs/wire/paths"
 )
 
 // pinned reports whether the bytes of an id are pinned at any of their paths, live or in a snapshot, other than except.
-func (p *Settings) pinned(settings pathsettings.Settings, content int64, except string) bool {
+func (p *Settings) pinned(settings paths.Settings, content int64, except string) bool {
 	if !settings.AnyPinned() {
 		return false
 	}

@@ -5,13 +5,10 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/events"
-	"goosefs/roles/master/internal/grants"
-	"goosefs/roles/master/internal/locks"
-	"goosefs/roles/master/internal/refresh"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/sessions"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/metrics"
 	"goosefs/wire"
@@ -32,21 +29,21 @@ type Term struct {
 	end    context.CancelFunc
 	reap   chan struct{} // a token: there is something to reap
 	ready  bool          // the root is mounted; guarded by the lock of leadership
-	Locks  *locks.Table
+	Locks  *sessions.LockTable
 	began  time.Time
 	Cuts   UnansweredCuts
 
 	Rivals rivalCuts
 	async  asyncFiles
 
-	Recalls  *grants.Recalls
-	unpushed grants.Unpushed
+	Recalls  *sessions.Recalls
+	unpushed sessions.Unpushed
 
 	Writeback     *writeback.Log
 	Keeper        *sessions.Keeper
-	Refresher     *refresh.Refresher
-	Hints         *events.Hints
-	QueueFailures events.Failures
+	Refresher     *metasync.Refresher
+	Hints         *metasync.Hints
+	QueueFailures metasync.EventFailures
 }
 
 // Leads gives the leadership, once its master can answer for the namespace; until then, and if this master does not
@@ -83,9 +80,9 @@ func (co *Core) Confirm(ctx context.Context) error {
 }
 
 func (co *Core) BeginTerm(number uint64) *Term {
-	wait := locks.Wait(number, co.Options.NewMountsOnly && len(co.Store.Sessions()) == 0)
+	wait := sessions.LockWait(number, co.Options.NewMountsOnly && len(co.Store.Sessions()) == 0)
 	co.Log.Info("leading", "term", number, "locksWait", wait)
-	t := &Term{number: number, reap: make(chan struct{}, 1), Locks: locks.New(number, wait, lockJournal{co.Store, co}), began: time.Now()}
+	t := &Term{number: number, reap: make(chan struct{}, 1), Locks: sessions.NewLockTable(number, wait, lockJournal{co.Store, co}), began: time.Now()}
 	t.Ctx, t.end = context.WithCancel(co.ctx)
 	t.Keeper = co.newKeeper()
 	t.Recalls = co.newRecalls(t)
@@ -126,7 +123,7 @@ func (co *Core) Reap(t *Term) {
 		}
 		// While there is more, its result wakes the reaper again.
 		if _, err := co.Propose(t.Ctx, metastore.Reap{Header: co.Header()}); err != nil {
-			if !sleep.For(t.Ctx, time.Second) {
+			if !retry.For(t.Ctx, time.Second) {
 				return
 			}
 			t.wakeReaper()

@@ -7,7 +7,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/ufs"
 	"goosefs/wire/pb"
 )
@@ -44,10 +43,10 @@ func Nameable(op, p string) error {
 	}
 	if _, err := ufs.CleanName(one); err != nil {
 		why := "it has control characters, is not UTF-8, or has .. between backslashes"
-		return &metastore.Error{Text: fmt.Sprintf("%q cannot be a path: %s", p, why), Err: fserr.Path(op, p, syscall.EINVAL)}
+		return &metastore.Error{Text: fmt.Sprintf("%q cannot be a path: %s", p, why), Err: metastore.PathError(op, p, syscall.EINVAL)}
 	}
 	if ufs.IsStaged(path.Base(one)) {
-		return &metastore.Error{Text: fmt.Sprintf("%q cannot be a path: such names are reserved for files that are being written", p), Err: fserr.Path(op, p, syscall.EINVAL)}
+		return &metastore.Error{Text: fmt.Sprintf("%q cannot be a path: such names are reserved for files that are being written", p), Err: metastore.PathError(op, p, syscall.EINVAL)}
 	}
 	return nil
 }

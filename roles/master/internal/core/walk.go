@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 )
 
 // WalkFrom visits those below a directory.
@@ -20,7 +19,7 @@ func (co *Core) WalkFrom(ctx context.Context, root int64, at string, visit func(
 		dirs = dirs[:len(dirs)-1]
 		for after := ""; ; {
 			children, err := co.Store.List(d.id, after, ListPage)
-			if errno := fserr.Errno(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
+			if errno := metastore.ErrnoOf(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
 				break // it was removed just now
 			}
 			if err == nil {

@@ -7,8 +7,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/sessions"
 	"goosefs/wire/pb"
 )
@@ -27,8 +25,8 @@ func Withholding(asked uint32, kind pb.WritePType) metastore.Withholding {
 // checkNoneWithheld refuses to forget a tree in which a file waits for its close, as the command does for a pending one.
 func (co *Core) checkNoneWithheld(ctx context.Context, p string) error {
 	files, err := co.Store.Withheld(ctx)
-	if slices.ContainsFunc(files, func(f metastore.File) bool { return nspath.Within(f.Path, p) }) {
-		return fserr.New("delete", p, syscall.EBUSY, "Cannot remove %s from GooseFS only: a file is being written there, which the under file system has not got yet", p)
+	if slices.ContainsFunc(files, func(f metastore.File) bool { return metastore.PathWithin(f.Path, p) }) {
+		return metastore.NewError("delete", p, syscall.EBUSY, "Cannot remove %s from GooseFS only: a file is being written there, which the under file system has not got yet", p)
 	}
 	return err
 }
@@ -51,10 +49,10 @@ func (co *Core) WithoutWritten(ctx context.Context, dir string, gone []metastore
 	defer cancel()
 	for _, number := range written {
 		f, err := co.Store.File(number)
-		if err != nil || f.Gone || !Persisted(f.Inode) || !nspath.Below(f.Path, dir) {
+		if err != nil || f.Gone || !Persisted(f.Inode) || !metastore.PathBelow(f.Path, dir) {
 			continue
 		}
-		above := func(g metastore.Gone) bool { return nspath.Within(f.Path, nspath.Child(dir, g.Name)) }
+		above := func(g metastore.Gone) bool { return metastore.PathWithin(f.Path, metastore.ChildPath(dir, g.Name)) }
 		if !slices.ContainsFunc(gone, above) {
 			continue
 		}

@@ -7,9 +7,6 @@ import (
 	"fmt"
 	"path"
 
-	"google.golang.org/protobuf/proto"
-
-	"goosefs/internal/grant"
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/membership"
@@ -20,6 +17,8 @@ import (
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // newWriteback makes the write-back log of a leadership.
@@ -63,7 +62,7 @@ func (co *Core) Change(ctx context.Context, c writeback.Change) (result *metasto
 		return nil, err
 	}
 	if c.Header.Queue == 0 && len(co.Store.Grants()) > 0 {
-		c.Header.Queue = grant.HolderOf(ctx)
+		c.Header.Queue = wire.HolderOf(ctx)
 	}
 	done, err := co.admitChange(c)
 	if err != nil {

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/listing"
 	"goosefs/metastore"
 	"goosefs/ufs"
 )
@@ -42,8 +41,8 @@ func (s stored) directory(sorted bool) *Directory {
 	return NewDirectory(s, metastore.Resolution{Path: "/d", Inode: &metastore.Inode{Children: int64(len(s.names))}}, sorted, "")
 }
 
-func pageOf(last bool, names ...string) listing.Page {
-	page := listing.Page{Last: last}
+func pageOf(last bool, names ...string) ufs.ListPage {
+	page := ufs.ListPage{Last: last}
 	for _, name := range names {
 		page.Entries = append(page.Entries, ufs.Info{Name: name})
 	}
@@ -99,7 +98,7 @@ func TestPairsOfAnyPages(t *testing.T) {
 }
 
 func TestPairsFail(t *testing.T) {
-	lastError := func(d *Directory, pages ...listing.Page) (err error) {
+	lastError := func(d *Directory, pages ...ufs.ListPage) (err error) {
 		for _, page := range pages {
 			for _, err = range d.Pairs(page) {
 			}
@@ -150,7 +149,7 @@ func TestJudge(t *testing.T) {
 func TestTreeParts(t *testing.T) {
 	var tree Tree[struct{}]
 	add := func(last bool, paths ...string) (parts []string) {
-		page := listing.Page{Last: last}
+		page := ufs.ListPage{Last: last}
 		for _, p := range paths {
 			name, dir := strings.CutSuffix(p, "/")
 			page.Entries = append(page.Entries, ufs.Info{Name: name, Dir: dir})

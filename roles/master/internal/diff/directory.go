@@ -11,9 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/internal/listing"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 )
 
@@ -75,14 +73,14 @@ type Directory struct {
 	sorted bool
 	start  string
 
-	cursor   listing.Cursor
+	cursor   ufs.Cursor
 	deferred []*metastore.Inode // not listed so far, but they may come late
 
 	seed maphash.Seed
 	seen []uint64 // hashes of the names of a listing without order
 }
 
-// NewDirectory begins a comparison. A sorted listing is one of a [listing.Pager], and may start after a name.
+// NewDirectory begins a comparison. A sorted listing is one of a [ufs.Pager], and may start after a name.
 func NewDirectory(ns Namespace, dir metastore.Resolution, sorted bool, after string) *Directory {
 	d := &Directory{ns: ns, dir: dir, sorted: sorted, start: after}
 	d.cursor.Admit(after)
@@ -98,7 +96,7 @@ func (d *Directory) Compared() (upTo string, except []string) {
 }
 
 // Pairs yields the pairs that the next page completes. It sorts the page. The caller may change the namespace between two pairs.
-func (d *Directory) Pairs(page listing.Page) iter.Seq2[Pair, error] {
+func (d *Directory) Pairs(page ufs.ListPage) iter.Seq2[Pair, error] {
 	return func(yield func(Pair, error) bool) {
 		slices.SortFunc(page.Entries, func(a, b ufs.Info) int { return strings.Compare(a.Name, b.Name) })
 		stopped := false
@@ -120,7 +118,7 @@ func (d *Directory) Pairs(page listing.Page) iter.Seq2[Pair, error] {
 }
 
 // merge pairs a page of a sorted listing with the range of children that it covers.
-func (d *Directory) merge(page listing.Page, emit func(Pair) bool) error {
+func (d *Directory) merge(page ufs.ListPage, emit func(Pair) bool) error {
 	from, ahead := d.cursor.Highest(), make([]*ufs.Info, 0, len(page.Entries))
 	for i := range page.Entries {
 		switch info := &page.Entries[i]; {
@@ -177,7 +175,7 @@ func (d *Directory) merge(page listing.Page, emit func(Pair) bool) error {
 }
 
 // lookUp pairs a page of a listing without order.
-func (d *Directory) lookUp(page listing.Page, emit func(Pair) bool) error {
+func (d *Directory) lookUp(page ufs.ListPage, emit func(Pair) bool) error {
 	if d.seen == nil {
 		d.seed, d.seen = maphash.MakeSeed(), []uint64{}
 	}
@@ -218,6 +216,6 @@ func (d *Directory) children(after string) iter.Seq2[*metastore.Inode, error] {
 }
 
 func (d *Directory) child(name string) (*metastore.Inode, error) {
-	r, err := d.ns.Resolve(nspath.Child(d.dir.Path, name))
+	r, err := d.ns.Resolve(metastore.ChildPath(d.dir.Path, name))
 	return r.Inode, err
 }

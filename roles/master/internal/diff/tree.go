@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"goosefs/internal/listing"
 	"goosefs/ufs"
 )
 
@@ -21,7 +20,7 @@ type Folder[S any] struct {
 // Part is the entries of one folder in one page of a flat listing.
 type Part[S any] struct {
 	Folder *Folder[S]
-	Page   listing.Page
+	Page   ufs.ListPage
 }
 
 // Tree groups a flat listing by directory. Directories come one within the other, so it keeps only those that the listing is in.
@@ -34,13 +33,13 @@ type Tree[S any] struct {
 func (t *Tree[S]) Open() []*Folder[S] { return t.open }
 
 // Add takes the next page, and returns its parts. Each comes after that of its parent: they are sorted by depth.
-func (t *Tree[S]) Add(page listing.Page) (parts []Part[S]) {
+func (t *Tree[S]) Add(page ufs.ListPage) (parts []Part[S]) {
 	if t.open == nil {
 		t.open = []*Folder[S]{{}}
 	}
 	take := func(f *Folder[S], last bool) {
 		if last || len(f.entries) > 0 {
-			parts, f.entries = append(parts, Part[S]{f, listing.Page{Entries: f.entries, Last: last}}), nil
+			parts, f.entries = append(parts, Part[S]{f, ufs.ListPage{Entries: f.entries, Last: last}}), nil
 		}
 	}
 	leave := func(depth int) {

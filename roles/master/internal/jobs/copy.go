@@ -8,16 +8,14 @@ import (
 	"strings"
 	"syscall"
 
-	"golang.org/x/sync/errgroup"
-
-	"goosefs/internal/linkscope"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/loading"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // copiesAtOnce is how many files of one order are made, completed or removed at the same time.
@@ -93,16 +91,16 @@ func (t copyTask) copyOf(id int64, p string) *metastore.Inode {
 	return r.Inode
 }
 
-func (t copyTask) plan(f foundFile) (*loading.File, []loading.Range) {
+func (t copyTask) plan(f foundFile) (*loadFile, []loadRange) {
 	return t.planWholeFile(f, t.copyOf(f.inode.ID, f.path) != nil)
 }
 
-func (t copyTask) another(p *loading.Piece) int64 {
+func (t copyTask) another(p *loadPiece) int64 {
 	return t.Workers.Copier(p.File.Info.(*clusterpb.FileSource).GetFileId(), p.Worker)
 }
 
 // begin makes the files that the worker is to write.
-func (t copyTask) begin(ctx context.Context, m *clusterpb.LoadOrder, pieces []*loading.Piece) map[int]error {
+func (t copyTask) begin(ctx context.Context, m *clusterpb.LoadOrder, pieces []*loadPiece) map[int]error {
 	ctx = t.asUser(ctx)
 	targets, errs := make([]*clusterpb.CopyTarget, len(pieces)), make([]error, len(pieces))
 	atOnce(len(pieces), func(i int) { targets[i], errs[i] = t.create(ctx, pieces[i].File.Info.(*clusterpb.FileSource)) })
@@ -131,7 +129,7 @@ func atOnce(n int, do func(i int)) {
 func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clusterpb.CopyTarget, error) {
 	n, at, err := t.Store.Get(src.GetFileId())
 	if err == nil && at != src.GetPath() {
-		err = fserr.Path("copy", src.GetPath(), syscall.ESTALE)
+		err = metastore.PathError("copy", src.GetPath(), syscall.ESTALE)
 	}
 	if err != nil {
 		return nil, err
@@ -199,7 +197,7 @@ func (t copyTask) complete(ctx context.Context, done []donePiece) {
 		if p.err == nil {
 			p.err = t.completeOne(ctx, p.GetCopy(), p.GetLength())
 		}
-		if p.err != nil && lastsForever(fserr.Errno(p.err)) {
+		if p.err != nil && lastsForever(metastore.ErrnoOf(p.err)) {
 			t.RemoveUnfinished(ctx, p.GetCopy().GetFileId())
 		}
 	})
@@ -250,7 +248,7 @@ func (t copyTask) finish(ctx context.Context) error {
 // removeSource removes each file whose copy is there, and then the directories, which must be empty by then. What was added or
 // changed since it was copied stays.
 func (t copyTask) removeSource(ctx context.Context) error {
-	ctx = linkscope.With(ctx, path.Dir(t.job.Path))
+	ctx = wire.WithLinkScope(ctx, path.Dir(t.job.Path))
 	walk := fileWalk{Core: t.Core, since: t.Now(), directories: true, links: true}
 	var directories []foundFile
 	removals, within := errgroup.WithContext(ctx)
@@ -305,7 +303,7 @@ func (t copyTask) removeOne(ctx context.Context, f foundFile) error {
 	if err == nil {
 		err = t.Remove(ctx, metastore.Delete{Header: t.Header(), Path: f.path, IfID: f.inode.ID})
 	}
-	if fserr.IsGone(err) {
+	if metastore.IsGone(err) {
 		return nil
 	}
 	return err

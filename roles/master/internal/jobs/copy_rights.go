@@ -10,7 +10,6 @@ import (
 	"goosefs/internal/rights"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 )
 
@@ -31,7 +30,7 @@ func (t copyTask) ruleFor(p string) (rule rights.Copying, dir *metastore.Inode, 
 	}
 	originals, _, there, err := t.Store.Chain(path.Dir(p))
 	if err != nil || !there {
-		return rule, nil, fserr.Path("copy", p, syscall.ESTALE)
+		return rule, nil, metastore.PathError("copy", p, syscall.ESTALE)
 	}
 	if !whole { // the missing directories will get a default mode
 		rule.Exposed = true

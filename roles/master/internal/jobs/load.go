@@ -10,16 +10,14 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/snapshots"
-	"goosefs/roles/master/loading"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/paths"
 	"goosefs/wire/pb"
 )
 
@@ -50,32 +48,32 @@ func fetchable(f foundFile) bool {
 	return f.inode.Length > 0 && core.Persisted(f.inode) && f.dir.Mount.ID != 0
 }
 
-func (t loadTask) plan(f foundFile) (*loading.File, []loading.Range) {
+func (t loadTask) plan(f foundFile) (*loadFile, []loadRange) {
 	mount, name := snapshots.SourceOf(t.Store, f.dir.Mount, path.Join(f.dir.Rel, path.Base(f.path)))
 	n := &f.inode
 	if !fetchable(f) {
-		return &loading.File{Path: f.path, Length: n.Length, Again: t.planned.again}, nil
+		return &loadFile{Path: f.path, Length: n.Length, Again: t.planned.again}, nil
 	}
 	if !t.planned.again {
 		t.planned.newest = max(t.planned.newest, n.ID)
 	}
-	file := &loading.File{Path: f.path, Length: n.Length, Again: t.planned.again, Info: &clusterpb.FileSource{
+	file := &loadFile{Path: f.path, Length: n.Length, Again: t.planned.again, Info: &clusterpb.FileSource{
 		FileId: n.ContentID(), Path: f.path, Name: name, MountId: mount.ID,
 		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: true,
 	}}
-	most := loading.Limits{Bandwidth: t.job.Options.Bandwidth}.PieceSize()
+	most := loadLimits{Bandwidth: t.job.Options.Bandwidth}.PieceSize()
 	return file, t.Workers.PlanLoadWithin(&t.planned.tally, n.ContentID(), n.Length, n.BlockSize, t.Options.StripeSize, most, int(t.job.Options.Replicas))
 }
 
-func (t loadTask) another(p *loading.Piece) int64 { return t.anotherExcept(p, p.Others()) }
+func (t loadTask) another(p *loadPiece) int64 { return t.anotherExcept(p, p.Others()) }
 
-func (t loadTask) anotherExcept(p *loading.Piece, excluded []int64) int64 {
+func (t loadTask) anotherExcept(p *loadPiece, excluded []int64) int64 {
 	src := p.File.Info.(*clusterpb.FileSource)
 	return t.Workers.AnotherLoaderOn(t.selectedHosts(), wire.BlockID(src.GetFileId(), p.Range.Off/src.GetBlockSize()), src.GetLength(), p.Worker, excluded)
 }
 
 // begin tells of each mount once what all its files need.
-func (t loadTask) begin(_ context.Context, m *clusterpb.LoadOrder, pieces []*loading.Piece) map[int]error {
+func (t loadTask) begin(_ context.Context, m *clusterpb.LoadOrder, pieces []*loadPiece) map[int]error {
 	t.mu.Lock()
 	m.Held = t.planned.tally.TakeHeld(pieces[0].Worker)
 	t.mu.Unlock()
@@ -135,7 +133,7 @@ func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) 
 	t.mu.Lock()
 	newest := t.planned.newest
 	t.mu.Unlock()
-	demand := shares.NewDemand(t.Settings.Shares())
+	demand := paths.NewDemand(t.Settings.Shares())
 	err = fileWalk{Core: t.Core, list: t.job.Options.List}.inOrder(ctx, t.job.Path, "", func(f foundFile) error {
 		if n := &f.inode; f.err == nil && loadable(n) && fetchable(f) && n.ID <= newest {
 			missing, all = missing+t.Workers.UncachedOn(t.selectedHosts(), n.ContentID(), n.Length), all+n.Length
@@ -143,7 +141,7 @@ func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) 
 		}
 		return nil
 	})
-	if fserr.IsGone(err) {
+	if metastore.IsGone(err) {
 		return 0, 0, nil
 	}
 	_, capacity := t.Workers.Loaders()

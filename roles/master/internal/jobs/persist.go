@@ -6,11 +6,10 @@ import (
 	"maps"
 	"slices"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/sleep"
-	"goosefs/roles/master/loading"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -20,20 +19,20 @@ type persistTask struct{ *treeJob }
 
 func (persistTask) find(context.Context, foundFile) error { return nil }
 
-func (t persistTask) plan(f foundFile) (*loading.File, []loading.Range) {
+func (t persistTask) plan(f foundFile) (*loadFile, []loadRange) {
 	return t.planWholeFile(f, core.Persisted(f.inode))
 }
 
-func (t persistTask) another(p *loading.Piece) int64 {
+func (t persistTask) another(p *loadPiece) int64 {
 	return t.Workers.Copier(p.File.Info.(*clusterpb.FileSource).GetFileId(), p.Worker)
 }
 
 // begin leaves no piece to the workers: the write-back log gives them its own orders.
-func (t persistTask) begin(ctx context.Context, order *clusterpb.LoadOrder, pieces []*loading.Piece) map[int]error {
+func (t persistTask) begin(ctx context.Context, order *clusterpb.LoadOrder, pieces []*loadPiece) map[int]error {
 	ctx, cancel := context.WithCancel(t.asUser(ctx))
 	defer cancel()
 	t.sending.Go(func() { // no worker says that the order is still being worked on
-		for sleep.For(ctx, t.Options.PersistEvery) {
+		for retry.For(ctx, t.Options.PersistEvery) {
 			t.mu.Lock()
 			t.mu.load.Hear(order.GetBatch(), t.Now())
 			t.mu.Unlock()

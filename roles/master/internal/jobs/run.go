@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 )
@@ -110,7 +110,7 @@ func (s *Service) end(ctx context.Context, id int64, status metastore.JobStatus,
 		if err == nil || refused(err) {
 			return
 		}
-		sleep.For(ctx, time.Second)
+		retry.For(ctx, time.Second)
 	}
 }
 

@@ -8,13 +8,12 @@ import (
 	"syscall"
 
 	"goosefs/internal/link"
-	"goosefs/internal/pathlist"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/paths"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -31,7 +30,7 @@ func (l *treeJob) selectedHosts() workers.Hosts {
 // checkSelection refuses a list that is malformed, and hosts without a worker.
 func (s *Service) checkSelection(root string, only *clusterpb.LoadSelection) error {
 	refuse := func(errno syscall.Errno, format string, args ...any) error {
-		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: fserr.Path("load", root, errno)}
+		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: metastore.PathError("load", root, errno)}
 	}
 	for _, host := range only.GetHosts() {
 		if found, _ := s.Workers.LoadersOn(workers.Hosts{host}); len(found) == 0 {
@@ -41,7 +40,7 @@ func (s *Service) checkSelection(root string, only *clusterpb.LoadSelection) err
 	if len(only.GetList()) == 0 {
 		return nil
 	}
-	for _, err := range pathlist.Decode(string(only.GetList()), root) {
+	for _, err := range paths.DecodeList(string(only.GetList()), root) {
 		if err != nil {
 			return refuse(syscall.EINVAL, "%v", err)
 		}
@@ -52,11 +51,11 @@ func (s *Service) checkSelection(root string, only *clusterpb.LoadSelection) err
 // listed is [fileWalk.inOrder] for the paths of a list. One that cannot be loaded is found with its error.
 func (w fileWalk) listed(ctx context.Context, root, cursor string, do func(foundFile) error) error {
 	var page []string
-	for p, err := range pathlist.Decode(w.list, root) {
+	for p, err := range paths.DecodeList(w.list, root) {
 		if err != nil {
 			return err
 		}
-		if pathlist.Compare(p, cursor) > 0 || p != cursor && pathlist.Within(cursor, p) {
+		if paths.Compare(p, cursor) > 0 || p != cursor && paths.Within(cursor, p) {
 			page = append(page, p)
 		}
 		if len(page) == listPage {

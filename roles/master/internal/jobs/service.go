@@ -8,7 +8,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 )
@@ -27,7 +26,7 @@ func (s *Service) start(ctx context.Context, c metastore.StartJob, operation []b
 // notNegative checks the options of a job.
 func notNegative(op, p string, options ...int64) error {
 	if slices.Min(options) < 0 {
-		return fserr.Path(op, p, syscall.EINVAL)
+		return metastore.PathError(op, p, syscall.EINVAL)
 	}
 	return nil
 }
@@ -47,7 +46,7 @@ func (s *Service) job(ctx context.Context, id int64) (*clusterpb.Job, error) {
 		return nil, err
 	}
 	if !s.maySee(ctx, j) {
-		return nil, &metastore.Error{Text: fmt.Sprintf("Job %d is another user's", id), Err: fserr.Path("job", j.Path, syscall.EACCES)}
+		return nil, &metastore.Error{Text: fmt.Sprintf("Job %d is another user's", id), Err: metastore.PathError("job", j.Path, syscall.EACCES)}
 	}
 	return s.describe(j), nil
 }
@@ -95,7 +94,7 @@ func (s *Service) endCanceled(ctx context.Context, id int64) error {
 		l.noteProgress(ctx)
 	}
 	_, err := s.record(ctx, metastore.EndJob{Header: s.HeaderOf(ctx, nil), ID: id, Status: metastore.JobCanceled})
-	if err != nil && fserr.Errno(err) != syscall.EALREADY {
+	if err != nil && metastore.ErrnoOf(err) != syscall.EALREADY {
 		return err
 	}
 	if l != nil {

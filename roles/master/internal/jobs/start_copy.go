@@ -9,8 +9,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -29,7 +27,7 @@ func (s *Service) StartCopy(ctx context.Context, req *clusterpb.StartCopyRequest
 	}
 	for _, n := range []int64{int64(req.GetFiles()), int64(req.GetBatch()), req.GetBandwidth(), int64(req.GetWriteType()), int64(req.GetDefaultWriteType())} {
 		if n < 0 || n > int64(metastore.WriteNone) && n == int64(req.GetWriteType()) {
-			return nil, fserr.Path("copy", req.GetPath(), syscall.EINVAL)
+			return nil, metastore.PathError("copy", req.GetPath(), syscall.EINVAL)
 		}
 	}
 	age := s.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
@@ -73,14 +71,14 @@ func (s *Service) copyDestination(ctx context.Context, from metastore.Resolution
 // canCopy is why a tree cannot be copied, or moved.
 func (s *Service) canCopy(from, to metastore.Resolution, move bool) error {
 	refused := func(errno syscall.Errno, text string) error {
-		return &metastore.Error{Text: text, Err: fserr.Path("copy", to.Path, errno)}
+		return &metastore.Error{Text: text, Err: metastore.PathError("copy", to.Path, errno)}
 	}
 	switch {
 	case from.Inode == nil:
 		return from.Absent("copy")
 	case from.Inode.Symlink != "":
 		return core.LinkError("copy", from.Path, from.Inode.Symlink)
-	case to.Path == from.Path || nspath.Below(to.Path, from.Path) || nspath.Below(from.Path, to.Path):
+	case to.Path == from.Path || metastore.PathBelow(to.Path, from.Path) || metastore.PathBelow(from.Path, to.Path):
 		return refused(syscall.EINVAL, from.Path+" cannot be copied to "+to.Path+": one is inside the other")
 	case !to.Deepest.Dir && to.Inode == nil:
 		return refused(syscall.ENOTDIR, fmt.Sprintf("Path %q cannot be: %q is no directory.", to.Path, to.DeepestPath))
@@ -94,7 +92,7 @@ func (s *Service) canCopy(from, to metastore.Resolution, move bool) error {
 		return refused(syscall.EROFS, "Cannot move "+from.Path+": it is under a readonly mount point "+from.Mount.Path+", and would stay there; copy it")
 	}
 	for _, m := range s.Store.Mounts() {
-		if m.Path == from.Path || nspath.Below(m.Path, from.Path) {
+		if m.Path == from.Path || metastore.PathBelow(m.Path, from.Path) {
 			return refused(syscall.EBUSY, "Cannot move "+from.Path+": "+m.Path+" is a mount point; copy it")
 		}
 	}

@@ -12,8 +12,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/loading"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
@@ -46,7 +44,7 @@ type treeJob struct {
 
 	mu struct {
 		sync.Mutex
-		load  *loading.Load
+		load  *fileLoad
 		sent  map[int64]sentOrder // by order
 		hosts map[int64]string    // of workers
 	}
@@ -57,11 +55,11 @@ type treeTask interface {
 	// find is told what the walk comes to, in order, before anything else happens to it.
 	find(ctx context.Context, f foundFile) error
 	// plan says what workers are to do for a file that has been found: nothing, if there are no ranges.
-	plan(f foundFile) (*loading.File, []loading.Range)
-	// another chooses another worker for a piece, as [loading.Load.House] wants it.
-	another(p *loading.Piece) int64
+	plan(f foundFile) (*loadFile, []loadRange)
+	// another chooses another worker for a piece, as [fileLoad.House] wants it.
+	another(p *loadPiece) int64
 	// begin adds to an order what its worker is to do for each piece. Pieces that are over, for a reason or without, it leaves out.
-	begin(ctx context.Context, order *clusterpb.LoadOrder, pieces []*loading.Piece) (over map[int]error)
+	begin(ctx context.Context, order *clusterpb.LoadOrder, pieces []*loadPiece) (over map[int]error)
 	// complete does what is left to do when workers have done their part, or failed. It adds its own failures.
 	complete(ctx context.Context, done []donePiece)
 	// impossible is why the job cannot be done as it was meant.
@@ -88,14 +86,14 @@ func newTreeJob(ctx context.Context, s *Service, job metastore.Job) *treeJob {
 	l := &treeJob{Service: s, job: job, term: ctx, news: make(chan struct{}, 1), logging: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	o := job.Options
-	limits := loading.Limits{Files: int(o.Files), Batch: int(o.Batch), Bandwidth: o.Bandwidth}
+	limits := loadLimits{Files: int(o.Files), Batch: int(o.Batch), Bandwidth: o.Bandwidth}
 	if limits.Files <= 0 {
 		limits.Files = jobFiles
 	}
 	if limits.Batch <= 0 {
 		limits.Batch = jobBatch
 	}
-	l.mu.load, l.mu.sent, l.mu.hosts = loading.New(limits, job.Progress, int64(s.TermNumber())<<ordersBits), make(map[int64]sentOrder), make(map[int64]string)
+	l.mu.load, l.mu.sent, l.mu.hosts = newLoad(limits, job.Progress, int64(s.TermNumber())<<ordersBits), make(map[int64]sentOrder), make(map[int64]string)
 	switch job.Kind {
 	case metastore.CopyJob, metastore.MoveJob:
 		l.task = copyTask{l}
@@ -230,7 +228,7 @@ func (l *treeJob) doAll(found <-chan foundFile) error {
 // errorf is why the job ends.
 func (l *treeJob) errorf(errno syscall.Errno, format string, args ...any) error {
 	op := map[metastore.JobKind]string{metastore.LoadJob: "load", metastore.CopyJob: "copy", metastore.MoveJob: "move", metastore.PersistJob: "persist"}[l.job.Kind]
-	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: fserr.Path(op, l.job.Path, errno)}
+	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: metastore.PathError(op, l.job.Path, errno)}
 }
 
 // broken is why the job cannot be done as it was meant.
@@ -306,7 +304,7 @@ func (l *treeJob) workers() (hosts map[int64]string, capacity int64) {
 }
 
 // send tells a worker an order.
-func (l *treeJob) send(o *loading.Order, pieces []*loading.Piece) {
+func (l *treeJob) send(o *loadOrder, pieces []*loadPiece) {
 	m := &clusterpb.LoadOrder{Job: l.job.ID, Batch: o.ID}
 	over := l.task.begin(l.ctx, m, pieces)
 	l.mu.Lock()
@@ -344,7 +342,7 @@ func (l *treeJob) endLocked(order int64, index int, err error) {
 		l.mu.load.End(order, index, "", false, l.Now())
 		return
 	}
-	l.mu.load.End(order, index, err.Error(), lastsForever(fserr.Errno(err)), l.Now())
+	l.mu.load.End(order, index, err.Error(), lastsForever(metastore.ErrnoOf(err)), l.Now())
 }
 
 // told takes what a worker tells of an order. It is false if nobody waits for that any more.
@@ -389,7 +387,7 @@ func failureOf(p *clusterpb.LoadedPiece) error {
 	if p.GetFailure() == "" {
 		return nil
 	}
-	return &metastore.Error{Text: p.GetFailure(), Err: fserr.Path("job", "", syscall.Errno(p.GetErrno()))}
+	return &metastore.Error{Text: p.GetFailure(), Err: metastore.PathError("job", "", syscall.Errno(p.GetErrno()))}
 }
 
 // lastsForever says of what a file could not be loaded, or copied, for that time alone does not mend it.
@@ -440,15 +438,15 @@ func (l *treeJob) asUser(ctx context.Context) context.Context {
 }
 
 // planWholeFile plans f as one piece for one worker, or as none if the job is done with it already.
-func (s *Service) planWholeFile(f foundFile, done bool) (*loading.File, []loading.Range) {
+func (s *Service) planWholeFile(f foundFile, done bool) (*loadFile, []loadRange) {
 	n := &f.inode
-	file := &loading.File{Path: f.path, Length: n.Length, Info: &clusterpb.FileSource{FileId: n.ID, Path: f.path, Length: n.Length}}
+	file := &loadFile{Path: f.path, Length: n.Length, Info: &clusterpb.FileSource{FileId: n.ID, Path: f.path, Length: n.Length}}
 	if done {
 		return file, nil
 	}
-	r := loading.Range{Len: n.Length}
+	r := loadRange{Len: n.Length}
 	if w := s.Workers.Copier(n.ID, 0); w != 0 {
 		r.Workers = []int64{w}
 	}
-	return file, []loading.Range{r}
+	return file, []loadRange{r}
 }

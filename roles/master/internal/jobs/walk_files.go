@@ -9,13 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
+
+	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -142,7 +141,7 @@ func (w fileWalk) below(ctx context.Context, p, rest string, begins bool, do fun
 		if ctx.Err() != nil {
 			return err
 		}
-		if fserr.IsGone(err) {
+		if metastore.IsGone(err) {
 			return nil // it went away meanwhile
 		}
 		return do(foundFile{path: p, err: err})
@@ -169,7 +168,7 @@ func (w fileWalk) below(ctx context.Context, p, rest string, begins bool, do fun
 		}
 		return do(foundFile{dir: r, path: path.Join(p, n.Name), inode: *n})
 	})
-	if fserr.IsGone(err) {
+	if metastore.IsGone(err) {
 		return nil
 	}
 	return err
@@ -212,7 +211,7 @@ func (w fileWalk) count(ctx context.Context, p string, files, bytes *atomic.Int6
 			}
 			return list(at, begins)
 		})
-		if fserr.IsGone(err) {
+		if metastore.IsGone(err) {
 			return nil
 		}
 		return err
@@ -232,7 +231,7 @@ func (s *Service) AnyStored(ctx context.Context, p string, match func(p string, 
 		}
 		return nil
 	})
-	if found || fserr.IsGone(err) {
+	if found || metastore.IsGone(err) {
 		return found, nil
 	}
 	return false, err

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/roles/master/internal/sleep"
+	"goosefs/internal/retry"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -50,7 +50,7 @@ func (q *Quorum) Introduce(ctx context.Context) {
 			c.patientUntil = time.Now().Add(patience)
 		}
 		q.setStanding(standing)
-		if standing == clusterpb.Peer_SETTLED || !sleep.For(ctx, 2*q.cfg.Heartbeat) {
+		if standing == clusterpb.Peer_SETTLED || !retry.For(ctx, 2*q.cfg.Heartbeat) {
 			return
 		}
 	}
@@ -81,7 +81,7 @@ func (q *Quorum) ranAloneUnused(ctx context.Context) bool {
 		if err == nil {
 			return q.raft.AlwaysAlone() && q.cfg.Unused()
 		}
-		if !sleep.For(ctx, q.cfg.Heartbeat) {
+		if !retry.For(ctx, q.cfg.Heartbeat) {
 			break
 		}
 	}

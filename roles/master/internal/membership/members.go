@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -68,7 +68,7 @@ func (q *Quorum) addMember(ctx context.Context, addr string) error {
 
 // Maintain looks after the members for as long as this master leads.
 func (q *Quorum) Maintain(ctx context.Context) {
-	for sleep.For(ctx, q.maintainInterval()) {
+	for retry.For(ctx, q.maintainInterval()) {
 		q.promote(ctx)
 		q.updateAddresses(ctx)
 		q.transferFromBadDisk(ctx)

@@ -9,12 +9,12 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/grpc"
-
+	"goosefs/internal/retry"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
 )
 
 // journalService is what other masters call. It answers who this master is from the first moment on, and takes raft's
@@ -58,7 +58,7 @@ func (s *journalService) Meet(ctx context.Context, other *clusterpb.Peer) (*clus
 // Messages takes raft's messages. Those of a leader that has just taken this master in wait until the log is open.
 func (s *journalService) Messages(stream grpc.ClientStreamingServer[clusterpb.RaftBatch, clusterpb.RaftAck]) error {
 	for s.raft.Load() == nil {
-		if !sleep.For(stream.Context(), 20*time.Millisecond) {
+		if !retry.For(stream.Context(), 20*time.Millisecond) {
 			return syscall.EAGAIN
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -137,9 +137,9 @@ func (a *peers) divergedMembers() map[uint64]string {
 // Watch meets the other members and the listed masters, until ctx ends.
 func (q *Quorum) Watch(ctx context.Context) {
 	var logged []string
-	for sleep.For(ctx, peerInterval) {
+	for retry.For(ctx, peerInterval) {
 		if q.leaving.Load() {
-			sleep.For(ctx, q.cfg.Heartbeat) // for the answer to the administrator
+			retry.For(ctx, q.cfg.Heartbeat) // for the answer to the administrator
 			q.leave()
 			return
 		}

@@ -11,14 +11,14 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
+	"goosefs/raftlog"
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
-
-	"goosefs/raftlog"
-	"goosefs/roles/master/internal/sleep"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 const (
@@ -182,7 +182,7 @@ func (p *peer) run() {
 		}
 		p.drain()
 		p.t.unreachable(p.id, isDown(err))
-		sleep.For(p.ctx, 100*time.Millisecond)
+		retry.For(p.ctx, 100*time.Millisecond)
 	}
 }
 

@@ -5,14 +5,11 @@ import (
 	"path"
 	"syscall"
 
-	"golang.org/x/sync/errgroup"
-
-	"goosefs/internal/listing"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
+
+	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -41,7 +38,7 @@ func (p *pass) rules() diff.Rules {
 }
 
 // apply brings the differences of a page into the namespace. With the last one the directory is loaded.
-func (p *pass) apply(ctx context.Context, d *listedDir, page listing.Page) error {
+func (p *pass) apply(ctx context.Context, d *listedDir, page ufs.ListPage) error {
 	dir, err := p.store.Resolve(d.at.Path)
 	if err != nil {
 		return err
@@ -102,7 +99,7 @@ func (p *pass) add(ctx context.Context, c *metastore.LoadEntries, dir metastore.
 	if verdict == diff.Same && !p.marksOrigin(dir, pair) {
 		return nil
 	}
-	at := nspath.Child(dir.Path, pair.Name())
+	at := metastore.ChildPath(dir.Path, pair.Name())
 	if _, newer := p.lookedUp.Load(at); newer {
 		return nil
 	}
@@ -198,5 +195,5 @@ func directoriesOf(entries []ufs.Info) (dirs []ufs.Info) {
 
 // replacedMeanwhile is the error of a listing whose path leads to another directory by now.
 func replacedMeanwhile(p string) error {
-	return &metastore.Error{Text: p + " was moved or replaced while it was listed", Err: fserr.Path("list", p, syscall.ESTALE)}
+	return &metastore.Error{Text: p + " was moved or replaced while it was listed", Err: metastore.PathError("list", p, syscall.ESTALE)}
 }

@@ -4,11 +4,8 @@ import (
 	"context"
 	"syscall"
 
-	"goosefs/internal/listing"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 )
@@ -31,14 +28,14 @@ func (l *Syncer) Check(ctx context.Context, r metastore.Resolution, differs func
 			return differs(at)
 		})
 	})
-	if err != nil && err != errNoDirectory && !Outdated(err) && (fserr.Errno(err) != syscall.ENOENT || !AwaitsKeys(l.store, r)) {
+	if err != nil && err != errNoDirectory && !Outdated(err) && (metastore.ErrnoOf(err) != syscall.ENOENT || !AwaitsKeys(l.store, r)) {
 		return err
 	}
 	for n, err := range diff.Children(l.store, r.Inode.ID, "") {
 		if err != nil || ctx.Err() != nil {
 			return ctx.Err() // it was removed just now, or nobody waits any more
 		}
-		if at := nspath.Child(r.Path, n.Name); n.Dir && !wrong[at] {
+		if at := metastore.ChildPath(r.Path, n.Name); n.Dir && !wrong[at] {
 			below, err := l.store.Resolve(at)
 			if err == nil && below.Inode != nil && below.Inode.Dir {
 				err = l.Check(ctx, below, differs)
@@ -54,7 +51,7 @@ func (l *Syncer) Check(ctx context.Context, r metastore.Resolution, differs func
 // check reports the differences in one directory that concern its names and bytes.
 func (p *pass) check(ctx context.Context, differs func(pair diff.Pair, at string) error) error {
 	var dir *listedDir
-	return p.read(ctx, nil, func(ctx context.Context, page listing.Page) error {
+	return p.read(ctx, nil, func(ctx context.Context, page ufs.ListPage) error {
 		if dir == nil {
 			dir = p.enter(p.root, "")
 		}
@@ -63,7 +60,7 @@ func (p *pass) check(ctx context.Context, differs func(pair diff.Pair, at string
 			if err != nil {
 				return err
 			}
-			verdict, at := rules.Judge(pair), nspath.Child(p.path, pair.Name())
+			verdict, at := rules.Judge(pair), metastore.ChildPath(p.path, pair.Name())
 			if verdict == diff.Same || verdict == diff.Added && !p.root.Inode.ChildrenLoaded {
 				continue
 			}
@@ -95,7 +92,7 @@ func (l *Syncer) checkFile(ctx context.Context, r metastore.Resolution, differs 
 		same = err == nil && sameBytes(ctx, u, r, info)
 		return err
 	})
-	if same || err != nil && fserr.Errno(err) != syscall.ENOENT {
+	if same || err != nil && metastore.ErrnoOf(err) != syscall.ENOENT {
 		return err
 	}
 	return differs(r.Path)

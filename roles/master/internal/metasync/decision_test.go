@@ -5,13 +5,12 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/refresh"
 )
 
 // standby is a master that does not lead.
 type standby struct{ Leader }
 
-func (standby) Refresher() *refresh.Refresher { return nil }
+func (standby) Refresher() *Refresher { return nil }
 
 // What must be asked of the under file system before an answer about a path can be believed.
 func TestDecideStat(t *testing.T) {

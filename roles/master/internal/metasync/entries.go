@@ -6,7 +6,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 )
 
@@ -41,7 +40,7 @@ func (l *Syncer) countDescriptions(ctx context.Context, u ufs.UFS, d description
 }
 
 func (l *Syncer) lacksDescription(d description, info ufs.Info) bool {
-	r, err := l.store.Resolve(nspath.Child(d.dir.Path, info.Name))
+	r, err := l.store.Resolve(metastore.ChildPath(d.dir.Path, info.Name))
 	if err != nil || r.Pending {
 		return false
 	}

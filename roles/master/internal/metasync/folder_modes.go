@@ -6,7 +6,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
@@ -18,7 +17,7 @@ func (l *Syncer) followMode(ctx context.Context, look *writeback.Look, dir metas
 	if scheme.Folder(dir.Mount.UFS) == "" {
 		return nil
 	}
-	at := nspath.Child(dir.Path, now.Name)
+	at := metastore.ChildPath(dir.Path, now.Name)
 	r, err := l.store.Resolve(at)
 	n := r.Inode
 	if err != nil || n == nil || r.Pending || !n.Dir || n.MountID != 0 || NotInUFS(*n) {

@@ -8,7 +8,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/ufs"
 )
 
@@ -50,9 +49,9 @@ func (l *Syncer) tryUnfollow(ctx context.Context, p string) error {
 		}
 		return err
 	})
-	switch errno := fserr.Errno(err); {
+	switch errno := metastore.ErrnoOf(err); {
 	case errno == syscall.EINVAL:
-		return fserr.New("readlink", p, syscall.EBUSY, "%s is no longer a symbolic link in the under file system; to see what it is, run: goosefs fs ls -f %s", p, path.Dir(p))
+		return metastore.NewError("readlink", p, syscall.EBUSY, "%s is no longer a symbolic link in the under file system; to see what it is, run: goosefs fs ls -f %s", p, path.Dir(p))
 	case errno == syscall.ENOENT || errno == syscall.ENOTDIR:
 		return nil // the change finds that out, as for any other name
 	case err != nil || link.Attributes == nil:

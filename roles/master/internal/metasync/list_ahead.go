@@ -8,10 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/internal/listing"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/nspath"
+	"goosefs/ufs"
 )
 
 const (
@@ -177,7 +176,7 @@ func (l *Syncer) loadAhead(ctx context.Context, ld *load, described *atomic.Int6
 }
 
 // addDirectories loads only the subdirectories of a page, so that those can be loaded.
-func (p *pass) addDirectories(ctx context.Context, d *listedDir, page listing.Page) error {
+func (p *pass) addDirectories(ctx context.Context, d *listedDir, page ufs.ListPage) error {
 	dirs := directoriesOf(page.Entries)
 	if len(dirs) == 0 || d.at.Inode.ChildrenLoaded {
 		return nil
@@ -222,7 +221,7 @@ func (l *Syncer) lookingUp(r metastore.Resolution, name string, max MaxAge) {
 	if r.Deepest.ChildrenLoaded || !max.in(r.Mount).Refreshed() {
 		return
 	}
-	if src, err := l.sources.Get(r.Mount); err != nil || !src.Paged() || !l.leader.MountUses(nspath.Child(r.DeepestPath, name)) {
+	if src, err := l.sources.Get(r.Mount); err != nil || !src.Paged() || !l.leader.MountUses(metastore.ChildPath(r.DeepestPath, name)) {
 		return
 	}
 	l.ahead.mu.Lock()

@@ -7,10 +7,9 @@ import (
 	"math"
 	"syscall"
 
-	"goosefs/internal/listing"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/fserr"
+	"goosefs/ufs"
 )
 
 // allAttributes is for a load whose readers need inodes, whatever they cost.
@@ -26,7 +25,7 @@ func (l *Syncer) loadDirectory(ctx context.Context, ld *load) error {
 			dir = p.root
 			return p.loadPages(ctx, ld, func() bool { return absent || AwaitsKeys(l.store, dir) })
 		})
-		switch errno := fserr.Errno(err); {
+		switch errno := metastore.ErrnoOf(err); {
 		case err == nil || err == errNoDirectory:
 			return nil
 		case errors.Is(err, diff.ErrOrder): // the source sorts the next listing
@@ -55,7 +54,7 @@ func (p *pass) loadPages(ctx context.Context, ld *load, mayBeAbsent func() bool)
 		dir   *listedDir
 		names *nameList
 	)
-	return p.read(ctx, mayBeAbsent, func(ctx context.Context, page listing.Page) (err error) {
+	return p.read(ctx, mayBeAbsent, func(ctx context.Context, page ufs.ListPage) (err error) {
 		first, files := dir == nil, 0
 		if first {
 			dir = p.enter(p.root, p.after)
@@ -103,8 +102,8 @@ func (p *pass) loadPages(ctx context.Context, ld *load, mayBeAbsent func() bool)
 
 // rootError: that a mount's own root is not there is a failure of the mount, not an answer about a path.
 func rootError(p string, err error) error {
-	if errno := fserr.Errno(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
-		return &metastore.Error{Text: fmt.Sprintf("the under file system of %s does not exist: %v", p, err), Err: fserr.Path("list", p, syscall.EIO)}
+	if errno := metastore.ErrnoOf(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
+		return &metastore.Error{Text: fmt.Sprintf("the under file system of %s does not exist: %v", p, err), Err: metastore.PathError("list", p, syscall.EIO)}
 	}
 	return err
 }

@@ -7,18 +7,15 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/listing"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/forget"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
+	"goosefs/ufs"
 )
 
 // LoadTree makes sure that all below p in its mount is known, no older than max, by one listing for all who ask at the same time.
 // That ends when all have left. loaded is false if p's directories are better listed one by one.
 func (l *Syncer) LoadTree(ctx context.Context, p string, max MaxAge) (loaded bool, err error) {
-	l.Uses.HoldUntil(ctx, path.Clean(p), forget.Tree)
+	l.Uses.HoldUntil(ctx, path.Clean(p), UseTree)
 	r, err := l.Stat(ctx, p, min(max, AnyAge))
 	if err != nil || !inSource(r) {
 		return false, err
@@ -41,7 +38,7 @@ func (l *Syncer) LoadTree(ctx context.Context, p string, max MaxAge) (loaded boo
 	}
 	defer ld.leave()
 	_, err = ld.await(ctx, func(progress) bool { return false })
-	if errno := fserr.Errno(err); Outdated(err) || err == errTreeTooLarge || err == errNoDirectory || errno == syscall.ENOTSUP || errno == syscall.ENOENT || errno == syscall.ENOTDIR {
+	if errno := metastore.ErrnoOf(err); Outdated(err) || err == errTreeTooLarge || err == errNoDirectory || errno == syscall.ENOTSUP || errno == syscall.ENOENT || errno == syscall.ENOTDIR {
 		return false, nil // one by one, each is compared with what it is by now
 	}
 	return err == nil, err
@@ -74,7 +71,7 @@ func (l *Syncer) countKnown(r metastore.Resolution, max MaxAge) (k knownTree, er
 		todo = todo[:len(todo)-1]
 		for n, err := range diff.Children(l.store, dir, "") {
 			switch {
-			case fserr.Errno(err) == syscall.ENOENT: // it was removed meanwhile
+			case metastore.ErrnoOf(err) == syscall.ENOENT: // it was removed meanwhile
 			case err != nil:
 				return k, err
 			case n.MountID == 0:
@@ -105,7 +102,7 @@ func (l *Syncer) loadTree(ctx context.Context, ld *load) error {
 func (p *pass) loadTreePages(ctx context.Context, ld *load, apply func(context.Context, *listedDir, treePart) error) error {
 	var tree diff.Tree[treeDir]
 	var entries int64
-	return p.read(ctx, nil, func(ctx context.Context, page listing.Page) error {
+	return p.read(ctx, nil, func(ctx context.Context, page ufs.ListPage) error {
 		if entries += int64(len(page.Entries)); p.flatMost > 0 && entries >= p.flatMost {
 			return errTreeTooLarge
 		}
@@ -141,7 +138,7 @@ func (l *Syncer) WalkTree(ctx context.Context, r metastore.Resolution, max MaxAg
 		if !n.Dir || n.Persistence == metastore.NotPersisted {
 			continue
 		}
-		below, err := l.store.Resolve(nspath.Child(r.Path, n.Name))
+		below, err := l.store.Resolve(metastore.ChildPath(r.Path, n.Name))
 		if err == nil {
 			err = l.WalkTree(ctx, below, max)
 		}

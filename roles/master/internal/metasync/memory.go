@@ -1,6 +1,6 @@
 package metasync
 
-import "goosefs/internal/pagebudget"
+import "goosefs/ufs"
 
 const (
 	listingMemory = 256 << 20 // bytes, for all listings of a master
@@ -14,11 +14,11 @@ const (
 // the bound by its page and by fewestNames twice.
 type memory struct {
 	limit int
-	ahead *pagebudget.Budget
+	ahead *ufs.PageBudget
 }
 
 func newMemory(limit int) memory {
-	return memory{limit: limit, ahead: pagebudget.New(limit / 2 / pageBytes)}
+	return memory{limit: limit, ahead: ufs.NewPageBudget(limit / 2 / pageBytes)}
 }
 
 // makeRoom is called by a load that has taken a page. It evicts from the cache of names first. If that is not enough, the largest goes

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/internal/listing"
 	"goosefs/roles/master/internal/diff"
 	"goosefs/ufs"
 )
@@ -31,7 +30,7 @@ type nameList struct {
 	status int64 // the directory's status time when the list entered the cache
 
 	mu      sync.Mutex
-	cursor  listing.Cursor
+	cursor  ufs.Cursor
 	names   []Name // sorted
 	bytes   int    // of the names
 	lookups int
@@ -123,7 +122,7 @@ func (n *nameList) sameNames(other *nameList) bool {
 }
 
 // next moves a cursor past at most so many names, and returns them. more says that the list has others.
-func (n *nameList) next(c *listing.Cursor, most int) (names []Name, more bool) {
+func (n *nameList) next(c *ufs.Cursor, most int) (names []Name, more bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, late := range c.Late() {

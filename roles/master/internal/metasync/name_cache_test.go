@@ -5,7 +5,6 @@ import (
 	"math"
 	"testing"
 
-	"goosefs/internal/listing"
 	"goosefs/ufs"
 )
 
@@ -18,7 +17,7 @@ func TestNewerHalfKeepsLateNames(t *testing.T) {
 		}
 	}
 	half := list.newerHalf()
-	var cursor listing.Cursor
+	var cursor ufs.Cursor
 	cursor.Admit("a-3")
 	if names, _ := half.next(&cursor, math.MaxInt); fmt.Sprint(names) != "[{a true false} {a-4 false false}]" {
 		t.Error(names)
@@ -26,7 +25,7 @@ func TestNewerHalfKeepsLateNames(t *testing.T) {
 	if half.has("0") || !half.has("a-1") || half.size() >= list.size() {
 		t.Errorf("it begins after %q, and has %d of %d bytes", half.after, half.size(), list.size())
 	}
-	if names, _ := list.next(&listing.Cursor{}, math.MaxInt); len(names) != 6 {
+	if names, _ := list.next(&ufs.Cursor{}, math.MaxInt); len(names) != 6 {
 		t.Errorf("a reader of the old list gets %v", names)
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/nspath"
 )
 
 // Loading a directory whose files have attributes costs a request for each. A caller that wants only the names gets them from the bucket's
@@ -66,7 +65,7 @@ func (l *Syncer) addsToNames(dir metastore.Resolution, entries []metastore.Entry
 		if last.contains(e.Name) {
 			return false
 		}
-		r, err := l.store.Resolve(nspath.Child(dir.Path, e.Name))
+		r, err := l.store.Resolve(metastore.ChildPath(dir.Path, e.Name))
 		return err == nil && r.Inode == nil && !r.Pending
 	})
 }

@@ -10,7 +10,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/ufs"
 )
 
@@ -32,7 +31,7 @@ func (o *omittedEntries) add(info ufs.Info) {
 	if len(o.examples) == maxExamples {
 		return
 	}
-	if fserr.Errno(info.Omitted) == syscall.EILSEQ { // the reason names it
+	if metastore.ErrnoOf(info.Omitted) == syscall.EILSEQ { // the reason names it
 		o.examples = append(o.examples, reasonOf(info.Omitted))
 		return
 	}
@@ -45,7 +44,7 @@ func reasonOf(err error) string {
 	if errors.As(err, &reason) && reason.Text != "" {
 		return reason.Text
 	}
-	return fserr.Errno(err).Error()
+	return metastore.ErrnoOf(err).Error()
 }
 
 // String is "" if all is shown.

@@ -11,13 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/listing"
-	"goosefs/internal/pagebudget"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/forget"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
@@ -63,9 +58,9 @@ var errNoDirectory = errors.New("no source has such a directory")
 
 // runPass calls run with a pass, for which no name is forgotten meanwhile. It fails with errNoDirectory.
 func (l *Syncer) runPass(ctx context.Context, s scope, run func(*pass) error) error {
-	held := forget.Entries
+	held := UseEntries
 	if s.flat {
-		held = forget.Tree
+		held = UseTree
 	}
 	defer l.Uses.Hold(ctx, s.path, held)()
 	look, err := l.leader.Look(ctx, s.path)
@@ -110,7 +105,7 @@ func (l *Syncer) headAfter(dir *metastore.Inode) metastore.Header {
 func (l *Syncer) overtake(at string) (succeeded func()) {
 	var older []*pass
 	for key := range l.passes.Range {
-		if p := key.(*pass); p.flat && nspath.Below(at, p.path) || path.Dir(at) == p.path {
+		if p := key.(*pass); p.flat && metastore.PathBelow(at, p.path) || path.Dir(at) == p.path {
 			older = append(older, p)
 		}
 	}
@@ -125,8 +120,8 @@ func (l *Syncer) overtake(at string) (succeeded func()) {
 type sourceError struct{ error }
 
 // read lists the source, and calls take for each page. A directory that is absent there has one empty page if mayBeAbsent says so.
-func (p *pass) read(ctx context.Context, mayBeAbsent func() bool, take func(context.Context, listing.Page) error) error {
-	ctx, cancel := context.WithCancelCause(pagebudget.With(ctx, p.memory.ahead))
+func (p *pass) read(ctx context.Context, mayBeAbsent func() bool, take func(context.Context, ufs.ListPage) error) error {
+	ctx, cancel := context.WithCancelCause(ufs.WithPageBudget(ctx, p.memory.ahead))
 	defer cancel(nil)
 	stalled := p.source.Failure(fmt.Errorf("the listing of %s has made no progress for %s", p.path, pageLimit))
 	watchdog := time.AfterFunc(pageLimit, func() { cancel(stalled) })
@@ -134,10 +129,10 @@ func (p *pass) read(ctx context.Context, mayBeAbsent func() bool, take func(cont
 	var refused error
 	err := p.source.CallFor(ctx, 0, func(ctx context.Context, u ufs.UFS) error {
 		p.ufs = u
-		_, p.sorted = u.(listing.Pager)
+		_, p.sorted = u.(ufs.Pager)
 		for page, err := range p.pages(ctx) {
-			if fserr.Errno(err) == syscall.ENOENT && mayBeAbsent != nil && mayBeAbsent() {
-				page, err = listing.Page{Last: true}, nil
+			if metastore.ErrnoOf(err) == syscall.ENOENT && mayBeAbsent != nil && mayBeAbsent() {
+				page, err = ufs.ListPage{Last: true}, nil
 			}
 			if err != nil {
 				return err
@@ -163,15 +158,15 @@ func (p *pass) read(ctx context.Context, mayBeAbsent func() bool, take func(cont
 	return refused
 }
 
-func (p *pass) pages(ctx context.Context) iter.Seq2[listing.Page, error] {
-	pager, paged := p.ufs.(listing.Pager)
+func (p *pass) pages(ctx context.Context) iter.Seq2[ufs.ListPage, error] {
+	pager, paged := p.ufs.(ufs.Pager)
 	trees, flat := p.ufs.(ufs.Flat)
 	switch {
 	case paged:
 		return pager.ListPages(ctx, p.root.Rel, p.after, p.flat)
 	case p.after != "" || p.flat && !flat:
-		return func(yield func(listing.Page, error) bool) {
-			yield(listing.Page{}, fserr.Path("list", p.path, syscall.ENOTSUP))
+		return func(yield func(ufs.ListPage, error) bool) {
+			yield(ufs.ListPage{}, metastore.PathError("list", p.path, syscall.ENOTSUP))
 		}
 	case p.flat:
 		return inPages(trees.ListAll(ctx, p.root.Rel))
@@ -180,21 +175,21 @@ func (p *pass) pages(ctx context.Context) iter.Seq2[listing.Page, error] {
 }
 
 // inPages cuts a listing into pages.
-func inPages(entries iter.Seq2[ufs.Info, error]) iter.Seq2[listing.Page, error] {
-	return func(yield func(listing.Page, error) bool) {
+func inPages(entries iter.Seq2[ufs.Info, error]) iter.Seq2[ufs.ListPage, error] {
+	return func(yield func(ufs.ListPage, error) bool) {
 		var page []ufs.Info
 		for info, err := range entries {
 			if err != nil {
-				yield(listing.Page{}, err)
+				yield(ufs.ListPage{}, err)
 				return
 			}
 			if page = append(page, info); len(page) == listPage {
-				if !yield(listing.Page{Entries: page}, nil) {
+				if !yield(ufs.ListPage{Entries: page}, nil) {
 					return
 				}
 				page = nil
 			}
 		}
-		yield(listing.Page{Entries: page, Last: true}, nil)
+		yield(ufs.ListPage{Entries: page, Last: true}, nil)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/forget"
 	"goosefs/roles/master/internal/sources"
 )
 
@@ -39,7 +38,7 @@ func (l *Syncer) List(ctx context.Context, r metastore.Resolution, max MaxAge) (
 // reach waits until as much of a directory is known as a reader needs.
 func (l *Syncer) reach(ctx context.Context, r metastore.Resolution, rd reader) (c coverage, err error) {
 	if r.Inode != nil && r.Inode.Dir {
-		l.Uses.HoldUntil(ctx, r.Path, forget.Entries)
+		l.Uses.HoldUntil(ctx, r.Path, UseEntries)
 		if now, err := l.store.Resolve(r.Path); err == nil && now.Inode != nil && now.Inode.ID == r.Inode.ID { // entries may have been forgotten
 			r = now
 		}

@@ -6,11 +6,9 @@ import (
 	"slices"
 	"syscall"
 
-	"goosefs/internal/listing"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
+	"goosefs/ufs"
 )
 
 const (
@@ -21,7 +19,7 @@ const (
 // ReadOptions say how a client lists a directory.
 type ReadOptions struct {
 	Max       MaxAge
-	Cursor    *listing.Cursor // where the page begins; it is moved to its end. nil: the client takes no pages
+	Cursor    *ufs.Cursor // where the page begins; it is moved to its end. nil: the client takes no pages
 	NamesOnly bool
 }
 
@@ -91,7 +89,7 @@ func (l *Syncer) pageOf(c coverage, o ReadOptions) (page Page, err error) {
 	var full bool
 	switch {
 	case o.Cursor == nil:
-		page.Names, _ = c.names.next(&listing.Cursor{}, math.MaxInt)
+		page.Names, _ = c.names.next(&ufs.Cursor{}, math.MaxInt)
 	case c.names != nil:
 		page.Names, full = c.names.next(o.Cursor, pageEntries)
 	default:
@@ -106,20 +104,20 @@ func (l *Syncer) pageOf(c coverage, o ReadOptions) (page Page, err error) {
 // checkOrder fails a listing whose earlier pages may have skipped names.
 func (l *Syncer) checkOrder(dir metastore.Resolution, continued bool) error {
 	if _, broken := l.disordered.Load(dir.Inode.ID); broken && continued {
-		return fserr.New("list", dir.Path, syscall.EIO, "The source lists %s in an unexpected order: list it again, and it will be sorted first", dir.Path)
+		return metastore.NewError("list", dir.Path, syscall.EIO, "The source lists %s in an unexpected order: list it again, and it will be sorted first", dir.Path)
 	}
 	return nil
 }
 
 // nextEntries moves a cursor past the next children that are covered. full says that there may be more of those.
-func (l *Syncer) nextEntries(c coverage, cursor *listing.Cursor) (entries []*metastore.Inode, full bool, err error) {
+func (l *Syncer) nextEntries(c coverage, cursor *ufs.Cursor) (entries []*metastore.Inode, full bool, err error) {
 	take := func(n *metastore.Inode) {
 		if n != nil && (c.done || !slices.Contains(c.except, n.Name)) && cursor.Admit(n.Name) {
 			entries = append(entries, n)
 		}
 	}
 	for _, name := range cursor.Late() {
-		if r, err := l.store.Resolve(nspath.Child(c.dir.Path, name)); err == nil && name != "." { // or no child can have that name
+		if r, err := l.store.Resolve(metastore.ChildPath(c.dir.Path, name)); err == nil && name != "." { // or no child can have that name
 			take(r.Inode)
 		}
 	}

@@ -8,11 +8,9 @@ import (
 	"time"
 
 	"goosefs/internal/link"
-	"goosefs/internal/listing"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/refresh"
+	"goosefs/ufs"
 )
 
 // needOf is [decideStat] with what the background refresh knows, to which it counts as a use.
@@ -47,9 +45,9 @@ func (l *Syncer) mustList(r metastore.Resolution, max MaxAge) bool {
 }
 
 // Refreshed reports whether an age is served by the background refresh. Only the leader knows then what is fresh, and it has to learn what is in use.
-func (f MaxAge) Refreshed() bool { return f >= MaxAge(refresh.LeastAge) }
+func (f MaxAge) Refreshed() bool { return f >= MaxAge(LeastAge) }
 
-func (l *Syncer) refreshing(max MaxAge) *refresh.Refresher {
+func (l *Syncer) refreshing(max MaxAge) *Refresher {
 	if !max.Refreshed() {
 		return nil
 	}
@@ -70,9 +68,9 @@ func (l *Syncer) Use(p string, max MaxAge) {
 }
 
 // Loader returns what the background refresh needs.
-func (l *Syncer) Loader() refresh.Loader { return refreshLoader{l} }
+func (l *Syncer) Loader() RefreshLoader { return refreshLoader{l} }
 
-// refreshLoader is a [refresh.Loader].
+// refreshLoader is a [RefreshLoader].
 type refreshLoader struct{ sync *Syncer }
 
 func (r refreshLoader) Flat(m metastore.Mount) bool {
@@ -88,13 +86,13 @@ func (r refreshLoader) ComparePath(ctx context.Context, p string) error {
 
 var errEnough = errors.New("the refresh wants no more of the listing")
 
-func (r refreshLoader) Compare(ctx context.Context, c refresh.Comparison) error {
+func (r refreshLoader) Compare(ctx context.Context, c Comparison) error {
 	ctx = link.WithPriority(ctx, link.Prefetch)
 	err := r.sync.runPass(ctx, scope{path: c.Path, flat: c.Flat}, func(p *pass) error {
 		p.background = true
 		return p.compare(ctx, c)
 	})
-	switch errno := fserr.Errno(err); {
+	switch errno := metastore.ErrnoOf(err); {
 	case err == errEnough || err == errNoDirectory || Outdated(err) || errors.Is(err, diff.ErrOrder):
 	case errno != syscall.ENOENT && errno != syscall.ENOTDIR:
 		return err
@@ -104,8 +102,8 @@ func (r refreshLoader) Compare(ctx context.Context, c refresh.Comparison) error 
 	return nil
 }
 
-func (p *pass) compare(ctx context.Context, c refresh.Comparison) error {
-	apply := func(ctx context.Context, d *listedDir, page listing.Page) error {
+func (p *pass) compare(ctx context.Context, c Comparison) error {
+	apply := func(ctx context.Context, d *listedDir, page ufs.ListPage) error {
 		err := p.apply(ctx, d, page)
 		if err == nil && page.Last {
 			c.Compared(d.at.Inode.ID)
@@ -114,7 +112,7 @@ func (p *pass) compare(ctx context.Context, c refresh.Comparison) error {
 	}
 	var tree diff.Tree[treeDir]
 	var dir *listedDir
-	return p.read(ctx, nil, func(ctx context.Context, page listing.Page) (err error) {
+	return p.read(ctx, nil, func(ctx context.Context, page ufs.ListPage) (err error) {
 		if p.flat {
 			err = p.applyTree(ctx, tree.Add(page), func(ctx context.Context, d *listedDir, part treePart) error { return apply(ctx, d, part.Page) })
 		} else {
@@ -130,7 +128,7 @@ func (p *pass) compare(ctx context.Context, c refresh.Comparison) error {
 	})
 }
 
-func (r refreshLoader) load(ctx context.Context, c refresh.Comparison) error {
+func (r refreshLoader) load(ctx context.Context, c Comparison) error {
 	dir, err := r.sync.store.Resolve(c.Path)
 	if err != nil || dir.Inode == nil {
 		return err

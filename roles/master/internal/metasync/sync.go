@@ -11,9 +11,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/forget"
-	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
@@ -45,7 +42,7 @@ func (l *Syncer) Stat(ctx context.Context, p string, max MaxAge) (metastore.Reso
 		}
 		if !held { // the directories that each turn relies on
 			held = true
-			defer l.Uses.Hold(ctx, path.Dir(r.Path), forget.Ancestors)()
+			defer l.Uses.Hold(ctx, path.Dir(r.Path), UseAncestors)()
 			continue
 		}
 		if what == syncMissing && l.loadIfWanted(ctx, r, path.Base(target)) {
@@ -183,7 +180,7 @@ func (l *Syncer) trySyncPath(ctx context.Context, target string, background bool
 	case err == nil && background && (diff.Rules{Mount: parent.Mount}).Judge(diff.Pair{Listed: &info, Stored: before.Inode}) == diff.Same:
 	case err == nil:
 		load.Entries = []metastore.Entry{diff.EntryOf(info)}
-	case fserr.Errno(err) != syscall.ENOENT && fserr.Errno(err) != syscall.ENOTDIR:
+	case metastore.ErrnoOf(err) != syscall.ENOENT && metastore.ErrnoOf(err) != syscall.ENOTDIR:
 		return err
 	case before.Inode != nil && before.Inode.Persistence == metastore.Persisted:
 		load.Gone = []metastore.Gone{{Name: name, ID: before.Inode.ID}}
@@ -216,8 +213,8 @@ func (l *Syncer) LoadEntries(ctx context.Context, look *writeback.Look, r metast
 	c.Gone = l.leader.WithoutWritten(ctx, c.Dir, c.Gone)
 	var result *metastore.Result
 	err := look.Tell(ctx, func(settled func(string) bool) (err error) {
-		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(nspath.Child(r.Path, e.Name)) })
-		c.Gone = slices.DeleteFunc(c.Gone, func(g metastore.Gone) bool { return settled(nspath.Child(r.Path, g.Name)) })
+		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(metastore.ChildPath(r.Path, e.Name)) })
+		c.Gone = slices.DeleteFunc(c.Gone, func(g metastore.Gone) bool { return settled(metastore.ChildPath(r.Path, g.Name)) })
 		l.prepareLoad(ctx, r, &c)
 		c.OtherNames = (c.OtherNames || l.addsToNames(r, c.Entries)) && l.store.KeepsStatusTimes()
 		result, err = l.leader.Propose(ctx, c)
@@ -252,11 +249,11 @@ func Outdated(err error) bool {
 	if !errors.As(err, &refused) {
 		return false
 	}
-	errno := fserr.Errno(err)
+	errno := metastore.ErrnoOf(err)
 	return errno == syscall.ESTALE || errno == syscall.ENOENT || errno == syscall.ENOTDIR
 }
 
 // ChangesTooOften is the error of a look that was overtaken again and again.
 func ChangesTooOften(op, p string) error {
-	return &metastore.Error{Text: fmt.Sprintf("Path %q keeps changing, try again.", p), Err: fserr.Path(op, p, syscall.EAGAIN)}
+	return &metastore.Error{Text: fmt.Sprintf("Path %q keeps changing, try again.", p), Err: metastore.PathError(op, p, syscall.EAGAIN)}
 }

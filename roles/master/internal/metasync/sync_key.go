@@ -9,8 +9,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/events"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 )
@@ -64,7 +62,7 @@ func (l *Syncer) trySyncKey(ctx context.Context, p string, marker bool) error {
 		return err
 	}
 	if l.beingRead(r) {
-		return events.ErrBusy
+		return ErrHintsBusy
 	}
 	if r, err = l.store.Resolve(p); err != nil || affectedBy(r) == "" { // a listing may have ended just now
 		return err
@@ -80,7 +78,7 @@ func (l *Syncer) trySyncKey(ctx context.Context, p string, marker bool) error {
 	}
 	succeeded := l.overtake(p)
 	info, err := l.statKey(ctx, r, marker)
-	switch errno := fserr.Errno(err); {
+	switch errno := metastore.ErrnoOf(err); {
 	case err == nil:
 		err = l.enterKey(ctx, look, top, p, info)
 	case errno == syscall.ENOENT:

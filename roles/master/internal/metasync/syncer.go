@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/forget"
-	"goosefs/roles/master/internal/refresh"
 	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
 )
@@ -28,7 +26,7 @@ type Leader interface {
 	// Go starts a goroutine that the master waits for when it stops.
 	Go(run func())
 	// Refresher is nil unless this master leads.
-	Refresher() *refresh.Refresher
+	Refresher() *Refresher
 
 	Header() metastore.Header
 	Propose(ctx context.Context, c writeback.Command, paths ...string) (*metastore.Result, error)
@@ -80,7 +78,7 @@ type Syncer struct {
 	disordered sync.Map // of the ids of directories whose listing has left its order, until they are read from the start
 
 	// Uses protects the names that callers rely on from being forgotten.
-	Uses forget.Uses
+	Uses Uses
 }
 
 // New returns a Syncer.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 )
@@ -31,7 +30,7 @@ func (l *Syncer) keepUnchanged(ctx context.Context, look *writeback.Look, u ufs.
 	if !able || asked.inVain.Load() >= mostInVain {
 		return nil
 	}
-	at := nspath.Child(dir.Path, now.Name)
+	at := metastore.ChildPath(dir.Path, now.Name)
 	r, err := l.store.Resolve(at)
 	if err != nil || r.Inode == nil || r.Pending || !sameButVersion(r.Inode, now) {
 		return err

@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 )
@@ -37,7 +36,7 @@ func (s *Service) matches(ctx context.Context, r metastore.Resolution, etag stri
 }
 
 func errCondition(op, p string) error {
-	return fserr.New(op, p, syscall.EALREADY, "%s does not meet the condition of the request", p)
+	return metastore.NewError(op, p, syscall.EALREADY, "%s does not meet the condition of the request", p)
 }
 
 // errOvertaken is for a request that another writer has come before, and whose condition holds by now. Unless any version meets that, it did
@@ -46,5 +45,5 @@ func errOvertaken(op, p string, anyVersion bool) error {
 	if !anyVersion {
 		return errCondition(op, p)
 	}
-	return fserr.New(op, p, syscall.EBUSY, "Another program has just written %s: try again", p)
+	return metastore.NewError(op, p, syscall.EBUSY, "Another program has just written %s: try again", p)
 }

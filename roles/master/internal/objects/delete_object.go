@@ -8,7 +8,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
@@ -35,7 +34,7 @@ func (s *Service) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectR
 		}
 	}
 	err = s.core.Remove(ctx, c)
-	switch errno := fserr.Errno(err); {
+	switch errno := metastore.ErrnoOf(err); {
 	case err == nil:
 		s.removeImplied(ctx, path.Dir(path.Clean(c.Path)))
 	case (errno == syscall.ESTALE || errno == syscall.ENOENT) && req.GetIfMatch() != "": // another writer came first
@@ -54,7 +53,7 @@ func (s *Service) admitDelete(ctx context.Context, req *clusterpb.DeleteObjectRe
 	case err != nil:
 		return r, err
 	case r.Inode == nil || r.Inode.Dir != req.GetDirectory() || !r.Inode.Dir && !isObject(r.Inode):
-		return r, fserr.New("delete", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
+		return r, metastore.NewError("delete", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
 	case match != "" && !s.matches(ctx, r, match):
 		return r, errCondition("delete", r.Path)
 	case match != "" || r.Inode.Dir:
@@ -111,7 +110,7 @@ func (s *Service) removeImplied(ctx context.Context, dir string) {
 			return
 		}
 		err = s.core.Remove(ctx, metastore.Delete{Header: s.core.Header(), Path: dir, IfID: n.ID})
-		if err != nil && fserr.Errno(err) != syscall.ENOENT {
+		if err != nil && metastore.ErrnoOf(err) != syscall.ENOENT {
 			return
 		}
 	}

@@ -4,13 +4,12 @@ import (
 	"context"
 	"syscall"
 
-	"google.golang.org/protobuf/proto"
-
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // DescribeObject tells the headers and tags of a version. Those of an object that did not come by a put are read from its bucket once,
@@ -72,7 +71,7 @@ func (s *Service) describe(ctx context.Context, r metastore.Resolution, present 
 		}
 		return err
 	})
-	if fserr.Errno(err) == syscall.ENOENT {
+	if metastore.ErrnoOf(err) == syscall.ENOENT {
 		err = errReplaced(r.Path)
 	}
 	return d, bucket, err

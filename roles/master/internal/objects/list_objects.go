@@ -7,7 +7,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -23,7 +22,7 @@ func (s *Service) ListObjects(ctx context.Context, req *clusterpb.ListObjectsReq
 		return nil, err
 	}
 	if strings.Contains(req.GetPrefix(), "/") {
-		return nil, fserr.New("list", req.GetPath(), syscall.EINVAL, "The prefix %q has a slash", req.GetPrefix())
+		return nil, metastore.NewError("list", req.GetPath(), syscall.EINVAL, "The prefix %q has a slash", req.GetPrefix())
 	}
 	l := &keyWalk{
 		prefix: req.GetPrefix(), delimiter: req.GetDelimiter(), from: max(req.GetFrom(), req.GetPrefix()), limit: min(max(int(req.GetLimit()), 0), maxListed),
@@ -34,7 +33,7 @@ func (s *Service) ListObjects(ctx context.Context, req *clusterpb.ListObjectsReq
 		return nil, err
 	}
 	if root == nil {
-		return nil, fserr.New("list", req.GetPath(), syscall.ENOENT, "There is no directory %s", req.GetPath())
+		return nil, metastore.NewError("list", req.GetPath(), syscall.ENOENT, "There is no directory %s", req.GetPath())
 	}
 	if req.GetItself() {
 		l.addDirectory(root.Inode, "")
@@ -79,7 +78,7 @@ func (s *Service) checkComplete(ctx context.Context, dir metastore.Resolution, o
 	if bucket, err := s.bucket(ctx, dir.Mount, nil); err != nil || !bucket {
 		return err
 	}
-	return fserr.New("list", dir.Path, syscall.EEXIST, "The listing of %s would not be complete: %s. List it at the source, or rename those keys there "+
+	return metastore.NewError("list", dir.Path, syscall.EEXIST, "The listing of %s would not be complete: %s. List it at the source, or rename those keys there "+
 		"and run goosefs fs ls -f %s", dir.Path, omitted, dir.Path)
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/ufs"
 )
@@ -50,7 +49,7 @@ func (s *Service) bucket(ctx context.Context, mount metastore.Mount, read func(c
 	return true, src.Call(ctx, func(ctx context.Context, u ufs.UFS) error {
 		bucket, is := u.(ufs.HeaderKeeper)
 		if !is {
-			return fserr.Path("stat", mount.Path, syscall.EOPNOTSUPP)
+			return metastore.PathError("stat", mount.Path, syscall.EOPNOTSUPP)
 		}
 		return read(ctx, bucket)
 	})

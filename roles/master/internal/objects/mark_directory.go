@@ -5,16 +5,15 @@ import (
 	"strings"
 	"syscall"
 
-	"google.golang.org/protobuf/proto"
-
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // MarkDirectory makes an object of a directory.
@@ -39,7 +38,7 @@ func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirector
 	case s.core.Applied(h.OpID), r.Inode == nil && req.GetCreate():
 		err = s.makeDirectory(ctx, metastore.PutObject{Header: h, Path: r.Path, Description: description, Dir: true, Implies: true}, req.GetExclusive())
 	case r.Inode == nil || !r.Inode.Dir:
-		err = fserr.New("put", r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)
+		err = metastore.NewError("put", r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)
 	case req.GetExclusive():
 		err = errCondition("put", r.Path)
 	case r.Inode.Description() != nil && proto.Equal(wire.DecodeDescription(r.Inode.Description()), req.GetDescription()):
@@ -129,5 +128,5 @@ func (s *Service) settled(ctx context.Context, r metastore.Resolution) (metastor
 }
 
 func errReplaced(p string) error {
-	return fserr.New("stat", p, syscall.ESTALE, "%s has been replaced or removed", p)
+	return metastore.NewError("stat", p, syscall.ESTALE, "%s has been replaced or removed", p)
 }

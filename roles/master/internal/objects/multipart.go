@@ -11,7 +11,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -52,7 +51,7 @@ func (s *Service) owns(ctx context.Context, u metastore.Multipart) bool {
 func (s *Service) ownUpload(ctx context.Context, p string, id int64) (metastore.Multipart, error) {
 	u, err := s.core.Store.Multipart(path.Clean(p), id)
 	if err == nil && !s.owns(ctx, u) {
-		err = fserr.New("upload", p, syscall.EACCES, "Permission denied: the upload of %s is that of %s", p, u.Owner)
+		err = metastore.NewError("upload", p, syscall.EACCES, "Permission denied: the upload of %s is that of %s", p, u.Owner)
 	}
 	return u, err
 }
@@ -60,7 +59,7 @@ func (s *Service) ownUpload(ctx context.Context, p string, id int64) (metastore.
 // ownID checks that an id is reserved, and for the caller.
 func (s *Service) ownID(ctx context.Context, p string, id int64) error {
 	if !s.core.Store.Reserved(id) {
-		return fserr.New("upload", p, syscall.EAGAIN, "The id of a part of %s is not reserved: upload the part again", p)
+		return metastore.NewError("upload", p, syscall.EAGAIN, "The id of a part of %s is not reserved: upload the part again", p)
 	}
 	return s.core.Rights.AllowRead(ctx, id)
 }
@@ -118,7 +117,7 @@ func (s *Service) checkParts(c metastore.PutObject) (length int64, err error) {
 			continue
 		}
 		if _, lost := s.core.Workers.FirstLostBlock(&metastore.Inode{ID: p.ID, Length: p.Length, BlockSize: p.BlockSize, Completed: true, Persistence: metastore.ToBePersisted}, s.core.Now()); lost {
-			return 0, fserr.New("put", c.Path, syscall.ENODATA, "The worker that had part %d of %s is lost: upload the part again", p.Number, c.Path)
+			return 0, metastore.NewError("put", c.Path, syscall.ENODATA, "The worker that had part %d of %s is lost: upload the part again", p.Number, c.Path)
 		}
 	}
 	return length, nil

@@ -7,14 +7,13 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // Service implements [clusterpb.ObjectsServer] and [clusterpb.DescriptionsServer].
@@ -37,7 +36,7 @@ const maxDescription = 16 << 10
 
 func encodeDescription(p string, d *clusterpb.ObjectDescription) ([]byte, error) {
 	if size := proto.Size(d); size > maxDescription {
-		return nil, fserr.New("put", p, syscall.EINVAL, "The description of %s has %d bytes, at most %d are allowed", p, size, maxDescription)
+		return nil, metastore.NewError("put", p, syscall.EINVAL, "The description of %s has %d bytes, at most %d are allowed", p, size, maxDescription)
 	}
 	return proto.Marshal(d)
 }

@@ -9,7 +9,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 )
@@ -84,7 +83,7 @@ func (s *Service) mayBypass(ctx context.Context, p string) bool {
 // checkFits is EFBIG for an object that is better written as the part [writeback.Whole] of an upload. A smaller one waits for room.
 func (s *Service) checkFits(ctx context.Context, p string, length int64) error {
 	if room := roomOf(s.core.Workers.Status(s.core.Now())); room.capacity > 0 && !room.fits(length, 0, s.blockSize) && s.mayBypass(ctx, p) {
-		return fserr.New("put", p, syscall.EFBIG, "%s is too large for the cache", p)
+		return metastore.NewError("put", p, syscall.EFBIG, "%s is too large for the cache", p)
 	}
 	return nil
 }
@@ -100,7 +99,7 @@ func (s *Service) PlacePart(ctx context.Context, req *clusterpb.PlacePartRequest
 		return nil, err
 	}
 	if number := req.GetNumber(); number < writeback.Whole || number > metastore.MaxPartNumber {
-		return nil, fserr.New("upload", u.Path, syscall.EINVAL, "Invalid part %d for %s", number, u.Path)
+		return nil, metastore.NewError("upload", u.Path, syscall.EINVAL, "Invalid part %d for %s", number, u.Path)
 	}
 	if err := s.ownID(ctx, u.Path, req.GetId()); err != nil {
 		return nil, err

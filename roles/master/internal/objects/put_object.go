@@ -11,7 +11,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
@@ -59,13 +58,13 @@ func (s *Service) PutObject(ctx context.Context, req *clusterpb.PutObjectRequest
 
 // explainParked words a conflict in the under file system. The file has its name by then, so the error must not be that of a refusal.
 func explainParked(p string, err error) error {
-	switch fserr.Errno(err) {
+	switch metastore.ErrnoOf(err) {
 	case syscall.EEXIST, syscall.ESTALE, syscall.ENOTDIR, syscall.EISDIR, syscall.ENOTEMPTY:
 		text := err.Error()
 		if !strings.Contains(text, "fs resolve") {
 			text += "; to choose a version, run goosefs fs resolve " + p
 		}
-		return fserr.New("put", p, syscall.EBUSY, "%s", text)
+		return metastore.NewError("put", p, syscall.EBUSY, "%s", text)
 	}
 	return err
 }
@@ -92,7 +91,7 @@ func (s *Service) completedBy(ctx context.Context, c metastore.PutObject) (*meta
 		return nil, nil
 	}
 	_, err := s.ownUpload(ctx, c.Path, c.Upload)
-	if fserr.Errno(err) == syscall.EIDRM {
+	if metastore.ErrnoOf(err) == syscall.EIDRM {
 		if r, _ := s.core.Store.Resolve(c.Path); isObject(r.Inode) && describeObject(r.Inode).GetUpload() == c.Upload {
 			return r.Inode, nil
 		}
@@ -128,7 +127,7 @@ func (s *Service) put(ctx context.Context, req *clusterpb.PutObjectRequest, c me
 			Adds: !joins && (c.Length > 0 || c.Upload != 0), Touched: touched,
 			Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 		})
-		switch errno := fserr.Errno(err); {
+		switch errno := metastore.ErrnoOf(err); {
 		case err == nil && result.Held != 0: // it has been applied since, and the repetition gets its result
 		case err == nil:
 			return &result.Inode, nil

@@ -5,7 +5,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 )
@@ -20,9 +19,9 @@ func (s *Service) TagObject(ctx context.Context, req *clusterpb.TagObjectRequest
 	case err != nil:
 		return nil, err
 	case !isObject(r.Inode):
-		return nil, fserr.New("tag", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
+		return nil, metastore.NewError("tag", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
 	case r.Mount.ReadOnly:
-		return nil, fserr.New("tag", r.Path, syscall.EROFS, "%s is under a readonly mount point %s", r.Path, r.Mount.Path)
+		return nil, metastore.NewError("tag", r.Path, syscall.EROFS, "%s is under a readonly mount point %s", r.Path, r.Mount.Path)
 	}
 	if err := s.core.CheckWritable("write", r.Path, false); err != nil {
 		return nil, err

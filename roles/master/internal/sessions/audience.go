@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"goosefs/internal/coherence"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -18,7 +18,7 @@ import (
 // A mount learns that a name is a directory only from the answer, and subscribes to that directory afterwards. The times in the answer may
 // be out of date by then. So the table numbers the changes of names, and tells a mount whether it has missed one since a number.
 type audience struct {
-	subscriptions coherence.Index[*session]
+	subscriptions wire.SubscriptionIndex[*session]
 	moves         []*move // under way
 
 	nameChanges uint64
@@ -35,9 +35,9 @@ func (a *audience) aliases(p string) []string {
 	all := []string{p}
 	for i := 0; i < len(all); i++ {
 		for _, m := range a.moves {
-			rest, below := coherence.Relative(all[i], m.to)
+			rest, below := wire.RelativePath(all[i], m.to)
 			if !below {
-				if _, above := coherence.Relative(m.to, all[i]); !above {
+				if _, above := wire.RelativePath(m.to, all[i]); !above {
 					continue
 				}
 				rest = ""
@@ -71,14 +71,14 @@ func (t *Table) concernedLocked(paths []string, files []int64) map[*session]bool
 func (a *audience) changeTimes(dir string, found map[*session]bool) {
 	a.nameChanges++
 	for _, alias := range a.aliases(dir) {
-		listing := coherence.Subscription{Dir: path.Dir(alias), Scope: coherence.Listing}
+		listing := wire.Subscription{Dir: path.Dir(alias), Scope: wire.ScopeListing}
 		a.subscriptions.Covering(listing, found)
 		*a.lastChangeOf(listing) = a.nameChanges
-		*a.lastChangeOf(coherence.Subscription{Dir: alias, Scope: coherence.Entries}) = a.nameChanges
+		*a.lastChangeOf(wire.Subscription{Dir: alias, Scope: wire.ScopeEntries}) = a.nameChanges
 	}
 }
 
-func (a *audience) lastChangeOf(sub coherence.Subscription) *uint64 {
+func (a *audience) lastChangeOf(sub wire.Subscription) *uint64 {
 	hash := crc32.ChecksumIEEE([]byte(sub.Dir)) + uint32(sub.Scope)
 	return &a.lastChange[hash%uint32(len(a.lastChange))]
 }
@@ -86,9 +86,9 @@ func (a *audience) lastChangeOf(sub coherence.Subscription) *uint64 {
 // subscribe adds the subscriptions of a report. It reports whether they have missed a change since the number in the report.
 func (a *audience) subscribe(s *session, r *clusterpb.SessionReport) (missed bool) {
 	for _, m := range r.GetSubscribe() {
-		sub := coherence.Subscription{Dir: path.Clean("/" + string(m.GetDirectory())), Scope: coherence.Tree} // also for an unknown scope
+		sub := wire.Subscription{Dir: path.Clean("/" + string(m.GetDirectory())), Scope: wire.ScopeTree} // also for an unknown scope
 		if scope := m.GetScope(); scope == clusterpb.Subscription_ENTRIES || scope == clusterpb.Subscription_LISTING {
-			sub.Scope = coherence.Scope(scope)
+			sub.Scope = wire.SubscriptionScope(scope)
 		}
 		a.subscriptions.Add(s, sub)
 		missed = missed || r.Since != nil && *a.lastChangeOf(sub) > r.GetSince()
@@ -111,7 +111,7 @@ func (t *Table) Move(from, to string) (done func()) {
 			t.subscriptions.Inside(alias, followers)
 		}
 		for s := range followers {
-			t.subscriptions.Add(s, coherence.Subscription{Dir: to, Scope: coherence.Tree})
+			t.subscriptions.Add(s, wire.Subscription{Dir: to, Scope: wire.ScopeTree})
 		}
 	}
 }

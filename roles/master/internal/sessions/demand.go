@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/internal/coherence"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -60,7 +60,7 @@ func (t *Table) Create(client string, number int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.clients[client]) > 0 { // otherwise the first report has the file
-		t.creators[number] = creator{client, time.Now().Add(coherence.Lease)}
+		t.creators[number] = creator{client, time.Now().Add(wire.SessionLease)}
 	}
 }
 
@@ -106,7 +106,7 @@ func (t *Table) demandLocked(ctx context.Context, asked map[*session]bool, d *cl
 			n.Demands = append(n.Demands, d)
 		}
 	}
-	ctx, stop := context.WithTimeout(ctx, coherence.DemandWait)
+	ctx, stop := context.WithTimeout(ctx, wire.DemandWait)
 	defer stop()
 	for s := range asked {
 		began, met := time.Now(), func() bool { return s.demands[d.Id] == nil }

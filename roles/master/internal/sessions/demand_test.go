@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/internal/coherence"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -17,8 +17,8 @@ func TestHowLongADemandWaits(t *testing.T) {
 	}{
 		"a mount that only reads": {renews: true, want: time.Second},
 		"one that publishes":      {holds: true, meets: true, want: time.Second},
-		"one that falls silent":   {holds: true, want: time.Second + coherence.Lease},
-		"one that cannot publish": {holds: true, renews: true, want: coherence.DemandWait},
+		"one that falls silent":   {holds: true, want: time.Second + wire.SessionLease},
+		"one that cannot publish": {holds: true, renews: true, want: wire.DemandWait},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			table, began := newTable(1), time.Now()

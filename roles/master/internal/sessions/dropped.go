@@ -4,15 +4,15 @@ import (
 	"context"
 	"slices"
 
-	"goosefs/internal/dropped"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/protobuf/proto"
 )
 
 const (
-	mostDrops    = 4 * dropped.MostReports // of all mounts; beyond that the oldest is forgotten
-	mostDropPath = 4096                    // bytes
+	mostDrops    = 4 * wire.MostDropReports // of all mounts; beyond that the oldest is forgotten
+	mostDropPath = 4096                     // bytes
 )
 
 // drop is a mount's report of bytes that it could not publish. It outlives its session.
@@ -59,7 +59,7 @@ func (t *Table) noteDropsLocked(id uint64, s *session, r *clusterpb.SessionRepor
 func bounded(w *clusterpb.DroppedWrite) *clusterpb.DroppedWrite {
 	return &clusterpb.DroppedWrite{
 		Id: w.GetId(), Number: w.GetNumber(), Revision: w.GetRevision(), Bytes: max(w.GetBytes(), 0),
-		Path: slices.Clone(w.GetPath()[:min(len(w.GetPath()), mostDropPath)]), Reason: dropped.CleanReason(w.GetReason()),
+		Path: slices.Clone(w.GetPath()[:min(len(w.GetPath()), mostDropPath)]), Reason: wire.CleanDropReason(w.GetReason()),
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/internal/coherence"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -73,7 +73,7 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, first *clu
 	}
 	t.unlinkLocked(s)
 	s.client, s.about, s.stream, s.open, s.writing = client, a, c, map[int64]bool{}, map[int64]bool{}
-	s.leased = time.Now().Add(coherence.Lease)
+	s.leased = time.Now().Add(wire.SessionLease)
 	t.clients.add(client, s)
 	if !first.GetHolds() {
 		s.demands = nil
@@ -157,7 +157,7 @@ func (t *Table) renew(ctx context.Context, s *session, c *stream, renewals <-cha
 			t.mu.Lock()
 			if s.stream == c && !s.leased.IsZero() {
 				n := c.noticeLocked()
-				s.leased, n.Renewal, n.LeaseMs = time.Now().Add(coherence.Lease), renewal, coherence.Lease.Milliseconds()
+				s.leased, n.Renewal, n.LeaseMs = time.Now().Add(wire.SessionLease), renewal, wire.SessionLease.Milliseconds()
 			}
 			t.mu.Unlock()
 		case <-ctx.Done():

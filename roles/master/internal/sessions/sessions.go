@@ -37,7 +37,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/internal/coherence"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -142,7 +142,7 @@ func New(leader Leader, inherited []uint64, log *slog.Logger) *Table {
 		deletes: deletes{deleting: map[int64]int{}, blocked: map[*stream]bool{}},
 	}
 	for _, id := range inherited {
-		s := &session{id: id, leased: time.Now().Add(coherence.Lease), ends: time.Now().Add(returnWithin), demands: map[uint64]*demand{}}
+		s := &session{id: id, leased: time.Now().Add(wire.SessionLease), ends: time.Now().Add(returnWithin), demands: map[uint64]*demand{}}
 		t.sessions[id], t.absent[s] = s, true
 	}
 	return t

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/internal/coherence"
 	"goosefs/metastore"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/protobuf/proto"
@@ -66,7 +66,7 @@ func TestSilentMount(t *testing.T) {
 		connect(t, table, 7)
 		began := time.Now()
 		for range 2 {
-			if table.Poll(t.Context(), "", file(7, "/f")); time.Since(began) != coherence.Lease {
+			if table.Poll(t.Context(), "", file(7, "/f")); time.Since(began) != wire.SessionLease {
 				t.Errorf("changes have waited for %v in all", time.Since(began))
 			}
 		}
@@ -105,7 +105,7 @@ func TestNewLeaderAwaitsMounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := newTable(1)
 		began := time.Now()
-		if table.Poll(t.Context(), "", file(7, "/f")); time.Since(began) != coherence.Lease || table.UseOf(8) == Unused {
+		if table.Poll(t.Context(), "", file(7, "/f")); time.Since(began) != wire.SessionLease || table.UseOf(8) == Unused {
 			t.Errorf("it has waited %v for the lease of the leader before, and a file is %v", time.Since(began), table.UseOf(8))
 		}
 		if connect(t, table, 7); table.UseOf(7) != Open || table.UseOf(8) != Unused {

@@ -5,7 +5,7 @@ import (
 	"path"
 	"syscall"
 
-	"goosefs/roles/master/internal/nspath"
+	"goosefs/metastore"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 	"goosefs/wire/clusterpb"
@@ -32,7 +32,7 @@ func (s *Service) FindOmitted(ctx context.Context, req *clusterpb.FindOmittedReq
 	var names []string
 	for _, name := range req.GetNames() {
 		p := path.Join(top.Path, string(name))
-		if !nspath.Below(p, top.Path) {
+		if !metastore.PathBelow(p, top.Path) {
 			return nil, errorf(top.Path, syscall.EINVAL, "%q is not below %s", name, top.Path)
 		}
 		names = append(names, path.Join(dir, below(p, top.Path)))

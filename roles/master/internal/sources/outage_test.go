@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/fserr"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
@@ -70,7 +69,7 @@ func TestRefusedKeysAreNoOutage(t *testing.T) {
 			store.SetPlan(ufstest.Fault{Err: &fs.PathError{Op: "stat", Path: "u", Err: &ufs.Reason{Errno: syscall.EACCES, Source: true, Temporary: expired}}})
 			for i := range 10 {
 				began := time.Now()
-				if err := lookUp(t.Context(), true); fserr.Errno(err) != syscall.EACCES || time.Since(began) > 2*time.Second || expired && !OutOfReach(err) {
+				if err := lookUp(t.Context(), true); metastore.ErrnoOf(err) != syscall.EACCES || time.Since(began) > 2*time.Second || expired && !OutOfReach(err) {
 					t.Errorf("expired: %v, call %d: %v after %s", expired, i, err, time.Since(began))
 				}
 			}

@@ -15,14 +15,9 @@ import (
 	"time"
 
 	"goosefs/internal/link"
-	"goosefs/internal/listing"
-	"goosefs/internal/outage"
-	"goosefs/internal/ping"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sealing"
 	"goosefs/secrets"
 	"goosefs/ufs"
-	"goosefs/ufs/limit"
 	"goosefs/ufs/pool"
 )
 
@@ -39,11 +34,11 @@ type Options struct {
 // Pool keeps the under file systems of the mounts open, each apart from the others: a sick one holds up only its own calls.
 type Pool struct {
 	open   func(uri string, options map[string]string) (u ufs.UFS, kind string, err error)
-	keys   *sealing.Keyring
+	keys   *Keyring
 	calls  int           // at once, to one under file system; 0: as many as its link admits
 	limit  time.Duration // of a call about one object
 	wait   time.Duration // see [Options.OutageWait]
-	Meters *limit.Meters
+	Meters *link.Meters
 
 	mu struct {
 		sync.Mutex
@@ -68,11 +63,11 @@ type Source struct {
 	probed   atomic.Int64              // when an optional lookup was last made during an outage, in Unix nanoseconds
 	next     atomic.Pointer[Source]    // took its place with other options; nil while it is in use, or if its mount has gone
 
-	outageLog outage.Log
+	outageLog link.OutageLog
 }
 
 func NewPool(o Options) *Pool {
-	s := &Pool{open: o.OpenUFS, keys: sealing.NewKeyring(o.KeyFile), calls: o.UFSCalls, limit: o.UFSTimeout, wait: o.OutageWait, Meters: limit.NewMeters()}
+	s := &Pool{open: o.OpenUFS, keys: NewKeyring(o.KeyFile), calls: o.UFSCalls, limit: o.UFSTimeout, wait: o.OutageWait, Meters: link.NewMeters()}
 	s.mu.options, s.mu.byMount = o.UFSOptions, make(map[int64]*Source)
 	return s
 }
@@ -113,7 +108,7 @@ func sameSource(a, b metastore.Mount) bool { return a.UFS == b.UFS && maps.Equal
 func (s *Pool) ForWorkers(m metastore.Mount) (uri string, options map[string]string, locked bool) {
 	m, err := s.keys.Open(m)
 	if err != nil {
-		return secrets.MaskURI(m.UFS), map[string]string{limit.NoAccess: "true", limit.NoAccessReason: err.Error()}, true
+		return secrets.MaskURI(m.UFS), map[string]string{link.NoAccess: "true", link.NoAccessReason: err.Error()}, true
 	}
 	return m.UFS, s.withDefaults(m.Options), false
 }
@@ -129,7 +124,7 @@ func (s *Pool) Unpooled(stored metastore.Mount) *Source {
 		src.slots, src.listings = make(chan struct{}, s.calls), newListingSlots(s.calls)
 	}
 	src.Connect = sync.OnceValue(func() error {
-		if err := cmp.Or(locked, limit.Allowed(secrets.MaskURI(m.UFS), m.Options)); err != nil {
+		if err := cmp.Or(locked, link.Allowed(secrets.MaskURI(m.UFS), m.Options)); err != nil {
 			return err
 		}
 		u, kind, err := s.open(m.UFS, s.withDefaults(m.Options))
@@ -243,8 +238,8 @@ func OutOfReach(err error) bool {
 // Flat says whether the under file system lists a tree as fast as a directory.
 func (src *Source) Flat() bool { return has[ufs.Flat](src) }
 
-// Paged reports whether the source is a [listing.Pager].
-func (src *Source) Paged() bool { return has[listing.Pager](src) }
+// Paged reports whether the source is a [ufs.Pager].
+func (src *Source) Paged() bool { return has[ufs.Pager](src) }
 
 func has[Ability any](src *Source) bool {
 	if !src.Shared.Acquire() {
@@ -269,13 +264,13 @@ func (s *Pool) Probe(ctx context.Context, mount metastore.Mount) error {
 	mount.ID = 0
 	src := s.Unpooled(mount)
 	defer src.Close()
-	if src.Locked != nil || limit.Allowed(secrets.MaskURI(src.mount.UFS), src.mount.Options) != nil {
+	if src.Locked != nil || link.Allowed(secrets.MaskURI(src.mount.UFS), src.mount.Options) != nil {
 		return nil
 	}
 	if err := src.Connect(); err != nil {
 		return err
 	}
-	return src.Use(func(u ufs.UFS) error { return ping.Check(ctx, u) })
+	return src.Use(func(u ufs.UFS) error { return link.Ping(ctx, u) })
 }
 
 // Pinned returns the options of a mount to be, with those that hold its source to one state. See [ufs.Pinner].
@@ -293,4 +288,4 @@ func (src *Source) Pinned(ctx context.Context) (options map[string]string, err e
 }
 
 // Keys open the secrets of mounts.
-func (s *Pool) Keys() *sealing.Keyring { return s.keys }
+func (s *Pool) Keys() *Keyring { return s.keys }

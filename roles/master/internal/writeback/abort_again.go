@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/uploads"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/ufs"
 )
 
@@ -32,13 +32,13 @@ func (l *Log) mayGetParts(seq uint64) bool {
 
 // abortAgain makes the second abort of an upload. Its record stays until then, so a new leader repeats it. Nothing waits for the third.
 func (t *try) abortAgain(s store, k *task) error {
-	sleep.For(t.ctx, partsLand)
+	retry.For(t.ctx, partsLand)
 	if t.ctx.Err() != nil {
 		return context.Cause(t.ctx)
 	}
 	l, d, upload := t.Log, draftOf(k.Record), k.upload
 	l.running.Go(func() {
-		sleep.For(l.ctx, copiesLand)
+		retry.For(l.ctx, copiesLand)
 		if m := l.mountOf(t.mount.ID); l.ctx.Err() == nil && m.ID != 0 {
 			_ = l.useBucket(m, func(s store, _ uploads.Bucket) error { return s.Cancel(l.ctx, d, upload) })
 		}

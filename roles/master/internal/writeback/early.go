@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/uploads"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
@@ -118,7 +118,7 @@ func (l *Log) BeginEarly(ctx context.Context, f metastore.File) (begun *clusterp
 // awaitWorkers gives the workers a moment to report to a new leader.
 func (l *Log) awaitWorkers(ctx context.Context) {
 	for began := time.Now(); !l.Workers.AnyLive() && time.Since(began) < silenceLimit && ctx.Err() == nil; {
-		sleep.For(ctx, earlyAnswer)
+		retry.For(ctx, earlyAnswer)
 	}
 }
 

@@ -6,9 +6,9 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/uploads"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -204,7 +204,7 @@ func (l *Log) endedParts(ctx context.Context, u *earlyUpload, req *clusterpb.Ear
 		}
 	}
 	l.early.mu.Unlock()
-	sleep.For(ctx, earlyAnswer)
+	retry.For(ctx, earlyAnswer)
 	for p, sent := range named {
 		if !sent.inFlight() {
 			ended.Parts = append(ended.Parts, &clusterpb.EarlyPart{Index: p.GetIndex(), Source: p.GetSource(), Receipt: sent.receipt, Failure: sent.failure})

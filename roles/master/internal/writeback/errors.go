@@ -6,10 +6,10 @@ import (
 	"io/fs"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/metastore"
 	"goosefs/secrets"
 	"goosefs/ufs"
-	"goosefs/ufs/limit"
 )
 
 // verdict is what a failed try says about the next one.
@@ -86,8 +86,8 @@ func stopped(m metastore.Mount) error {
 	switch {
 	case m.ID == 0:
 		return errorf("", syscall.ENOENT, "the under file system has been unmounted")
-	case m.Options[limit.NoAccess] != "":
-		return errorf(m.Path, syscall.EIO, "%v", limit.Allowed(secrets.MaskURI(m.UFS), m.Options))
+	case m.Options[link.NoAccess] != "":
+		return errorf(m.Path, syscall.EIO, "%v", link.Allowed(secrets.MaskURI(m.UFS), m.Options))
 	case m.ReadOnly:
 		return errorf(m.Path, syscall.EROFS, "the mount %s is read-only", m.Path)
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 )
 
@@ -101,7 +100,7 @@ func (l *Log) eachKnown(r *metastore.Record, do func(rest string)) error {
 		}
 		for _, name := range later.Names() {
 			name = nameBefore(name, moves)
-			if !nspath.Within(name, r.Name) || name == r.Name && (!later.Dir || later.File == dir) {
+			if !metastore.PathWithin(name, r.Name) || name == r.Name && (!later.Dir || later.File == dir) {
 				continue
 			}
 			if !later.Dir {
@@ -120,7 +119,7 @@ func (l *Log) eachKnown(r *metastore.Record, do func(rest string)) error {
 // nameBefore returns what a name was called before some moves of directories.
 func nameBefore(name string, moves []*metastore.Record) string {
 	for _, move := range slices.Backward(moves) {
-		if nspath.Within(name, move.Name) {
+		if metastore.PathWithin(name, move.Name) {
 			name = move.From + name[len(move.Name):]
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 )
 
@@ -25,7 +24,7 @@ func (t *try) checkLinks(s store, k *task) error {
 		name, now = k.Name, paths[0]
 	}
 	link, err := follower.DeepestLink(t.ctx, name)
-	if err != nil || link == "" || k.Kind == metastore.Move && nspath.Within(k.Name, link) {
+	if err != nil || link == "" || k.Kind == metastore.Move && metastore.PathWithin(k.Name, link) {
 		return err
 	}
 	for ; len(name) > len(link); name = ufs.Parent(name) { // later renames may have given the link another path

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"syscall"
 
-	"goosefs/roles/master/internal/nspath"
+	"goosefs/metastore"
 )
 
 // looks orders the commits that end records against the commits of looks ([Look.Tell]), where their paths overlap.
@@ -51,19 +51,19 @@ type outcome struct {
 // spoils reports whether a look at a directory has to be repeated.
 func (o outcome) spoils(dir string) bool {
 	return slices.ContainsFunc(o.paths, func(p string) bool {
-		return (o.moves || o.rereads) && nspath.Within(dir, p) || o.rereads && nspath.Within(p, dir)
+		return (o.moves || o.rereads) && metastore.PathWithin(dir, p) || o.rereads && metastore.PathWithin(p, dir)
 	})
 }
 
 // concerns reports whether it makes any difference to a look at a directory.
 func (o outcome) concerns(dir string) bool {
-	return o.spoils(dir) || slices.ContainsFunc(o.paths, func(p string) bool { return nspath.Within(p, dir) })
+	return o.spoils(dir) || slices.ContainsFunc(o.paths, func(p string) bool { return metastore.PathWithin(p, dir) })
 }
 
 func (s *sight) markSettled(outcomes []outcome) {
 	for _, o := range outcomes {
 		for _, p := range o.paths {
-			if nspath.Within(p, s.dir) {
+			if metastore.PathWithin(p, s.dir) {
 				s.settled[p] = true
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 )
 
@@ -260,8 +259,8 @@ func (x *treeRemoval) note(errs []error) error {
 // cancelUploadsBelow cancels the uploads of the incomplete files of a directory that goes. In a folder they would keep it.
 func (t *try) cancelUploadsBelow(s store, dir string) {
 	for _, r := range t.Store.Records(t.mount.ID) {
-		if r.Kind == metastore.Upload && r.Multipart == 0 && r.Early == 0 && nspath.Within(r.Name, dir) {
-			if _, p, err := t.Store.Get(r.File); err != nil || t.tasks[0].Held != "" && nspath.Within(p, path.Join(t.mount.Path, dir)) {
+		if r.Kind == metastore.Upload && r.Multipart == 0 && r.Early == 0 && metastore.PathWithin(r.Name, dir) {
+			if _, p, err := t.Store.Get(r.File); err != nil || t.tasks[0].Held != "" && metastore.PathWithin(p, path.Join(t.mount.Path, dir)) {
 				_ = s.Cancel(t.ctx, draftOf(r), r.Upload) // its own record tries again
 			}
 		}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
@@ -46,7 +45,7 @@ func (p *pending) reason() string {
 func (l *Log) pendingAt(path string, upTo uint64) (all []*pending) {
 	var records []*metastore.Record
 	for _, m := range l.Store.Mounts() {
-		if nspath.Within(m.Path, path) || nspath.Within(path, m.Path) {
+		if metastore.PathWithin(m.Path, path) || metastore.PathWithin(path, m.Path) {
 			records = append(records, l.Store.Records(m.ID)...)
 		}
 	}
@@ -55,7 +54,7 @@ func (l *Log) pendingAt(path string, upTo uint64) (all []*pending) {
 			continue
 		}
 		paths := l.Store.PathsOf(r)
-		if slices.ContainsFunc(paths, func(p string) bool { return nspath.Within(p, path) || r.Dir && nspath.Within(path, p) }) {
+		if slices.ContainsFunc(paths, func(p string) bool { return metastore.PathWithin(p, path) || r.Dir && metastore.PathWithin(path, p) }) {
 			all = append(all, &pending{Record: r, paths: paths, park: r.Park})
 		}
 	}

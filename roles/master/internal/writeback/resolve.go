@@ -9,7 +9,6 @@ import (
 	"unicode"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
@@ -33,7 +32,7 @@ func (l *Log) Resolve(ctx context.Context, path string, keep clusterpb.ResolveRe
 	reply := &clusterpb.ResolveReply{}
 	for _, p := range l.pendingAt(path, 0) {
 		// Changes of a directory above the path are more than the caller has named.
-		if p.Park == metastore.NotParked || !slices.ContainsFunc(p.paths, func(at string) bool { return nspath.Within(at, path) }) {
+		if p.Park == metastore.NotParked || !slices.ContainsFunc(p.paths, func(at string) bool { return metastore.PathWithin(at, path) }) {
 			continue
 		}
 		if keep == clusterpb.ResolveRequest_RETRY && p.Park != metastore.Refused {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/internal/piggyback"
 	"goosefs/metastore"
+	"goosefs/raftlog"
 )
 
 // The claims and outcomes of all tries go to the journal in lists, one at a time. While programs write, a list waits for their next entry
@@ -46,7 +46,7 @@ func (l *Log) propose(s *steps) error {
 // pace returns the context in which some steps are proposed.
 func (l *Log) pace(batch []*steps) context.Context {
 	if !slices.ContainsFunc(batch, func(s *steps) bool { return s.awaited }) {
-		return piggyback.Allow(l.ctx, shareWithin, l.awaited)
+		return raftlog.AllowPiggyback(l.ctx, shareWithin, l.awaited)
 	}
 	select {
 	case <-l.awaited:

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs/frozen"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -18,7 +17,7 @@ func (l *Log) unstoredAt(ctx context.Context, dir string, named bool) (*clusterp
 	found := &clusterpb.Unstored{}
 	err := l.Store.Unstored(ctx, func(n *metastore.Inode, path string) bool {
 		switch {
-		case !nspath.Within(path, dir):
+		case !metastore.PathWithin(path, dir):
 			return true
 		case wire.IsSpecial(n.Symlink):
 			found.Specials++
@@ -56,7 +55,7 @@ func (l *Log) countUnstoredFiles(ctx context.Context, dir string, named bool, fo
 	}
 	return l.Store.CacheOnly(ctx, dir, func(d metastore.CacheOnlyDir) {
 		switch {
-		case nspath.Within(d.Example, frozen.Dir): // it can be made again
+		case metastore.PathWithin(d.Example, frozen.Dir): // it can be made again
 		case l.Store.MountAt(d.Example).ID == 0:
 			add(found.Sourceless, d.Files, d.Bytes, d.Example)
 		default:

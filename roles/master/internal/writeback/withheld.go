@@ -6,9 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/nspath"
-	"goosefs/roles/master/internal/sleep"
 )
 
 // A withheld file ([metastore.Withholding]) is stored when its writer says so. The leader ends the wait only if the writer is gone, or if
@@ -51,7 +50,7 @@ func (l *Log) release(ctx context.Context, f metastore.File, reason string) erro
 // releaseAbandoned stores the files whose writers are gone, until the leadership ends.
 func (l *Log) releaseAbandoned() {
 	var since map[int64]time.Time // by id: when it was first seen without a writer
-	for sleep.For(l.ctx, time.Second) {
+	for retry.For(l.ctx, time.Second) {
 		files, _ := l.Store.Withheld(l.ctx) // it fails only when the master stops
 		before := since
 		since = map[int64]time.Time{}
@@ -86,7 +85,7 @@ func (l *Log) releaseForRoom(ctx context.Context) error {
 func (l *Log) withheldAt(ctx context.Context, path string) ([]metastore.File, error) {
 	files, err := l.Store.Withheld(ctx)
 	return slices.DeleteFunc(files, func(f metastore.File) bool {
-		return !nspath.Within(f.Path, path) || l.Store.RecordOf(f.ID, metastore.Put) != nil
+		return !metastore.PathWithin(f.Path, path) || l.Store.RecordOf(f.ID, metastore.Put) != nil
 	}), err
 }
 

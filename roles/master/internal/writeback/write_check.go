@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
@@ -173,7 +172,7 @@ func (l *Log) CheckFile(ctx context.Context, file string) (refusals []*clusterpb
 // one is asked again only with other options, or while it refuses a change.
 func (l *Log) CheckWrites(ctx context.Context, at string) (refusals []*clusterpb.WriteRefusal, err error) {
 	for _, m := range l.Store.Mounts() {
-		if stopped(m) != nil || !nspath.Within(m.Path, at) && m.ID != l.Store.MountAt(at).ID {
+		if stopped(m) != nil || !metastore.PathWithin(m.Path, at) && m.ID != l.Store.MountAt(at).ID {
 			continue
 		}
 		c := l.writeCheckOf(m)

@@ -1,0 +1,176 @@
+// Package mount has what `goosefs mount` needs beside a cluster and a mount: its options, the folder with its cache and state,
+// the start in the background, and the unmount that waits for pending changes.
+package mount
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"goosefs/conf"
+	"goosefs/fuse"
+	"goosefs/secrets"
+	"goosefs/ufs"
+	"goosefs/ufs/frozen"
+)
+
+const (
+	// DefaultRefresh is the longest time until a change in the source shows.
+	DefaultRefresh = time.Minute
+	// AtOnce is the Refresh with which each lookup and listing asks the source, while that answers. It is the default with write_through.
+	AtOnce = time.Millisecond
+	// Never is the Refresh of a source that does not change.
+	Never time.Duration = -1
+
+	leastSize = 16 << 20
+)
+
+// Request says what to mount, where, and how.
+type Request struct {
+	Source, Point string
+	Cache         string            // the folder below which the mount has its own; empty: the user's default
+	Temporary     bool              // goosefs has chosen Cache, in a place that may end with the job, the container or the host
+	Size          int64             // of the cache; 0: see [Folder.Size]
+	Refresh       time.Duration     // see [DefaultRefresh]
+	Snapshot      string            // its name; empty: the source as it is
+	At            time.Time         // in the past of a bucket; zero: the source as it is
+	NoImage       bool              // a snapshot is mounted through FUSE in any case
+	Writable      bool              // what Fuse comes to
+	Fuse          []string          // options of the mount, one each
+	Options       map[string]string // of the source
+	Properties    []string          // -Dkey=value
+	Master        Master            // of the job, on its other hosts
+}
+
+// Parse reads the options of a mount: lists as typed after -o, of which later ones win. sloppy ignores unknown ones.
+func Parse(source, point string, lists, properties []string, sloppy bool) (Request, error) {
+	r := Request{Source: source, Point: point, Refresh: DefaultRefresh, Options: map[string]string{}, Properties: slices.Clone(properties)}
+	if source == "" || point == "" {
+		return r, errors.New("source and mount point must not be empty")
+	}
+	if strings.Contains(point, "://") {
+		return r, errors.New("write the source first, then the mount point; goosefs fs mount, which mounts into a cluster's namespace, has the other order")
+	}
+	_, _, cluster := r.Cluster()
+	given := map[string]bool{}
+	for _, list := range lists {
+		for _, option := range split(list) {
+			name, value, _ := strings.Cut(option, "=")
+			given[name] = true
+			if err := r.set(name, value, cluster); err != nil && !(sloppy && err == errUnknown) {
+				return r, fmt.Errorf("option %s: %w", name, err)
+			}
+		}
+	}
+	o, _, err := fuse.Options{Raw: r.Fuse}.WithDefaults()
+	if r.Writable = o.Writable; err == nil && r.Writable && r.Frozen() {
+		err = errors.New("a snapshot cannot be written; leave out rw")
+	}
+	if r.Writable && given["write_through"] && !given["refresh"] {
+		r.Refresh = AtOnce
+	}
+	if r.Snapshot != "" && !r.At.IsZero() {
+		err = errors.New("a snapshot has its own time; leave out either snapshot or at")
+	}
+	return r, err
+}
+
+var errUnknown = errors.New("there is no such option; goosefs mount --help lists them")
+
+func (r *Request) set(name, value string, cluster bool) (err error) {
+	if options, short, err := ufs.ExpandShortOptions(r.Source, name, value); short {
+		maps.Copy(r.Options, options)
+		return err
+	}
+	switch {
+	case forOthers(name):
+	case name == "write_through" && value != "":
+		return errors.New("takes no value")
+	case name == "write_through":
+		r.Properties = append(r.Properties, "-Dgoosefs.user.file.writetype.default=CACHE_THROUGH")
+		r.Fuse = slices.Insert(r.Fuse, 0, "rw") // an ro in any place wins
+	case cluster && (name == "size" || name == "refresh"):
+		return errors.New("a cluster has its own setting for that; leave it out")
+	case name == "snapshot":
+		r.Snapshot = value
+		_, err = frozen.SnapshotPath(value)
+	case name == "at" && cluster:
+		return errors.New("in a cluster, run goosefs snapshot create --at, and mount that with --snapshot")
+	case name == "at":
+		r.At, err = conf.ParseInstant(value, time.Now())
+	case name == "no_image":
+		r.NoImage = true
+	case name == "cache":
+		r.Cache = value
+	case name == "size":
+		if r.Size, err = conf.ParseSize(value); err == nil && r.Size < leastSize {
+			err = fmt.Errorf("%s is too small; write at least %s, with a unit, such as 100G", value, conf.FormatSize(leastSize))
+		}
+	case name == "refresh" && value == "never":
+		r.Refresh = Never
+	case name == "refresh":
+		if r.Refresh, err = time.ParseDuration(value); err != nil || r.Refresh < 0 {
+			err = fmt.Errorf("%q is no time span; write one such as 10s or 1h, or never", value)
+		}
+	case name == "remount":
+		return errors.New("a mount cannot be changed; unmount it, and mount again")
+	case strings.HasPrefix(name, "goosefs.") && !strings.HasPrefix(name, "goosefs.underfs."), cluster && strings.Contains(name, "."):
+		r.Properties = append(r.Properties, "-D"+name+"="+value)
+	case strings.Contains(name, "."):
+		r.Options[name] = value
+	default:
+		option := strings.TrimSuffix(Escape(name+"="+value), "=")
+		_, ignored, err := fuse.ParseOptions(option)
+		if len(ignored) > 0 {
+			return errUnknown
+		}
+		r.Fuse = append(r.Fuse, option)
+		return errors.Unwrap(err) // the caller names the option
+	}
+	return err
+}
+
+// forOthers says whether an option of fstab is for mount(8) and systemd, or asks for what makes no difference here.
+func forOthers(name string) bool {
+	return strings.HasPrefix(strings.ToLower(name), "x-") || slices.Contains(strings.Fields(
+		"defaults auto noauto nofail _netdev user nouser users owner group comment dev suid async atime relatime nodiratime lazytime"), name)
+}
+
+// split splits at commas without a backslash before them.
+func split(list string) (options []string) {
+	var one []byte
+	for i := 0; i <= len(list); i++ {
+		switch {
+		case i == len(list) || list[i] == ',':
+			if len(one) > 0 {
+				options = append(options, string(one))
+			}
+			one = nil
+		case list[i] == '\\' && i+1 < len(list):
+			i++
+			fallthrough
+		default:
+			one = append(one, list[i])
+		}
+	}
+	return options
+}
+
+// Escape makes one option of a text that may have commas.
+func Escape(option string) string { return strings.NewReplacer(`\`, `\\`, `,`, `\,`).Replace(option) }
+
+// Shown is the source as everybody may see it.
+func (r Request) Shown() string { return secrets.MaskURI(r.Source) }
+
+// Frozen reports whether the mount shows a snapshot or the past, and not the source as it is.
+func (r Request) Frozen() bool { return r.Snapshot != "" || !r.At.IsZero() }
+
+// Cluster reads a source that is a directory of a cluster: goosefs://m1:9200,m2:9200/path. Without masters the configured ones count.
+func (r Request) Cluster() (masters, path string, ok bool) {
+	rest, ok := strings.CutPrefix(r.Source, "goosefs://")
+	masters, path, _ = strings.Cut(rest, "/")
+	return masters, "/" + path, ok
+}

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/shell"
+	"goosefs/roles/shell"
 
 	"github.com/urfave/cli/v2"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 
 	"github.com/urfave/cli/v2"
 )

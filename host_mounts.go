@@ -3,7 +3,7 @@ package main
 import (
 	"goosefs/roles"
 	"goosefs/roles/mount"
-	"goosefs/shell"
+	"goosefs/roles/shell"
 )
 
 // hostMounts connects the commands of shell to the mounts of goosefs mount.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/internal/secrets"
 	"goosefs/roles"
 	"goosefs/roles/apply"
 	"goosefs/roles/bench"
@@ -19,10 +20,9 @@ import (
 	"goosefs/roles/csi"
 	"goosefs/roles/daemon"
 	"goosefs/roles/mount"
+	"goosefs/roles/shell"
 	"goosefs/roles/systemd"
 	"goosefs/roles/up"
-	"goosefs/secrets"
-	"goosefs/shell"
 	"goosefs/ufs/s3"
 	"goosefs/ufs/scheme"
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 )
 
 // TestEveryPropertyIsRead: a property that no code reads is a promise that nobody keeps. Either something reads it, or

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
-	_ "goosefs/wire/pb"
+	"goosefs/internal/conf"
+	_ "goosefs/internal/wire/pb"
 
 	"github.com/urfave/cli/v2"
 	"google.golang.org/protobuf/reflect/protoreflect"

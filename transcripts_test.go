@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"goosefs/internal/host"
-	"goosefs/shell"
-	"goosefs/shell/shelltest"
+	"goosefs/roles/shell"
 	"goosefs/test/need"
 	"goosefs/test/program"
+	"goosefs/test/shelltest"
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/urfave/cli/v2"

@@ -7,7 +7,7 @@ import (
 	"io"
 	"math"
 
-	"goosefs/internal/pack"
+	"goosefs/blockcache/pack"
 )
 
 // The files of the catalog and of the history are sequences of frames: a length and a crc32c of 4 bytes each, little-endian, and

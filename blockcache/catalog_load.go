@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"goosefs/internal/pack"
+	"goosefs/blockcache/pack"
 )
 
 // restoration is a directory's catalog while the cache is opened. Packed files become rows at once. They are ranked at the end,

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"goosefs/blockcache/pack"
 	"goosefs/internal/host"
-	"goosefs/internal/pack"
 
 	"github.com/gofrs/flock"
 )

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/memory"
+	"goosefs/internal/host/memory"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"goosefs/internal/pack"
-	"goosefs/internal/pagecache"
+	"goosefs/blockcache/pack"
+	"goosefs/internal/host/pagecache"
 
 	"golang.org/x/sys/unix"
 )

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"syscall"
 
-	"goosefs/internal/pack"
+	"goosefs/blockcache/pack"
 
 	"golang.org/x/sys/unix"
 )

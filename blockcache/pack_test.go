@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/internal/pack"
+	"goosefs/blockcache/pack"
 	"goosefs/test/wait"
 )
 

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/pack"
+	"goosefs/blockcache/pack"
 )
 
 // packed is the place of a body in a pack. It can only be read: all chunks are there from the start, and a damaged one takes the body

@@ -6,7 +6,7 @@ import (
 	"io"
 	"syscall"
 
-	"goosefs/internal/pack"
+	"goosefs/blockcache/pack"
 )
 
 // recovery looks at the parts of a pack that the catalog calls free, after each start. As a rule they are holes, which cost no

@@ -3,9 +3,9 @@ package blockcache
 import (
 	"os"
 
-	"golang.org/x/sys/unix"
+	"goosefs/internal/host/pagecache"
 
-	"goosefs/internal/pagecache"
+	"golang.org/x/sys/unix"
 )
 
 // Resident is [File.ReadAt] for sendfile. It returns a descriptor that has whole chunks from off on, at most n bytes, and the stored

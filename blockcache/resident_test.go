@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/pagecache"
+	"goosefs/internal/host/pagecache"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"

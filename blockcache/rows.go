@@ -6,7 +6,7 @@ import (
 	"math"
 	"math/bits"
 
-	"goosefs/internal/pack"
+	"goosefs/blockcache/pack"
 )
 
 // rows is the table of the ranked blocks of a directory. The queues of the policy link its rows by their numbers, so it has no

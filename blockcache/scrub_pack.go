@@ -8,7 +8,7 @@ import (
 	"slices"
 	"syscall"
 
-	"goosefs/internal/pack"
+	"goosefs/blockcache/pack"
 )
 
 const (

@@ -3,7 +3,7 @@ package blockcache
 import (
 	"testing"
 
-	"goosefs/internal/pack"
+	"goosefs/blockcache/pack"
 	"goosefs/test/wait"
 )
 

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/internal/pack"
-	"goosefs/internal/pagecache"
+	"goosefs/blockcache/pack"
+	"goosefs/internal/host/pagecache"
 )
 
 // The page cache is for what is read again and again. Otherwise each epoch over a large dataset would displace all that is hot, and a mount

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // A file with an access control list has the mask where its mode has the rights of the group (POSIX 1003.1e). The kernel, which

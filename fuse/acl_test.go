@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // TestAccessLists: a mode cannot say what a list does. Without the option acl nobody may read what the list does not allow; with it

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 
 	"golang.org/x/sys/unix"
 )

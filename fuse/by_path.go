@@ -5,8 +5,8 @@ import (
 	"errors"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
 )
 
 // The kernel asks about nodes, and most calls to the masters take paths. A node may be moved while such a call is on its way. So the call

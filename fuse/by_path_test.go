@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // A call that keeps missing what it means ends, and not with an error that says it is gone.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/wait"
 )
 

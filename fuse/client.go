@@ -2,8 +2,9 @@ package fuse
 
 import (
 	"context"
-	"goosefs/client"
-	"goosefs/internal/history"
+
+	"goosefs/internal/client"
+	"goosefs/internal/wire/history"
 )
 
 // FromClient shows what a client sees.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"unsafe"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/host"
 	"goosefs/internal/proc"
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/wait"
 )
 

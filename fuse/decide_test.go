@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
 	"goosefs/internal/proc"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"

@@ -3,7 +3,7 @@ package fuse
 import (
 	"context"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // observer is what the mount's session talks to.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"

@@ -5,9 +5,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/wire"
 	"goosefs/ufs"
-	"goosefs/wire"
 )
 
 // dirReader brings the entries of a directory behind a place: from the table of names while that has them, and else from a listing of the

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/draft"
+	"goosefs/fuse/draft"
 
 	"golang.org/x/sys/unix"
 )

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/draft"
+	"goosefs/fuse/draft"
 )
 
 func TestDraftsInTMPDIRAreStillFound(t *testing.T) {

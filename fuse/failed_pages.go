@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/internal/pagecache"
+	"goosefs/internal/host/pagecache"
 )
 
 // The budget of pageChecks: a million cached pages a second, and four million at once.

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/filelock"
+	"goosefs/internal/client"
+	"goosefs/internal/filelock"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

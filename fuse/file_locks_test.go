@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/filelock"
+	"goosefs/internal/client"
+	"goosefs/internal/filelock"
 
 	"golang.org/x/sys/unix"
 )

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
 )
 
 // firstReads are the times at which files were first read. An older answer still says that no worker has the file.

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
 	"goosefs/internal/host"
-	"goosefs/internal/names"
 )
 
 // A node is a file, whatever its name and version are. What others do to a file that is open here, or to a directory, is followed: the

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // The masters describe a symbolic link in a folder as what it leads to. A writable mount shows it as a link, so that rm -r and its like

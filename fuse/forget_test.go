@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/wait"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"

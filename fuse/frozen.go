@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/proc"
 	"goosefs/ufs/frozen"
 

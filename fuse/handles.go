@@ -3,7 +3,7 @@ package fuse
 import (
 	"sync/atomic"
 
-	"goosefs/draft"
+	"goosefs/fuse/draft"
 )
 
 // handles are the open files and directories of this process, by the numbers that the kernel calls them. A number says which process

@@ -4,9 +4,9 @@ import (
 	"context"
 	"os"
 
-	"goosefs/client"
-	"goosefs/internal/names"
-	"goosefs/wire"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"unsafe"
 
-	"goosefs/internal/history"
 	"goosefs/internal/host"
 	"goosefs/internal/proc"
+	"goosefs/internal/wire/history"
 
 	"golang.org/x/sys/unix"
 )

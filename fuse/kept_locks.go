@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"goosefs/client"
-	"goosefs/filelock"
+	"goosefs/internal/client"
+	"goosefs/internal/filelock"
 )
 
 // lockSlots is how many locks the programs of one mount can have.

@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
 	"goosefs/test/wait"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"

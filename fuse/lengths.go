@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // The kernel has its own length of a file. It drops the attributes of an answer that crosses a notice or a write, so that length may lag.

@@ -8,10 +8,10 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 	"goosefs/ufs"
-	"goosefs/wire"
 )
 
 // list calls each with the entries of directory n, or with the error that ends the listing, until it returns false. If the directory is

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/fuse/internal/prefetch"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/fuse/prefetch"
+	"goosefs/internal/wire"
 	"goosefs/ufs"
-	"goosefs/wire"
 )
 
 const (

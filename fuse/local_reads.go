@@ -3,7 +3,7 @@ package fuse
 import (
 	"os"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	"golang.org/x/sys/unix"
 )

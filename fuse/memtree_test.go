@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/wire"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 )
 
 // memTree is a Tree in memory. It counts calls, holds them up, fails them and pushes invalidations as told.

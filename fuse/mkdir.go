@@ -5,10 +5,10 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/names"
-	"goosefs/internal/queue"
-	"goosefs/wire"
+	"goosefs/fuse/names"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

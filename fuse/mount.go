@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"goosefs/internal/activity"
+	"goosefs/internal/client/activity"
+	"goosefs/internal/host/pagecache"
 	"goosefs/internal/meter"
-	"goosefs/internal/pagecache"
 	"goosefs/internal/proc"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"

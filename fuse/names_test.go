@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	"golang.org/x/sys/unix"
 )

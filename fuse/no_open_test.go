@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"

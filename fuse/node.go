@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
 )
 
 // node is a file, a directory or a link that the kernel asks about. All that is known of it is found by its number.

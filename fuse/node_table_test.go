@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
 )
 
 // newTable is a table in memory that the process after this one would get.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // openNode is all that the mount knows of a file because programs have it open.

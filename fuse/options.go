@@ -7,8 +7,8 @@ import (
 	"path"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/memory"
+	"goosefs/internal/client"
+	"goosefs/internal/host/memory"
 )
 
 // Type is what /proc/mounts shows as the type of our mounts; scripts of Fluid wait for it.

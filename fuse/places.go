@@ -3,7 +3,7 @@ package fuse
 import (
 	"sync/atomic"
 
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
 )
 
 // placesAt is where the journal of places is in the shared memory.

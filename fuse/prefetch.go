@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/fuse/internal/prefetch"
+	"goosefs/fuse/prefetch"
+	"goosefs/internal/client"
 	"goosefs/ufs"
 )
 

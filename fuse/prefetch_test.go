@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/fuse/internal/prefetch"
+	"goosefs/fuse/prefetch"
+	"goosefs/internal/client"
 	"goosefs/test/wait"
 )
 

@@ -3,7 +3,7 @@ package fuse
 import (
 	"syscall"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

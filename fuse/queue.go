@@ -10,11 +10,11 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/history"
-	"goosefs/internal/names"
-	"goosefs/internal/queue"
-	"goosefs/wire"
+	"goosefs/fuse/names"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/history"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

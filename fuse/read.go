@@ -3,10 +3,11 @@ package fuse
 import (
 	"context"
 	"errors"
-	"goosefs/client"
 	"io"
 	"os"
 	"syscall"
+
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // mountLister is the ability of a [Tree] to tell where under file systems are mounted in it.

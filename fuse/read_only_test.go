@@ -3,7 +3,7 @@ package fuse
 import (
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 func TestOnlyRead(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 	"goosefs/ufs"
-	"goosefs/wire"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

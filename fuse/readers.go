@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/fuse/internal/prefetch"
+	"goosefs/fuse/prefetch"
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // The masters refuse a new file at once if its source is known to refuse writes, or if it has none. Of a file that exists they would hear only at

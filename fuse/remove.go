@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/activity"
+	"goosefs/internal/client/activity"
 	"goosefs/internal/meter"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"

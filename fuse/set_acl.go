@@ -5,7 +5,7 @@ import (
 	"slices"
 	"syscall"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -5,10 +5,10 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/internal/names"
-	"goosefs/internal/queue"
+	"goosefs/fuse/draft"
+	"goosefs/fuse/names"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

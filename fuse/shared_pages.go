@@ -6,8 +6,8 @@ import (
 	"math"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/draft"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
 )
 
 // The kernel does not say which files are mapped, so each that is open for reading and writing may be. Package draft says how mappings share

@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // sourceTree applies [Options.ShowSource].

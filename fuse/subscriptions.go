@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -4,9 +4,9 @@ import (
 	"context"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/internal/names"
-	"goosefs/internal/queue"
+	"goosefs/fuse/names"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
 )
 
 // Tree is what a mount needs of a cluster. Errors carry a syscall.Errno (errors.As). All methods are safe for

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
 )
 
 // unconfirmed is how long an answer is believed that no stream of invalidations stands behind.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"goosefs/filelock"
+	"goosefs/internal/filelock"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"

@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
 )
 
 // A kernel without expire-only can only be told to drop a name. That shows its file as "(deleted)", and detaches what is mounted on it. So

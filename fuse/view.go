@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/history"
-	"goosefs/internal/names"
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/history"
 )
 
 // view is all that a mount knows of one history of its cluster: names, open files, drafts and locks. All of that is kept by

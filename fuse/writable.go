@@ -11,10 +11,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/internal/names"
-	"goosefs/internal/queue"
+	"goosefs/fuse/draft"
+	"goosefs/fuse/names"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

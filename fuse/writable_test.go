@@ -3,7 +3,7 @@ package fuse
 import (
 	"testing"
 
-	"goosefs/draft"
+	"goosefs/fuse/draft"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
 	"goosefs/internal/host"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"

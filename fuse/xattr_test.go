@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	"golang.org/x/sys/unix"
 )

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/secrets"
 	"goosefs/metastore/metapb"
-	"goosefs/secrets"
 )
 
 // AddMount mounts an under file system. The mount point must not exist, or be an

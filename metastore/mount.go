@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/secrets"
+	"goosefs/internal/secrets"
 )
 
 // Mount binds a directory of the namespace to a directory of an under file

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/secrets"
 	"goosefs/metastore/metapb"
-	"goosefs/secrets"
 )
 
 // The leader seals the secrets of mounts before a command enters the log. To the store they are texts like others, so members need no

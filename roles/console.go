@@ -7,11 +7,11 @@ import (
 	"net/http"
 	"os"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/roles/internal/console"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire"
+	"goosefs/roles/console"
 	"goosefs/roles/master"
-	"goosefs/wire"
 )
 
 // console starts the console of a master whose web port is open. It ends with ctx. It is nil if it is turned off, or no browser could reach it.

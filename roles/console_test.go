@@ -4,7 +4,7 @@ import (
 	"io"
 	"testing"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 )
 
 func TestConsoleURL(t *testing.T) {

@@ -14,12 +14,12 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/roles/daemon"
-	"goosefs/roles/rolestest"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 )
 
 // scrape serves a process's pages as [Env.run] does, and returns the metrics on them, by name with the values.

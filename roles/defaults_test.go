@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
 )

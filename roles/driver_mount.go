@@ -5,11 +5,11 @@ import (
 	"log/slog"
 	"path/filepath"
 
-	"goosefs/client"
-	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/csi"
-	"goosefs/wire/clusterpb"
 )
 
 // What the child has to know of a driver's mount.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/wire"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire"
 )
 
 // askDroppedWithin bounds how long the mount of a cluster waits for the masters when it ends. They keep the reports.

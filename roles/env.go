@@ -12,12 +12,12 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/certs"
 	"goosefs/roles/master"
 	"goosefs/roles/proxy"
-	"goosefs/wire/auth"
 
 	"github.com/urfave/cli/v2"
 )

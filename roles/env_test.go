@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 )
 
 // What the command line says of reads goes before the policies of namespaces; a file says what is where there are none.

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/certs"
 	"goosefs/roles/daemon"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"goosefs/blockcache"
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/raftlog"
 	"goosefs/roles/worker"
 

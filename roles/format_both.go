@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 
 	"github.com/urfave/cli/v2"
 )

@@ -8,8 +8,8 @@ import (
 	"syscall"
 
 	"goosefs/blockcache"
-	"goosefs/conf"
-	"goosefs/roles/internal/offline"
+	"goosefs/internal/conf"
+	"goosefs/roles/master/offline"
 	"goosefs/roles/worker"
 )
 

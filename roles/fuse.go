@@ -12,14 +12,14 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
 	"goosefs/fuse"
-	"goosefs/internal/memory"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/memory"
 	"goosefs/internal/proc"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/mount"
 	"goosefs/ufs/frozen"
-	"goosefs/wire/auth"
 
 	"github.com/urfave/cli/v2"
 )

@@ -3,10 +3,10 @@ package roles
 import (
 	"context"
 
-	"goosefs/client"
 	"goosefs/fuse"
+	"goosefs/internal/client"
 	"goosefs/roles/daemon"
-	"goosefs/roles/metrics"
+	"goosefs/roles/daemon/metrics"
 )
 
 // mountPages are the web pages of a mount.

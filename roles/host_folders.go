@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/internal/rights"
 	"goosefs/ufs/scheme"
 )

@@ -4,8 +4,8 @@ import (
 	"io"
 	"slices"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 )
 
 // FolderConf reads the configuration by which a command reaches the mount of goosefs mount that runs in a folder. The host's own

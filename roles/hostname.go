@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 )
 
 const masterHostname = "goosefs.master.hostname"

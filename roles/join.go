@@ -8,13 +8,13 @@ import (
 	"slices"
 
 	"goosefs/blockcache"
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/roles/internal/join"
-	"goosefs/roles/internal/offline"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire"
+	"goosefs/roles/join"
 	"goosefs/roles/master"
+	"goosefs/roles/master/offline"
 	"goosefs/roles/worker"
-	"goosefs/wire"
 
 	"github.com/urfave/cli/v2"
 )

@@ -14,17 +14,17 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/internal/memory"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/memory"
 	"goosefs/internal/pki"
+	"goosefs/internal/secrets"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/daemon"
+	"goosefs/roles/daemon/metrics"
 	"goosefs/roles/master"
-	"goosefs/roles/metrics"
 	"goosefs/roles/proxy"
 	"goosefs/roles/worker"
-	"goosefs/secrets"
-	"goosefs/wire/auth"
 
 	"github.com/urfave/cli/v2"
 )

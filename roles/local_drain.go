@@ -6,9 +6,9 @@ import (
 	"io"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/wire/auth"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/auth"
 )
 
 // localFailingFor is how long changes may fail before the stop of `goosefs local` no longer waits for them.

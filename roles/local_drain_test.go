@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 )
 
 func TestLocalStoresPendingChangesBeforeItStops(t *testing.T) {

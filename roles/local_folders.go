@@ -10,12 +10,12 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/internal/proc"
+	"goosefs/internal/secrets"
 	"goosefs/roles/master"
 	"goosefs/roles/mount"
-	"goosefs/secrets"
 )
 
 // localRoot returns the value of the root's property for a URI or a folder. A mistyped URI must not become a new folder.

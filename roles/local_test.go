@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/internal/host"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/test/marker"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 )
 
 // loadLocal is the configuration that a role of a local cluster has.

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"os"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
 	"goosefs/roles/daemon"
 	"goosefs/roles/master"

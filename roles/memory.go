@@ -4,8 +4,8 @@ import (
 	"io"
 	"log/slog"
 
-	"goosefs/conf"
-	"goosefs/internal/memory"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/memory"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
-	"goosefs/internal/memory"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/memory"
 	"goosefs/roles/worker"
 )
 

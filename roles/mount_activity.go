@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/internal/activity"
+	"goosefs/internal/client"
+	"goosefs/internal/client/activity"
 )
 
 // serveActivity answers goosefs top and goosefs trace until ctx ends.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"goosefs/client"
-	"goosefs/wire"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 )
 
 // flushSource waits for the pending changes of the mount that runs in a folder.

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/internal/proc"
-	"goosefs/shell"
+	"goosefs/roles/shell"
 	"goosefs/ufs/frozen"
 )
 

@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/conf"
-	"goosefs/draft"
 	"goosefs/fuse"
+	"goosefs/fuse/draft"
+	"goosefs/internal/conf"
+	"goosefs/internal/secrets"
 	"goosefs/raftlog"
 	"goosefs/roles/master"
 	"goosefs/roles/mount"
-	"goosefs/secrets"
 	"goosefs/ufs/scheme"
 )
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"goosefs/client"
-	"goosefs/internal/queue"
-	"goosefs/wire"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 )
 
 // queueDir is where the mount of a cluster without other hosts syncs its changes. That is the disk of the master's journal.

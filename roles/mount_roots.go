@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/internal/conf"
 	"goosefs/internal/proc"
 	"goosefs/roles/daemon"
 )

@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 
 	"golang.org/x/sys/unix"
 )

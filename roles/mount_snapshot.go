@@ -11,9 +11,9 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/ufs/frozen"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/ufs/frozen"
 )
 

@@ -14,14 +14,14 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/draft"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/internal/host"
 	"goosefs/internal/proc"
+	"goosefs/internal/wire"
 	"goosefs/roles/master"
 	"goosefs/roles/mount"
-	"goosefs/wire"
 )
 
 // `goosefs mount` is the cluster of `goosefs local` and the holder of `goosefs fuse` in one process; a child serves the mount. They talk

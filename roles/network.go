@@ -4,11 +4,11 @@ import (
 	"context"
 	"log/slog"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
+	"goosefs/internal/wire"
 	"goosefs/roles/certs"
 	"goosefs/roles/daemon"
-	"goosefs/wire"
 )
 
 const socketsProperty = "goosefs.network.socket.folder"

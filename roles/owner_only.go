@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"goosefs/conf"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 )
 
 // admitting is tcp with listeners for those whom the process serves.

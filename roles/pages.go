@@ -4,12 +4,12 @@ import (
 	"log/slog"
 	"time"
 
-	"goosefs/conf"
-	"goosefs/hostcheck"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/hostcheck"
+	"goosefs/internal/wire"
 	"goosefs/roles/daemon"
-	"goosefs/roles/metrics"
+	"goosefs/roles/daemon/metrics"
 	"goosefs/roles/worker"
-	"goosefs/wire"
 )
 
 // webSite is where a process serves its pages.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/host"
 )
 

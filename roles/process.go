@@ -11,9 +11,9 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/enroll"
 	"goosefs/roles/daemon"
-	"goosefs/roles/internal/enroll"
 	"goosefs/roles/master"
 
 	"github.com/urfave/cli/v2"

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/test/wait"
 )
 

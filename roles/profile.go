@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire"
 	"goosefs/roles/daemon"
-	"goosefs/wire"
 )
 
 const profileProperty = "goosefs.profile.address"

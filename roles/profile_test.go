@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/host"
 )
 

@@ -11,13 +11,13 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/internal/memory"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/memory"
 	"goosefs/internal/pki"
+	"goosefs/internal/wire"
 	"goosefs/roles/daemon"
 	"goosefs/roles/proxy"
-	"goosefs/wire"
 
 	"github.com/urfave/cli/v2"
 )

@@ -5,10 +5,10 @@ import (
 	"net"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/hostcheck"
-	"goosefs/wire"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/hostcheck"
+	"goosefs/internal/wire"
 )
 
 // reportProxy sends a proxy's heartbeats to the masters, so that doctor misses it if it dies. stop tells them that it ends in order.

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"goosefs/conf"
-	"goosefs/roles/internal/offline"
+	"goosefs/internal/conf"
+	"goosefs/roles/master/offline"
 
 	"github.com/urfave/cli/v2"
 )

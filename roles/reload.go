@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"sync"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 )
 
 // reloader has a running process read its configuration again.

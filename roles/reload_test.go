@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 )
 
 // A service that refuses what changed during its start goes on with what it has, and is asked again at the next reload.

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
-	"goosefs/shell"
+	"goosefs/internal/client"
+	"goosefs/roles/shell"
+	"goosefs/test/rolestest"
 
 	"github.com/urfave/cli/v2"
 )

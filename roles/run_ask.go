@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/roles/mount"
 	"goosefs/ufs/scheme"
 )

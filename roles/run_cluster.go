@@ -12,11 +12,11 @@ import (
 	"strconv"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/internal/host"
+	"goosefs/internal/wire"
 	"goosefs/roles/mount"
-	"goosefs/wire"
 )
 
 // masterGoneAfter is how long a host tries to reach the job's master. No other takes its place, and a launcher may be waiting to restart the job.

@@ -13,11 +13,11 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"goosefs/internal/wire"
 	"goosefs/roles/master"
 	"goosefs/roles/mount"
 	"goosefs/roles/run"
-	"goosefs/shell"
-	"goosefs/wire"
+	"goosefs/roles/shell"
 
 	"github.com/urfave/cli/v2"
 )

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
 	"goosefs/roles/run"
 )

@@ -15,16 +15,16 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/internal/proc"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/master"
 	"goosefs/roles/mount"
 	"goosefs/roles/proxy"
 	"goosefs/roles/run"
 	"goosefs/ufs"
 	"goosefs/ufs/s3"
-	"goosefs/wire/auth"
 )
 
 // keysWithin is how long the user's profile or role may take to give keys.

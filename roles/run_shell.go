@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/roles/mount"
 )
 

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 	"goosefs/roles/run"
-	"goosefs/wire"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/roles/master"
 	"goosefs/roles/mount"
 )

@@ -4,8 +4,8 @@ import (
 	"log/slog"
 	"strings"
 
-	"goosefs/conf"
-	"goosefs/hostcheck"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/hostcheck"
 )
 
 // logSettings says what a process has understood of its flags and files, before it uses any of it.

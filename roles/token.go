@@ -8,10 +8,10 @@ import (
 	"os"
 	"strings"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/enroll"
-	"goosefs/wire"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/enroll"
 )
 
 const tokenFileProperty = "goosefs.security.token.file"

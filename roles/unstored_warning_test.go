@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 func TestUnstoredWarningNamesEachKind(t *testing.T) {

@@ -7,11 +7,11 @@ import (
 	"os"
 	"strconv"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/host"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/certs"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 )
 
 // vouch has a process that was given a token vouch for the users of its host, until ctx ends. Where certificates are handed out otherwise, as

@@ -6,8 +6,8 @@ import (
 	"os"
 	"syscall"
 
-	"goosefs/conf"
-	"goosefs/internal/memory"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/memory"
 	"goosefs/internal/pki"
 	"goosefs/roles/daemon"
 	"goosefs/roles/worker"

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/roles/worker"
 )
 

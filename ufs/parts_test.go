@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // A kind that is no PartTaker keeps parts in hidden files, and they are read to be joined.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
-	"goosefs/internal/pki/pkitest"
+	"goosefs/test/pkitest"
 )
 
 func TestOnlyAMastersStatementCounts(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 const authorityFolder = "/etc/goosefs-authority"

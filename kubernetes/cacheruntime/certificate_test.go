@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
-	"goosefs/internal/pki/pkitest"
-	"goosefs/wire"
+	"goosefs/internal/wire"
+	"goosefs/test/pkitest"
 )
 
 func isPlain(network wire.Network) bool {

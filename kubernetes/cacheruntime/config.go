@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/conf"
-	"goosefs/manifest"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
 )
 
 // config is the file that Fluid gives each pod.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/wire"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 )
 
 func TestProperties(t *testing.T) {

@@ -14,12 +14,12 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/apply"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 
 	"github.com/docker/go-units"
 )

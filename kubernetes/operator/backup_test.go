@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 
 	corev1 "k8s.io/api/core/v1"
 	ctrl "sigs.k8s.io/controller-runtime"

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/kubernetes/internal/sidecar"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"

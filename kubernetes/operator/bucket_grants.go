@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/demand"
-	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	ctrl "sigs.k8s.io/controller-runtime"

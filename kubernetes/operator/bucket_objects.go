@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/demand"
-	"goosefs/manifest"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )

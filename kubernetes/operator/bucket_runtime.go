@@ -9,7 +9,7 @@ import (
 	"maps"
 	"slices"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
+	"goosefs/internal/wire"
 	"goosefs/kubernetes/plan"
-	"goosefs/wire"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
-	"goosefs/internal/pki/pkitest"
+	"goosefs/internal/wire"
 	"goosefs/kubernetes/plan"
-	"goosefs/wire"
+	"goosefs/test/pkitest"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"

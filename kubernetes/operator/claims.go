@@ -5,7 +5,7 @@ import (
 	"errors"
 	"syscall"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 	"goosefs/kubernetes/plan"
 
 	corev1 "k8s.io/api/core/v1"

@@ -3,7 +3,7 @@ package operator
 import (
 	"context"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 	"goosefs/kubernetes/plan"
 
 	corev1 "k8s.io/api/core/v1"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 	"goosefs/kubernetes/plan"
 
 	appsv1 "k8s.io/api/apps/v1"

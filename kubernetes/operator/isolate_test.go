@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/kubernetes/plan"
 
 	corev1 "k8s.io/api/core/v1"

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	ctrl "sigs.k8s.io/controller-runtime"

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest"
 	"goosefs/roles/apply"
 )
 

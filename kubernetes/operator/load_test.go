@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	ctrl "sigs.k8s.io/controller-runtime"

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/kubernetes/plan"
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"slices"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest"
 	"goosefs/roles/apply"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 	"goosefs/kubernetes/plan"
 	"goosefs/roles/apply"
 

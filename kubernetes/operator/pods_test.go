@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/kubernetes/internal/rollout"
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"strings"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"

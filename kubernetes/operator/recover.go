@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 	"goosefs/kubernetes/plan"
 
 	corev1 "k8s.io/api/core/v1"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 	"goosefs/kubernetes/plan"
 
 	appsv1 "k8s.io/api/apps/v1"

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 	"goosefs/kubernetes/internal/rollout"
 	"goosefs/kubernetes/plan"
 

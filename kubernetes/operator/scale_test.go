@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"

@@ -3,8 +3,8 @@ package operator
 import (
 	"context"
 
+	"goosefs/internal/secrets"
 	"goosefs/kubernetes/plan"
-	"goosefs/secrets"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
-	"goosefs/secrets"
+	"goosefs/internal/conf"
+	"goosefs/internal/secrets"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest"
 	"goosefs/roles/apply"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )

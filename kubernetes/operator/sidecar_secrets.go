@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/sidecar"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest"
 
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
+	"goosefs/internal/manifest"
+	"goosefs/internal/wire"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest"
 	"goosefs/roles/apply"
-	"goosefs/wire"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
+	"goosefs/internal/wire"
 	"goosefs/kubernetes/internal/apiservertest"
 	"goosefs/kubernetes/internal/rollout"
 	"goosefs/kubernetes/plan"
-	"goosefs/wire"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"

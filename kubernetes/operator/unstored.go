@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
 	"goosefs/kubernetes/plan"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"

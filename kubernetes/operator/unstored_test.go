@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/kubernetes/plan"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	goosefs "goosefs/client"
+	goosefs "goosefs/internal/client"
+	"goosefs/internal/manifest"
+	"goosefs/internal/wire"
 	"goosefs/kubernetes/plan"
-	"goosefs/manifest"
-	"goosefs/wire"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"

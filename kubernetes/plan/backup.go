@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/backupfile"
 	"goosefs/kubernetes/internal/podtask"
-	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"

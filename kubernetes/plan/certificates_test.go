@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 
 	corev1 "k8s.io/api/core/v1"
 )

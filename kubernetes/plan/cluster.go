@@ -31,9 +31,9 @@ import (
 	"path"
 	"strconv"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/backupfile"
 	"goosefs/kubernetes/internal/defaults"
-	"goosefs/manifest"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"

@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"strings"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/backupfile"
-	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"

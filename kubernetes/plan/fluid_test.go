@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 )
 
 // Manifests with the fields that Fluid 1.0.8 and Tencent's manual use lead to clusters. What has no effect is named.

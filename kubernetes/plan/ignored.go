@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 )
 
 // honoured are the fields that Pods and Placement have, beside those that package manifest reads.

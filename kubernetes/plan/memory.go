@@ -3,8 +3,8 @@ package plan
 import (
 	"slices"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/defaults"
-	"goosefs/manifest"
 )
 
 // eachInMemory calls do with the quota of each folder that counts as memory of the worker's container: those of MEM tiers, and of any tier

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/client"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
 	"goosefs/roles/apply"
 
 	corev1 "k8s.io/api/core/v1"

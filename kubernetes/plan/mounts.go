@@ -4,10 +4,10 @@ import (
 	"path"
 	"strings"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/defaults"
 	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/internal/nodelabel"
-	"goosefs/manifest"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/podtask"
-	"goosefs/manifest"
 	"goosefs/roles/apply"
 
 	appsv1 "k8s.io/api/apps/v1"

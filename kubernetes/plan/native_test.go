@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 )
 
 func TestNativeOf(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"

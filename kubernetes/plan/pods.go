@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/defaults"
 	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/internal/rollout"
-	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 )

@@ -1,8 +1,8 @@
 package plan
 
 import (
-	"goosefs/conf"
-	"goosefs/manifest"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strconv"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/defaults"
-	"goosefs/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"

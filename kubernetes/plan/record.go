@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"

@@ -3,8 +3,8 @@ package plan
 import (
 	"slices"
 
-	"goosefs/conf"
-	"goosefs/manifest"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
 )
 
 // RootOf are the properties that make a mount the root, and the mounts that the operator makes when the masters serve. A root with

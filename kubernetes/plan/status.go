@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 )
 
 // Seen is what there is of a cluster.

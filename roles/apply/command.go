@@ -10,8 +10,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"goosefs/client"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
 
 	"github.com/urfave/cli/v2"
 )

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
 
 	"github.com/urfave/cli/v2"
 )

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"goosefs/client"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
 
 	"github.com/urfave/cli/v2"
 )

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
 )
 
 // Step is one change to the mount table, or the reason for none.

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
 )
 
 // fakeCluster is a mount table, and what was asked of it.

@@ -3,7 +3,7 @@ package apply
 import (
 	"net/url"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 )
 
 // Record is a mount as a manifest asked for it; it is taken away again when it is no longer there.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/client"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
 )
 
 // SourceOption is a mount option that identifies a source where the URI does not, such as the Kubernetes volume behind a folder.

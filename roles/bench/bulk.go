@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/klauspost/compress/gzip"
-
 	"goosefs/metastore"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // inBulk makes one run for each size, on masters that begin with a backup of its files. Their folder stays only after a failure.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/client"
-	"goosefs/wire"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 )
 
 // Cached has the medians, in milliseconds, of what must not take longer with more cached files or workers.

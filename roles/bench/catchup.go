@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/wire"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/internal/clitest"
+	"goosefs/internal/client"
+	"goosefs/test/clitest"
 
 	"github.com/urfave/cli/v2"
 )

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 
 	"github.com/urfave/cli/v2"
 )

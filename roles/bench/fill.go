@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	"golang.org/x/sync/errgroup"
 )

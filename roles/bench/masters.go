@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"goosefs/internal/host"
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 // masters are master processes on this host that a run started. They die with this process.

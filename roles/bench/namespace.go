@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 )
 
 // Options of a run.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
 	"goosefs/test/need"
 	"goosefs/test/program"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // operation is one call of a client: the n-th of client c. more is false when the client has nothing left to do.

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // snapshot has the leading master, one of this run's own, write its whole namespace to a file, and takes that away

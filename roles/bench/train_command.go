@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"

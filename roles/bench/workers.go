@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
 
 	"google.golang.org/grpc"
 )

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/daemon"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 )
 
 // NeedsAuthority reports whether a cluster without a token has certificates. It needs none if all masters are on this host's loopback,

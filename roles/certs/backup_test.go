@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/offline"
-	"goosefs/secrets"
+	"goosefs/internal/secrets"
+	"goosefs/roles/master/offline"
 )
 
 // A backup has the authority and the revocations if there is a key to seal them with, and a master restores it like any other.

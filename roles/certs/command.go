@@ -12,11 +12,11 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/enroll"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/enroll"
 
 	"github.com/urfave/cli/v2"
 )

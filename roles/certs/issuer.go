@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/enroll"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/enroll"
 )
 
 // authority opens the folder of a host that has the authority's key.

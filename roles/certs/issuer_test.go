@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/enroll"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/enroll"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 // founded has three masters that a cluster token has secured.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 
 	"golang.org/x/sys/unix"
 )

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/pki"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 )
 
 // clientAs is a client of a host that gives a user's name.

@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
-	"goosefs/roles/internal/enroll"
-	"goosefs/wire"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/enroll"
 )
 
 const (

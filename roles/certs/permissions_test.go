@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
 )
 

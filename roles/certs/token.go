@@ -6,9 +6,9 @@ import (
 	"io"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
-	"goosefs/secrets"
+	"goosefs/internal/secrets"
 
 	"github.com/urfave/cli/v2"
 )

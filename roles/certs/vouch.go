@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
+	"goosefs/internal/wire"
 	"goosefs/roles/daemon"
-	"goosefs/wire"
 )
 
 // Vouch hands a [pki.Voucher] to each user of this host who asks, until ctx ends. nameOf names the user that the kernel says is asking;

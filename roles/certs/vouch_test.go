@@ -12,13 +12,13 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/pki"
-	"goosefs/internal/pki/pkitest"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/test/pkitest"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
 )
 
 func everybody(int) bool { return true }

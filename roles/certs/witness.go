@@ -5,8 +5,8 @@ import (
 	"log/slog"
 
 	"goosefs/internal/pki"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/pki"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 )
 
 // witness is that of a process that has just started on a host.

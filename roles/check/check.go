@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 	"goosefs/ufs/ufstest"
 
 	"golang.org/x/sync/errgroup"

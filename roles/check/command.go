@@ -18,7 +18,7 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/ufs"
 
 	"github.com/urfave/cli/v2"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"goosefs/secrets"
+	"goosefs/internal/secrets"
 	"goosefs/ufs"
 )
 

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/clitest"
+	"goosefs/test/clitest"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 
 	"github.com/urfave/cli/v2"
 )

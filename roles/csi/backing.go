@@ -8,8 +8,8 @@ import (
 	"syscall"
 
 	"goosefs/fuse"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // Backing asks the driver to give the kernel the files of workers that it reads itself: servers have no right to. It implements

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 
 	"goosefs/fuse"
-	"goosefs/wire"
-	"goosefs/wire/kubeletpb"
+	"goosefs/internal/wire"
+	"goosefs/roles/csi/kubeletpb"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc"

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 )

@@ -15,8 +15,8 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/internal/proc"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 
 	"golang.org/x/sys/unix"
 )

@@ -5,8 +5,8 @@ import (
 	"net"
 
 	"goosefs/fuse"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 
 	"google.golang.org/protobuf/proto"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"goosefs/fuse"
+	"goosefs/internal/manifest"
 	"goosefs/internal/proc"
-	"goosefs/manifest"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 	"goosefs/ufs/frozen"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/internal/hidden"
 	"goosefs/internal/host"
-	"goosefs/wire/auth"
+	"goosefs/internal/wire/auth"
+	"goosefs/ufs/hidden"
 )
 
 // FORMERLY Package discovery lets a command without configuration find the cluster of the processes that run on its host.

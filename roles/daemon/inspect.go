@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"strings"
 
-	"goosefs/conf"
-	"goosefs/hostcheck"
-	"goosefs/internal/portcheck"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/hostcheck"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/portcheck"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/clusterpb"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/conf"
-	"goosefs/internal/hidden"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
+	"goosefs/ufs/hidden"
 )
 
 // FORMERLY Package ownstate lists what the servers of a host keep on its disks, for package hidden.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"goosefs/blockcache"
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 )

@@ -9,7 +9,7 @@ import (
 	"net/http/pprof"
 	"time"
 
-	"goosefs/roles/metrics"
+	"goosefs/roles/daemon/metrics"
 )
 
 // readyWithin is how long a service may take to say whether it does its job.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/roles/metrics"
+	"goosefs/roles/daemon/metrics"
 )
 
 // FORMERLY Package web serves the pages of a process: metrics, whether it lives and does its job, and a page that links them or, on a master,

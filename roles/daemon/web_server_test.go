@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/roles/metrics"
+	"goosefs/roles/daemon/metrics"
 )
 
 func servePages(t *testing.T, o PageOptions) (s *PageServer, get func(path string) (int, string)) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
-	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/core"
 )
 
 // collectAbandoned removes files that were created and neither completed nor removed, once nobody has written them for as

@@ -4,12 +4,12 @@ import (
 	"context"
 	"syscall"
 
+	"goosefs/internal/secrets"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sources"
-	"goosefs/secrets"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/sources"
 )
 
 // accessKeysService keeps the keys of S3 clients. Their secrets are sealed like those of mounts.

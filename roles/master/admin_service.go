@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/wire/clusterpb"
 )
 
 // adminService is what an administrator asks of the leader.

@@ -6,11 +6,11 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/hostcheck"
+	"goosefs/internal/client"
+	"goosefs/internal/host/hostcheck"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // What changed in the under file system is found without being changed here, and is known after a look.

@@ -3,8 +3,8 @@ package master
 import (
 	"fmt"
 
-	"goosefs/roles/master/internal/audit"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/master/audit"
 
 	"google.golang.org/grpc"
 )

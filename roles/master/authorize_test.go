@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

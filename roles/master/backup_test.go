@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
 	"goosefs/test/wait"

@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/roles/internal/offline"
-	"goosefs/roles/master/internal/jobs"
-	"goosefs/roles/master/internal/membership"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/jobs"
+	"goosefs/roles/master/membership"
+	"goosefs/roles/master/offline"
 )
 
 func (m *Master) newQuorum() *membership.Quorum {

@@ -4,13 +4,13 @@ import (
 	"context"
 	"net/http"
 
-	"goosefs/internal/link"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/metasync"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 	"goosefs/ufs/scheme"
-	"goosefs/wire/clusterpb"
 )
 
 func eventQueues(co *core.Core, t *core.Term) metasync.EventQueues {

@@ -3,10 +3,10 @@ package master
 import (
 	"fmt"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/paths"
 	"goosefs/roles/master/workers"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/paths"
 )
 
 // configuredShares reads the shares of the cache that the configuration has.

@@ -8,12 +8,12 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/paths"
 	"goosefs/roles/master"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire/paths"
 )
 
 // Shares hold for what was cached before they were set, for what comes later, and after a worker's restart.

@@ -11,11 +11,11 @@ import (
 
 	"goosefs/internal/pki"
 	"goosefs/internal/retry"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/enroll"
 	"goosefs/metastore"
-	"goosefs/roles/internal/enroll"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/core"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

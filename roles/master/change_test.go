@@ -9,15 +9,15 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

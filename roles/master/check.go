@@ -6,8 +6,8 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/roles/internal/offline"
-	"goosefs/roles/master/internal/membership"
+	"goosefs/roles/master/membership"
+	"goosefs/roles/master/offline"
 )
 
 // Check returns the error with which [Start] would refuse the folders, and what they hold. It changes nothing: a master may be at work there.

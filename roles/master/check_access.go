@@ -3,7 +3,7 @@ package master
 import (
 	"context"
 
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/pb"
 )
 
 // CheckAccess says whether the caller has rights of a path. While permissions are off, everybody has all rights of what exists.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/metasync"
 )
 
 // mostInconsistent is how many paths one answer names.

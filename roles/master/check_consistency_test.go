@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // copying is a bucket that has made the present object of one name as a copy.

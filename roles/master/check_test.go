@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/internal/offline"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
+	"goosefs/roles/master/offline"
 )
 
 // Check reads the folders of a running master, and refuses what its start would.

@@ -4,9 +4,9 @@ import (
 	"strconv"
 	"time"
 
-	"goosefs/roles/metrics"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/daemon/metrics"
 )
 
 // clusterMetrics tells the sums over the whole cluster, under GooseFS's names. Only the leader does: so they are there once,

@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/membership"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/membership"
 )
 
 // clusterService answers questions about the cluster.

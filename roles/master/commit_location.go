@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"syscall"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 )
 
 // CommitLocation hears where a client has written a block of a file. Workers report for themselves what they hold, before

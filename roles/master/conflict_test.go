@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/internal/history"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/history"
 	"goosefs/roles/master"
 	"goosefs/test/wait"
 )

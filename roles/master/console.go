@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"goosefs/internal/pki"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/master/core"
 )
 
 func (m *Master) newDesk() *auth.Desk {

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/jobs"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/jobs"
 )
 
 // copiesPause is how long after the beginning of a job that was to make copies another one begins for the same, if the first did

@@ -8,11 +8,11 @@ import (
 	"syscall"
 
 	"goosefs/internal/extent"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/writeback"
 )
 
 // CopyStored has the under file system copy a file, and returns when it has. ENOTSUP says that nothing has changed, for whatever reason:

@@ -6,9 +6,9 @@ import (
 	"path"
 	"syscall"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
 )
 
 // CreateFile makes an incomplete file. Its bytes, if any, go to workers.

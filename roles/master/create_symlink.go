@@ -4,8 +4,8 @@ import (
 	"context"
 	"syscall"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/wire/pb"
 )
 
 // GetLinkTarget answers what a symbolic link leads to, as it was given.

@@ -3,7 +3,7 @@ package master
 import (
 	"context"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // Decommission has a worker leave the cluster, or stay after all. Each master forgets a lost worker or proxy by itself, leader or not.

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/secrets"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/secrets"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/writeback"
 )
 
 // Destination tells a worker where a file that a client writes through goes, and begins its upload on request.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sessions"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/sessions"
 )
 
 // droppedWrites compares the mounts' reports of dropped writes with the namespace. That happens only when somebody asks, so no change of

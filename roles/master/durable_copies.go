@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/roles/master/workers"
-	"goosefs/wire/clusterpb"
 )
 
 const (

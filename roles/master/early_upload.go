@@ -5,12 +5,12 @@ import (
 	"path"
 	"syscall"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/writeback"
 )
 
 // writable returns a file that the caller may write.

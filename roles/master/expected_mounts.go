@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sessions"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/sessions"
 
 	"google.golang.org/grpc"
 )

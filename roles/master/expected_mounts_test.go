@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // A master tells nothing of a path whose source is yet to be attached, and all else works meanwhile.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/core"
 )
 
 // AskingForTree is how many callers wait for the listing of a tree that is under way.

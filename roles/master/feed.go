@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
 )

@@ -9,10 +9,10 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/metasync"
 )
 
 const (

@@ -1,8 +1,8 @@
 package master
 
 import (
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/wire/clusterpb"
 )
 
 // view decides what one watcher sees of a change. A rename of which it sees only one end is a creation or a removal.

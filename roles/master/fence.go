@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/membership"
+	"goosefs/roles/master/membership"
 )
 
 // A recovery (recover.go) begins a new epoch of the cluster. Two old members that come back could still elect a leader among

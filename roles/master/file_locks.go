@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"time"
 
-	"goosefs/filelock"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sessions"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/filelock"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/sessions"
 )
 
 // locksService keeps locks of files.

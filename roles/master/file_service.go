@@ -3,13 +3,13 @@ package master
 import (
 	"context"
 
-	"golang.org/x/sync/errgroup"
-
-	"goosefs/internal/link"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/ufs/link"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // fileService is GooseFS's service about files for clients. Each operation has a file of its own. What is not built

@@ -1,9 +1,9 @@
 package master
 
 import (
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
 )
 
 // childInfo is a child of the listed directory as clients see it.

@@ -5,11 +5,11 @@ import (
 	"path"
 	"syscall"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

@@ -4,9 +4,9 @@ import (
 	"context"
 	"syscall"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 // sourcesService tells workers where many files come from. Only superusers may call it: the answers have the mounts' credentials.

@@ -3,8 +3,8 @@ package master
 import (
 	"time"
 
-	"goosefs/conf"
-	"goosefs/roles/master/internal/core"
+	"goosefs/internal/conf"
+	"goosefs/roles/master/core"
 	"goosefs/ufs/scheme"
 )
 

@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/metasync"
 )
 
 // Our own clients may ask any master for what is known ([wire.Known]). A master that does not lead asks the leader how

@@ -11,10 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"

@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"goosefs/internal/link"
 	"goosefs/internal/retry"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/sessions"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/metasync"
+	"goosefs/roles/master/sessions"
 	"goosefs/ufs/frozen"
+	"goosefs/ufs/link"
 )
 
 // forgetNames bounds the namespace for one leadership. It first gives workers and clients time to say what they use.

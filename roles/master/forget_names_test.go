@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // forgetful is a master over a bucket with a limit of names, in simulated time.

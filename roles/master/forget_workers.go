@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/core"
 )
 
 // forgetWorkers drops workers that are gone for good from the reports. One that has the only copy of a file stays, because

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/core"
 	"goosefs/roles/master/workers"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 // reportBlocks has a worker report that it holds 10 bytes of each block, on a stream of its own.

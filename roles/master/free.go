@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"syscall"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
 )
 
 // freeBatch is how many files workers drop before more are looked for: a tree may have more than a master can hold.

@@ -3,9 +3,9 @@ package master
 import (
 	"context"
 
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/wire"
+	"goosefs/internal/wire"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/metasync"
 )
 
 // grantListed grants a mount the directory of which it has just been sent a page, if that was the last one. See package grant.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/need"
 	"goosefs/test/wait"
 )

@@ -6,16 +6,16 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/link"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/health"
+	"goosefs/roles/daemon/metrics"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/health"
 	"goosefs/roles/master/workers"
-	"goosefs/roles/metrics"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/ufs/link"
 )
 
 func (m *Master) newHealth() *health.Service {

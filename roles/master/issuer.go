@@ -8,9 +8,9 @@ import (
 
 	"goosefs/internal/pki"
 	"goosefs/internal/retry"
-	"goosefs/roles/internal/enroll"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/enroll"
+	"goosefs/roles/master/core"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"

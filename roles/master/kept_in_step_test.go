@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
+	"goosefs/test/s3test"
 	"goosefs/ufs"
-	"goosefs/ufs/s3/s3test"
 )
 
 // What others change in a bucket is found as the sync interval says, by one listing: not by a question for each object.

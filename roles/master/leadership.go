@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/secrets"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/objects"
-	"goosefs/secrets"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/objects"
 )
 
 // watchLeadership begins and ends leaderships.

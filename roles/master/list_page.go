@@ -5,10 +5,10 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
 )
 
 // sumsOfPage is how many entries and blocks are looked at for the sums of all directories of a page.

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/metasync"
 	"goosefs/ufs"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 	"goosefs/ufs"
-	"goosefs/wire"
 )
 
 // describedBucket keeps attributes, which cost a request for each file. So a listing of names leaves its directories unloaded.

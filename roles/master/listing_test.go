@@ -9,11 +9,11 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 	"goosefs/test/need"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/test/rolestest"
 )
 
 // While a file moves between both ends of a directory of several pages, every listing has it once: the leader's, that of

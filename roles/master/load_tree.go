@@ -3,8 +3,8 @@ package master
 import (
 	"context"
 
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 )
 
 // LoadTree brings all that is below a directory into the namespace, if the under file system lists a tree as fast as a

@@ -12,15 +12,15 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/test/costest"
+	"goosefs/test/mem"
 	"goosefs/test/need"
+	"goosefs/test/s3test"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/cosn"
-	"goosefs/ufs/cosn/costest"
-	"goosefs/ufs/mem"
 	"goosefs/ufs/s3"
-	"goosefs/ufs/s3/s3test"
 )
 
 // known is how what is known is listed.

@@ -3,10 +3,10 @@ package master
 import (
 	"context"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/core"
 )
 
 // LostFiles walks through the whole namespace: what is lost is written nowhere. It lists a file as soon as its worker cannot serve it.

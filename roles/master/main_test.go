@@ -3,8 +3,8 @@ package master_test
 import (
 	"testing"
 
-	"goosefs/roles/rolestest"
 	"goosefs/test/leaks"
+	"goosefs/test/rolestest"
 )
 
 func TestMain(m *testing.M) {

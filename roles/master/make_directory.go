@@ -3,8 +3,8 @@ package master
 import (
 	"context"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/roles/master/access"
-	"goosefs/wire/pb"
 )
 
 // MakeDirectory is CreateDirectory that answers with the directory. The answer is empty if that is gone again.

@@ -3,7 +3,7 @@ package master
 import (
 	"time"
 
-	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/metasync"
 )
 
 // RefreshesInBackground reports whether the leader compares what is in use with its source by itself, at a sync interval.

@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/pb"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
-	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

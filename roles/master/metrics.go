@@ -4,13 +4,13 @@ import (
 	"context"
 	"strconv"
 
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/roles/metrics"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/daemon/metrics"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/writeback"
 )
 
 // Metrics tells what this master counts.

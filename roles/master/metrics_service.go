@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

@@ -8,12 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 )
 
 // newNameSource counts the lookups of the name d/new.

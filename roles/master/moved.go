@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/core"
 
 	"google.golang.org/grpc"
 )

@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // A call that means a directory which has been moved does not act in the one that has taken its name.

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/secrets"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sources"
-	"goosefs/secrets"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/sources"
 	"goosefs/ufs/frozen"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sessions"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/sessions"
 )
 
 // storeBeforeReplacing has the store take a pending file under its present name, if it is to replace an open file and the cache is too small for

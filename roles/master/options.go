@@ -10,19 +10,19 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/conf"
-	"goosefs/internal/hidden"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/paths"
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/daemon"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sources"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/sources"
 	"goosefs/ufs"
+	"goosefs/ufs/hidden"
 	"goosefs/ufs/scheme"
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/paths"
 )
 
 // Options of a master. Where it says so, zero is a default; "its property's" is that of the table in conf.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
-	"goosefs/wire/auth"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/auth"
 )
 
 // Whom a master asks who he is, and who may everything.

@@ -8,7 +8,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/core"
 )
 
 // orphans has the files that workers may hold although the namespace lacks them: those that commands have removed, and those that were

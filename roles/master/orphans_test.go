@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/workers"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/writeback"
 )
 
 // A follower learns from the commands which cached files are gone, and so need not look at the others when it leads.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
 	"goosefs/test/standin"
 	"goosefs/ufs"

@@ -14,12 +14,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 )
 
 // keyBucket lists keys as a bucket does, and counts the requests. Each takes 100 ms of simulated time.

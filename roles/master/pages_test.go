@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // Messages of a listing have at most a thousand entries and stay below what clients take, whatever the files are like.

@@ -7,12 +7,12 @@ import (
 	"path"
 
 	"goosefs/internal/extent"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/writeback"
 )
 
 // Patch changes a part of a file. If the file is to be in the under file system when it is closed, it returns when it is, or says why not.

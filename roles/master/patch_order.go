@@ -6,10 +6,10 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/writeback"
 )
 
 // demandBefore decides what the other writers of a file get before a patch; nil: nothing. It says which ranges the patch writes, and which of their

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/core"
 )
 
 func TestCutIsUnansweredUntilItsCallEnds(t *testing.T) {

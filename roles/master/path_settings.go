@@ -7,13 +7,13 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/paths"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/paths"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/metasync"
 )
 
 // pathsService lets people set something for a path.

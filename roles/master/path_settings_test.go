@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
-	"goosefs/roles/rolestest"
+	"goosefs/test/mem"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 func settingsText(t *testing.T, f *client.FS) string {

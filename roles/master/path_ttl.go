@@ -5,11 +5,11 @@ import (
 	"context"
 	"path"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/paths"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/paths"
+	"goosefs/roles/master/core"
 )
 
 // A time to live that is set for a path holds for the files at and below it, in whatever mount they are, and goes before

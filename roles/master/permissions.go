@@ -3,8 +3,8 @@ package master
 import (
 	"context"
 
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/master/core"
 )
 
 // accessService answers workers that ask about their callers.

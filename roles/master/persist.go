@@ -4,12 +4,12 @@ import (
 	"context"
 	"syscall"
 
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/metasync"
+	"goosefs/roles/master/writeback"
 
 	"google.golang.org/protobuf/proto"
 )

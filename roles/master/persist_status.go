@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"syscall"
 
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sources"
+	"goosefs/roles/master/sources"
 	"goosefs/ufs/scheme"
 )
 

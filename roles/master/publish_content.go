@@ -3,7 +3,7 @@ package master
 import (
 	"context"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // A small file on its way to an under file system can come with the call that publishes it. One entry of the log then makes name and bytes

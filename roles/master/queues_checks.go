@@ -6,11 +6,11 @@ import (
 	"errors"
 	"syscall"
 
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sessions"
-	"goosefs/roles/master/internal/snapshots"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/sessions"
+	"goosefs/roles/master/snapshots"
 )
 
 // applyChecked applies one change in an entry of its own.

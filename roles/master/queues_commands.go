@@ -6,13 +6,13 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sessions"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/sessions"
+	"goosefs/roles/master/writeback"
 )
 
 // Bounds of a list. Its entry must fit into the journal, and holds up lookups while it is applied.

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sessions"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/sessions"
 )
 
 // FORMERLY Package queues applies the lists of changes that mounts send (package queue has their side), and grants them trees.

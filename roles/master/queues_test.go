@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/master"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
 )
 
 // A list is no way around permissions, or around the audit log.

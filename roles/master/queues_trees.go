@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sessions"
-	"goosefs/roles/master/internal/snapshots"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/sessions"
+	"goosefs/roles/master/snapshots"
 )
 
 // contentMargin is the room that the masters must have for small files before a mount may queue more. A full queue fits in.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"path"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // GetQuota tells the quota that leaves the least room at a path.

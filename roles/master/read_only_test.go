@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
 	"goosefs/roles/apply"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
-	"goosefs/ufs/mem"
 )
 
 func readOnly(o *master.Options) { o.ReadOnly, o.RootUFS = true, "" }

@@ -12,11 +12,11 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/secrets"
+	"goosefs/internal/secrets"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/ufs"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"

@@ -3,10 +3,10 @@ package master
 import (
 	"context"
 
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sessions"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/sessions"
 
 	"google.golang.org/grpc"
 )

@@ -11,10 +11,10 @@ import (
 	"syscall"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/membership"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/membership"
 )
 
 // When a majority of the masters is lost, a survivor can go on alone. It notes the order in its folder and starts again. Before it

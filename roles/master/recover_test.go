@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/host"
 	"goosefs/roles/master"
 	"goosefs/test/wait"

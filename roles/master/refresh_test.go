@@ -14,10 +14,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 const refreshInterval = 20 * time.Second

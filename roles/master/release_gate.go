@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/roles/master/internal/sessions"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/master/sessions"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

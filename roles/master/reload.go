@@ -3,8 +3,8 @@ package master
 import (
 	"slices"
 
-	"goosefs/conf"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // Reload takes over what changed in the configuration of a running master: the options of all under file systems, such as keys,

@@ -6,11 +6,11 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // New credentials for all under file systems count at once for mounts in use. Wrong ones are refused, and change nothing.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"syscall"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/wire/pb"
 )
 
 // Remove removes a path and its blocks, and has the under file system follow unless told not to. Of a directory all that is below it

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"syscall"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 )
 
 // RemoveBlocks drops blocks of a file whose writing is given up; the file stays, and is not complete. Blocks that nobody

@@ -6,11 +6,11 @@ import (
 	"path"
 	"syscall"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/metasync"
+	"goosefs/roles/master/writeback"
 )
 
 // Rename moves a path, and has the under file system follow.

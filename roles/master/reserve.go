@@ -3,8 +3,8 @@ package master
 import (
 	"context"
 
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/master/core"
 )
 
 // reservedSource describes a file that a client writes under a reserved id, for the workers that it writes to.

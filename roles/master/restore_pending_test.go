@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
 	"goosefs/test/program"
 	"goosefs/test/wait"

@@ -11,7 +11,7 @@ import (
 
 	"goosefs/internal/pki"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/core"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"

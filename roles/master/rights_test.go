@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/paths"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/paths"
 )
 
 // team is a cluster with bob's directory /team. That has his file "his", and alice's private directory "hers" with the file "secret".

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/internal/secrets"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sources"
-	"goosefs/secrets"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/sources"
 	"goosefs/ufs/scheme"
 )
 

@@ -4,8 +4,8 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // Without an under file system, / needs no folder of any host: every leader lists it, and the cache keeps what was written for it.

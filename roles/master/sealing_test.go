@@ -15,17 +15,17 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/client"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/manifest"
+	"goosefs/internal/secrets"
 	"goosefs/roles/apply"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
-	"goosefs/secrets"
 	"goosefs/test/marker"
+	"goosefs/test/mem"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 const (

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/secrets"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/sources"
-	"goosefs/secrets"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/sources"
 )
 
 // What a master does about secrets at rest. Package sealing says how they are stored.

@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/roles/master"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"

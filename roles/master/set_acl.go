@@ -4,9 +4,9 @@ import (
 	"context"
 	"path"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/wire/pb"
 )
 
 // SetAcl changes the access control list of a path as the namespace has it. The under file system keeps its own.

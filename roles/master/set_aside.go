@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"time"
 
-	"goosefs/roles/internal/offline"
+	"goosefs/roles/master/offline"
 )
 
 // SetAside has the stopped master of a journal folder begin its next start with empty folders, as one that has left its cluster must. What they hold is

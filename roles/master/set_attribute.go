@@ -6,11 +6,11 @@ import (
 	"path"
 	"syscall"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/writeback"
 
 	"google.golang.org/protobuf/proto"
 )

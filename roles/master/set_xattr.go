@@ -7,9 +7,9 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
 )
 
 // setXattrs has a SetAttribute change extended attributes, if its options name any. Those that mean something to masters are theirs.

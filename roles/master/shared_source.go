@@ -4,9 +4,9 @@ import (
 	"context"
 	"syscall"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/core"
 )
 
 // source tells where the bytes of an id come from. It is nil, without an error, if the caller has to ask again.

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/diff"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/snapshots"
-	"goosefs/roles/master/internal/writeback"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/diff"
+	"goosefs/roles/master/metasync"
+	"goosefs/roles/master/snapshots"
+	"goosefs/roles/master/writeback"
 	"goosefs/ufs"
-	"goosefs/wire/clusterpb"
 )
 
 func (m *Master) newSnapshots() *snapshots.Service {

@@ -10,12 +10,12 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
-	"goosefs/ufs/mem"
 )
 
 // sickFile is an under file system in which one file cannot be read.

@@ -3,8 +3,8 @@ package master
 import (
 	"context"
 
-	"goosefs/roles/metrics"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/daemon/metrics"
 )
 
 // Sources tells how this master has used the under file systems and, if it leads, which changes they have yet to follow.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/metasync"
 )
 
 // standbyService is what the leader does for the other masters.

@@ -8,12 +8,12 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/mem"
+	"goosefs/test/rolestest"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

@@ -10,7 +10,7 @@ import (
 	"goosefs/internal/retry"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/core"
 
 	"golang.org/x/sync/errgroup"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
 	"goosefs/test/wait"
 	"goosefs/ufs"

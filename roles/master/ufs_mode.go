@@ -7,13 +7,13 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/internal/link"
+	"goosefs/internal/secrets"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/secrets"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/writeback"
+	"goosefs/ufs/link"
 )
 
 // UpdateUfsMode lets an under file system be written, only read, or not be used at all, through all mounts of it or of what is below

@@ -6,10 +6,10 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // The settings of a mount are changed while it stays. Its secrets are shown nowhere, and need not be known to change the rest.

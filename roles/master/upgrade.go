@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/raftlog"
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/core"
 )
 
 // Format is the newest format of journal and namespace that this program knows.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/raftlog"
-	"goosefs/wire/clusterpb"
 )
 
 // upgradeHints tell of an upgrade that is not complete.

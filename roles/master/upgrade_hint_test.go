@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/raftlog"
-	"goosefs/wire/clusterpb"
 )
 
 func TestUpgradeHint(t *testing.T) {

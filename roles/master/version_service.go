@@ -3,12 +3,12 @@ package master
 import (
 	"context"
 
+	"goosefs/internal/wire/pb"
+	"goosefs/roles/master/core"
+
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
-
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/pb"
 )
 
 // versionService is how clients of several masters find the leader.

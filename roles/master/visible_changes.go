@@ -6,10 +6,10 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/sessions"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/sessions"
 )
 
 // visibleChanges keeps the entries of directories that a user may not list out of that user's stream of changes.

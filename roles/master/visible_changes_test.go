@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/wait"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/metasync"
 )
 
 func (m *Master) newFeed() *feedService {

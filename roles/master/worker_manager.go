@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"time"
 
-	"google.golang.org/protobuf/proto"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
+	"goosefs/roles/master/core"
 
-	"goosefs/roles/master/internal/core"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"google.golang.org/protobuf/proto"
 )
 
 // workerManagerService is GooseFS's service about workers, for clients.

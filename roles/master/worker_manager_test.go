@@ -5,10 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/roles/master/internal/core"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
+	"goosefs/roles/master/core"
 	"goosefs/roles/master/workers"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 )
 
 // Official clients that are told of no worker never ask again, so a worker that restarts is waited for, for a while.

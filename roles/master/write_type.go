@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"syscall"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/wire/pb"
 )
 
 // setWriteType has a SetAttribute change how clients write files in a directory, if its options say so. Clients of GooseFS

@@ -4,11 +4,11 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 )
 
 // A directory tells clients how to write files in it, and so do those in it, be they made or found.

@@ -6,11 +6,11 @@ import (
 	"path"
 	"syscall"
 
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/roles/master/core"
+	"goosefs/roles/master/writeback"
 )
 
 // writebackService tells of the write-back log, and takes decisions about it.

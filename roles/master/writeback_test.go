@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/master"
+	"goosefs/test/mem"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
 )
 

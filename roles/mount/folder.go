@@ -15,11 +15,11 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/internal/conf"
 	"goosefs/internal/host"
 	"goosefs/internal/proc"
-	"goosefs/wire"
+	"goosefs/internal/wire"
 
 	"golang.org/x/sys/unix"
 )

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 	"goosefs/ufs/scheme"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/conf"
 	"goosefs/fuse"
-	"goosefs/secrets"
+	"goosefs/internal/conf"
+	"goosefs/internal/secrets"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 )

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire/clusterpb"
 )
 
 const (

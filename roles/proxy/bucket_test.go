@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/roles/rolestest"
-	"goosefs/ufs/cosn/costest"
+	"goosefs/test/costest"
+	"goosefs/test/rolestest"
 )
 
 // bucket mounts a stand-in for COS as the bucket "cos". While refusing is set, it refuses the requests of that method.

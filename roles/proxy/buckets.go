@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/proxy/s3api"
 )
 

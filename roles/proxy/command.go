@@ -6,8 +6,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"goosefs/client"
-	"goosefs/secrets"
+	"goosefs/internal/client"
+	"goosefs/internal/secrets"
 
 	"github.com/urfave/cli/v2"
 )

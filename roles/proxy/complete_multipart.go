@@ -12,8 +12,8 @@ import (
 	"syscall"
 
 	"goosefs/internal/rights"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire/clusterpb"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire/clusterpb"
 )
 
 func unquoted(etag string) string { return strings.Trim(strings.TrimSpace(etag), `"`) }

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
 	"goosefs/ufs"
 	s3object "goosefs/ufs/object"

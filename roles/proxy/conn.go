@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // leastProgress is how many bytes a client must send or take within [Options.Timeout].

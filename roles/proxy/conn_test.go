@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 )
 
 // Headers and body end before, at and behind the buffers of package http, on one connection.

@@ -3,9 +3,9 @@ package proxy
 import (
 	"context"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/rights"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // publish gives an object its name. One that has copied bytes is no more open than any of their originals, see [rights.Copying].

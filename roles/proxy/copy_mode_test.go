@@ -3,9 +3,9 @@ package proxy
 import (
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 )
 
 func TestCopiesAreNoMoreOpen(t *testing.T) {

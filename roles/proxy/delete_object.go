@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire/clusterpb"
 
 	"golang.org/x/sync/errgroup"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // mount is one of a cluster.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire/clusterpb"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // No path, copy source or prefix leads out of its bucket.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire/clusterpb"
 )
 
 // readTries is how often an object is looked up that is replaced before its first byte is read.

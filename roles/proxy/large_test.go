@@ -13,11 +13,11 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire/clusterpb"
 )
 
 // smallCache takes one part of an upload, and no second.

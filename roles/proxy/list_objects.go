@@ -11,8 +11,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire/clusterpb"
 )
 
 // maxListed is how many keys, uploads or parts a page has at most.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // listed is what S3 lists of sorted keys.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire/clusterpb"
 )
 
 const maxPartNumber = 10_000

@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
 	"github.com/minio/minio-go/v7/pkg/signer"

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 )
 
 const certificateProperty = "goosefs.proxy.tls.folder"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"goosefs/roles/proxy/s3api"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 )

@@ -32,11 +32,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/internal/memory"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/memory"
 	"goosefs/internal/meter"
-	"goosefs/roles/metrics"
+	"goosefs/roles/daemon/metrics"
 	"goosefs/roles/proxy/s3api"
 )
 

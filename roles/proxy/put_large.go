@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // placer asks where the bytes go that are written under an id.

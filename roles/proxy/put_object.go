@@ -9,11 +9,11 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/history"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/history"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 func (q *request) putObject() error {

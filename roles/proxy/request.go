@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/rights"
 	"goosefs/roles/proxy/s3api"
 )

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire/auth"
 )
 
 func TestFullCacheSlowsWritersDown(t *testing.T) {

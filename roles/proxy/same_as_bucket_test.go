@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
 	"goosefs/test/need"
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/rolestest"
+	"goosefs/test/s3test"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire/clusterpb"
 )
 
 // Source is a directory that a cluster serves under its own path, such as /bucket/prefix.

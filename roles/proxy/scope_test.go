@@ -6,10 +6,10 @@ import (
 	"slices"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/roles/rolestest"
-	"goosefs/wire/auth"
+	"goosefs/test/rolestest"
 )
 
 func TestScope(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"unsafe"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 
 	"golang.org/x/sys/unix"
 )

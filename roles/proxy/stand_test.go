@@ -15,10 +15,10 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/roles/rolestest"
-	"goosefs/wire/auth"
+	"goosefs/test/rolestest"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 )

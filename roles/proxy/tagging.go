@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"slices"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire/clusterpb"
 
 	"github.com/minio/minio-go/v7/pkg/tags"
 )

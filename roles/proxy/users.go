@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/roles/proxy/s3api"
 
 	"golang.org/x/sync/semaphore"

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 	"goosefs/roles/proxy/s3api"
-	"goosefs/wire"
 )
 
 // A client that puts the bucket into the host name sends only the key as the path. Its first name must not be taken for the bucket.

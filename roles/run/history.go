@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 const (

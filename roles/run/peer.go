@@ -10,7 +10,7 @@ import (
 	"runtime"
 	"time"
 
-	"goosefs/wire"
+	"goosefs/internal/wire"
 
 	"golang.org/x/sys/unix"
 )

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/pki"
 
 	"github.com/urfave/cli/v2"

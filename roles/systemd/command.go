@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/internal/host"
-	"goosefs/manifest"
-	"goosefs/roles/internal/units"
+	"goosefs/internal/manifest"
+	"goosefs/roles/systemd/units"
 
 	"github.com/urfave/cli/v2"
 )

@@ -3,8 +3,8 @@ package systemd
 import (
 	"errors"
 
-	"goosefs/conf"
-	"goosefs/roles/internal/units"
+	"goosefs/internal/conf"
+	"goosefs/roles/systemd/units"
 
 	"github.com/urfave/cli/v2"
 )

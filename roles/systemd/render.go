@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 
-	"goosefs/conf"
-	"goosefs/manifest"
-	"goosefs/roles/internal/units"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
+	"goosefs/roles/systemd/units"
 )
 
 // cluster is what is to run, and where.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/conf"
-	"goosefs/manifest"
-	"goosefs/roles/internal/units"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
+	"goosefs/roles/systemd/units"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"goosefs/secrets"
+	"goosefs/internal/secrets"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"

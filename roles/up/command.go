@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 
 	"github.com/urfave/cli/v2"
 )

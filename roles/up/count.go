@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // tally is what a tree consists of.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 	"goosefs/test/program"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // failingFor is how long changes may fail before a stop no longer waits for them.

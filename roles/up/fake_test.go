@@ -21,8 +21,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 )

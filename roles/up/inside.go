@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 )
 
 // checkInside refuses a dataset that would hold its own mount, in which it would be found again without end, or the state

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 	"goosefs/test/program"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"goosefs/internal/proc"
-	"goosefs/wire/auth"
+	"goosefs/internal/wire/auth"
 )
 
 // layout names every file of a cluster. Both paths are absolute, and Mount has no symbolic links.

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"goosefs/conf"
-	"goosefs/manifest"
-	"goosefs/wire/auth"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
+	"goosefs/internal/wire/auth"
 )
 
 // settings are what a plan needs besides the manifests.

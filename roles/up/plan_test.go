@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 
 	"github.com/cockroachdb/datadriven"
 )

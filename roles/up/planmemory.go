@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"goosefs/conf"
-	"goosefs/internal/memory"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/memory"
 )
 
 const memoryProperty = "goosefs.memory.limit"

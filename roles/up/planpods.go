@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 
-	"goosefs/conf"
-	"goosefs/manifest"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 )
 
 // commonProperties are those that every process of the cluster has, from the manifest and then from us.

@@ -3,7 +3,7 @@ package up
 import (
 	"slices"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 )
 
 // Role is what a pod does; it is also the verb on its command line.

@@ -14,11 +14,11 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/conf"
-	"goosefs/internal/memory"
-	"goosefs/manifest"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/memory"
+	"goosefs/internal/manifest"
+	"goosefs/internal/secrets"
 	"goosefs/roles/apply"
-	"goosefs/secrets"
 
 	"golang.org/x/sys/unix"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 )
 
 func TestTypedPropertiesWinOverTheManifest(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 )
 
 // sampleServer is the web server of the quick start: the source of the dataset, within `up` itself. Its address is the

@@ -4,7 +4,7 @@ import (
 	_ "embed"
 	"strings"
 
-	"goosefs/manifest"
+	"goosefs/internal/manifest"
 )
 
 // The example manifests, which the quick start runs.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/test/wait"
 )
 

@@ -12,12 +12,12 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/manifest"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/manifest"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/daemon"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 )
 
 // startLimit is how long a group of pods may take until all of them answer.

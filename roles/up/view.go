@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // view is a cluster as it is now: the record, corrected by what can be seen.

@@ -6,8 +6,8 @@ import (
 	"io"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/roles/worker/internal/fill"
+	"goosefs/internal/client"
+	"goosefs/roles/worker/fill"
 	"goosefs/ufs"
 )
 

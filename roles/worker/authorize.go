@@ -3,10 +3,10 @@ package worker
 import (
 	"context"
 
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

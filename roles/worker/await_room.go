@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 // roomPatience is how long a write waits for room at one place. S3 clients give up after a minute of silence.

@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"syscall"
 
-	"goosefs/roles/worker/internal/fill"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
+	"goosefs/roles/worker/fill"
 
 	"google.golang.org/protobuf/proto"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // copyFile writes the bytes of a file to another one, which the leader made for them, and completes, or removes if this fails.

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 
 	"goosefs/blockcache"
-	"goosefs/internal/link"
-	"goosefs/roles/metrics"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/daemon/metrics"
+	"goosefs/ufs/link"
 )
 
 // counts are what a worker counts for its masters, since it started or since they were cleared.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"syscall"
 
-	"goosefs/roles/worker/internal/fill"
+	"goosefs/roles/worker/fill"
 )
 
 // Reasons why a flight ends, other than an error of the source.

@@ -5,9 +5,9 @@ import (
 	"io"
 	"syscall"
 
-	"goosefs/internal/link"
-	"goosefs/roles/worker/internal/fill"
+	"goosefs/roles/worker/fill"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 )
 
 // fetch fetches the bytes of a flight. If the source lacks or denies them, the masters are asked once for another name or other credentials.

@@ -7,11 +7,11 @@ import (
 	"syscall"
 
 	"goosefs/blockcache"
-	"goosefs/client"
-	"goosefs/roles/worker/internal/fill"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/roles/worker/fill"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
-	"goosefs/wire"
 )
 
 const chunk = blockcache.ChunkSize

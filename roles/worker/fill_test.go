@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/roles/worker/internal/fill"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/worker/fill"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 // However many ask for a cold range at once, the source is asked once.

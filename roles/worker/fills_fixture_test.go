@@ -15,11 +15,11 @@ import (
 	"testing"
 
 	"goosefs/blockcache"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/test/mem"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 const kib, mib = 1 << 10, 1 << 20

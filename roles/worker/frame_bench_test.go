@@ -3,9 +3,9 @@ package worker
 import (
 	"testing"
 
-	"goosefs/internal/lane"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/lane"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"

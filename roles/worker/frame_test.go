@@ -10,10 +10,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"goosefs/internal/lane"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/lane"
+	"goosefs/internal/wire/pb"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"

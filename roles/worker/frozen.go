@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 	"goosefs/ufs/scheme"

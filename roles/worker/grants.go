@@ -7,10 +7,10 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 )
 
 const grantsKept = 100_000

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 )
 
 func TestMastersAreAskedOnlyWithoutAGrant(t *testing.T) {

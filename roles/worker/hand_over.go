@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 	"goosefs/ufs"
-	"goosefs/wire"
 )
 
 // A worker that is told to stop may never come back: its host is switched off, or its pod goes to another node. So it first leaves as

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"goosefs/blockcache"
-	"goosefs/roles/metrics"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/daemon/metrics"
 )
 
 // health is what the masters are told of disks and sources.

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/pb"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/pb"
 )
 
 type heartbeatCounter struct {

@@ -5,9 +5,9 @@ import (
 	"math"
 
 	"goosefs/blockcache"
-	"goosefs/roles/worker/internal/fill"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/worker/fill"
 )
 
 // completeShare is the largest part of a cache directory that a file may take which is completed for later readers.

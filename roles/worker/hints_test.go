@@ -9,9 +9,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 // A file of which a part was read is whole in a moment once somebody wants the rest, and is handed out.

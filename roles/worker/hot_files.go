@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"goosefs/blockcache"
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 // unlessHung runs work that may wait for a disk, in a goroutine of its own. It stops waiting when a disk begins to hang and concerned

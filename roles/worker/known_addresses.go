@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 // knownAddresses are those of the masters and workers. Without a leader it knows only the masters.

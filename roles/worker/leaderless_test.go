@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
 )
 
 func TestGrantsOutlastTheLeader(t *testing.T) {

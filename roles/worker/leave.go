@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/ufs"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"

@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/internal/link"
-	"goosefs/roles/worker/internal/fill"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/worker/fill"
+	"goosefs/ufs/link"
 )
 
 const (

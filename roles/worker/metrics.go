@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"goosefs/roles/metrics"
+	"goosefs/roles/daemon/metrics"
 )
 
 // Metrics tells what this worker counts.

@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/internal/link"
-	"goosefs/roles/worker/internal/fill"
-	"goosefs/secrets"
+	"goosefs/internal/secrets"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/worker/fill"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
+	"goosefs/ufs/link"
 	"goosefs/ufs/pool"
-	"goosefs/wire/clusterpb"
 
 	"golang.org/x/sync/singleflight"
 )

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/client"
-	"goosefs/roles/worker/internal/fill"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
+	"goosefs/roles/worker/fill"
 
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"

@@ -11,11 +11,11 @@ import (
 	"testing"
 
 	"goosefs/blockcache"
-	"goosefs/client"
-	"goosefs/roles/worker/internal/fill"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
+	"goosefs/roles/worker/fill"
 
 	"google.golang.org/grpc/mem"
 )

@@ -6,8 +6,8 @@ import (
 	"io/fs"
 	"syscall"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // NoteUses ranks files as read.

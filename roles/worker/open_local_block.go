@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"

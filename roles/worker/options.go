@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/conf"
-	"goosefs/internal/memory"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/memory"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/pb"
 	"goosefs/roles/daemon"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/pb"
 )
 
 // Options of a worker. Where it says so, zero is a default; "its property's" is that of the table in conf.

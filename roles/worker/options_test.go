@@ -10,11 +10,11 @@ import (
 	"testing"
 
 	"goosefs/blockcache"
-	"goosefs/conf"
-	"goosefs/internal/lane"
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/pb"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/lane"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire/clusterpb"
 )
 
 // downSource is a source whose files fail, but for those called good, as long as it is down.

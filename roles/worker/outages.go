@@ -8,10 +8,10 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/link"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/ufs/link"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 // OwnAddress is the address that this host has on its way to the masters: others reach it there. Nothing is sent.

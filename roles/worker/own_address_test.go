@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 func TestOwnAddress(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // When many hosts read one file at the same moment, its owner would send it once to each. So the owner notes which workers took

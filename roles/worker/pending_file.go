@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"goosefs/client"
-	"goosefs/wire"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 )
 
 // persistStep is how many bytes of a file are read at once to be persisted.

@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/roles/worker/internal/fill"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/worker/fill"
 )
 
 const (

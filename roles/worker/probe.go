@@ -3,8 +3,8 @@ package worker
 import (
 	"context"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // probeService lets clients compare the speed of workers.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/internal/link"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire/clusterpb"
+	"goosefs/ufs/link"
 )
 
 // sourceProbeWithin is less than the leader waits for the results.

@@ -12,9 +12,9 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/internal/extent"
-	"goosefs/internal/lane"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/lane"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"

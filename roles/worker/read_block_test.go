@@ -11,10 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/roles/worker/internal/fill"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
+	"goosefs/roles/worker/fill"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

@@ -4,8 +4,8 @@ import (
 	"io/fs"
 	"syscall"
 
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 )
 
 // errNotHeld is what a worker is told that was sent here for bytes that are gone by now.

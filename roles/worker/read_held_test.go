@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"goosefs/internal/wire"
 	"goosefs/test/wait"
-	"goosefs/wire"
 )
 
 // Other workers get what is here, or just comes, and nothing is fetched for them. A damaged byte is not here.

@@ -6,10 +6,10 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"

@@ -1,6 +1,6 @@
 package worker
 
-import "goosefs/conf"
+import "goosefs/internal/conf"
 
 // Reload takes over what changed in the configuration of a running worker: the quotas of its folders.
 func (w *Worker) Reload(c *conf.Conf) error {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 )
 
 // A reload changes quotas. A directory that is out of service keeps the others from nothing.

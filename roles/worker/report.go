@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

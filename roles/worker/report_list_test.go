@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"goosefs/blockcache"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 func TestShortFormOfAReport(t *testing.T) {

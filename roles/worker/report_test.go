@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 
 	"goosefs/blockcache"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"syscall"
 
-	"goosefs/roles/worker/internal/fill"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/worker/fill"
 )
 
 // retained are the files of which the leader has blocks kept in the cache: programs have them open, and their under file system is about

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/paths"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/paths"
 )
 
 // assignEvery is how often the worker looks for cached files whose share it does not know.

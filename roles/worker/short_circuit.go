@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 
 	"golang.org/x/sync/semaphore"
 )

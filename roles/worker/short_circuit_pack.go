@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"goosefs/blockcache"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // answerPack confirms a pack, and returns the descriptor that a client asks for.

@@ -5,9 +5,9 @@ import (
 	"io"
 	"testing"
 
-	"goosefs/internal/pack"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/blockcache/pack"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 func TestPacksAreLent(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"os"
 	"testing"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 // askPart asks for bytes of a file. has is the descriptor that the asker has.

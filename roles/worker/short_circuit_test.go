@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"goosefs/blockcache"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 // handoutSite is a site whose worker hands descriptors out, and a connection to it.

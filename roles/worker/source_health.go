@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/link"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/ufs/link"
 )
 
 // How long a failure is reported, unless a read succeeds. A source that is repaired may not be read again for long.

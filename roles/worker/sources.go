@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/internal/link"
-	"goosefs/secrets"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/secrets"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/ufs/link"
 
 	"golang.org/x/sync/singleflight"
 )

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/internal/link"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/ufs/link"
 )
 
 // A mount that is replaced is closed when the last flight has left it, and later reads go to its successor.

@@ -5,9 +5,9 @@ import (
 	"os"
 
 	"goosefs/blockcache"
-	"goosefs/conf"
-	"goosefs/roles/metrics"
-	"goosefs/wire"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire"
+	"goosefs/roles/daemon/metrics"
 )
 
 // Spool is the folder for unpersisted bytes of a worker whose tiers are all in memory. Its path is empty if there is to be none.

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

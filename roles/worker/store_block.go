@@ -9,9 +9,9 @@ import (
 	"os"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // storeStep is how many bytes are read at once: they stay in the processor's cache for the checksum and the write.

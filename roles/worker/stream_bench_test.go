@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/client"
-	"goosefs/internal/lane"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/lane"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"goosefs/internal/history"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/history"
 
 	"google.golang.org/grpc"
 )

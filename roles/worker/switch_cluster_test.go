@@ -5,9 +5,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 )
 
 // belong makes all masters of a site members of a cluster, from now on.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"syscall"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // takesAtOnce is how many blocks a worker copies at once to restore their copies.

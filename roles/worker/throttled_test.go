@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire/clusterpb"
 )
 
 // limitedUntil is a source that takes no request before a time, and says so.

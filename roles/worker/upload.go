@@ -5,12 +5,12 @@ import (
 	"sync"
 	"syscall"
 
-	"goosefs/client"
-	"goosefs/internal/link"
-	"goosefs/internal/memory"
-	"goosefs/internal/uploads"
+	"goosefs/internal/client"
+	"goosefs/internal/host/memory"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire/clusterpb"
+	"goosefs/ufs/link"
+	"goosefs/ufs/uploads"
 )
 
 // uploadOrders are the orders to send a file that are being obeyed.

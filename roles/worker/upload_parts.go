@@ -8,13 +8,13 @@ import (
 	"sync"
 	"syscall"
 
-	"golang.org/x/sync/errgroup"
-
-	"goosefs/client"
-	"goosefs/internal/link"
-	"goosefs/internal/uploads"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire/clusterpb"
+	"goosefs/ufs/link"
+	"goosefs/ufs/uploads"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // partMaker makes parts of an upload from one version of a file. The store copies a part that lies within one of its objects, if it can.

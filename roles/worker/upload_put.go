@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/internal/link"
-	"goosefs/internal/uploads"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire/clusterpb"
+	"goosefs/ufs/link"
+	"goosefs/ufs/uploads"
 )
 
 // confirmedFor is how long the leader's word holds. It is far less than an election takes, or than the leader waits for a silent worker.

@@ -12,8 +12,8 @@ import (
 	"syscall"
 
 	"goosefs/blockcache"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"

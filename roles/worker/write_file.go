@@ -5,11 +5,11 @@ import (
 	"io/fs"
 	"syscall"
 
-	"goosefs/internal/link"
-	"goosefs/internal/memory"
+	"goosefs/internal/host/memory"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/ufs"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/ufs/link"
 )
 
 // receiveFile sends a file to its under file system, where nobody sees it yet. The masters give it its name when the client completes

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 )
 
 // Destination answers as a leader of release 0.7 whose write-back log is closed: without an upload.

@@ -3,8 +3,8 @@ package worker
 import (
 	"io"
 
-	"goosefs/internal/lane"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/lane"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"testing"
 
-	"goosefs/internal/lane"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/lane"
+	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"

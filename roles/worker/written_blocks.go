@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"goosefs/blockcache"
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 // writtenBlocks lists the cached blocks that clients wrote. Each is a cached file of its own, under the block's id, because a

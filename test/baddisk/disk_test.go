@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/roles/rolestest"
 	"goosefs/test/isolate"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"

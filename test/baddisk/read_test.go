@@ -14,12 +14,12 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/internal/pagecache"
+	"goosefs/internal/client"
+	"goosefs/internal/host/pagecache"
 	"goosefs/roles/proxy"
-	"goosefs/roles/rolestest"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
 	"github.com/minio/minio-go/v7"

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/pki"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 )
 
 const (

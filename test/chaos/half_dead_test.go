@@ -17,12 +17,12 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 )
 
 // farm is three masters and three workers, each on a host of its own, over a folder. The first worker's disk can be frozen.

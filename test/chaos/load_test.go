@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/model"
 )
 

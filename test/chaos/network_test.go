@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/wire"
 	"goosefs/test/program"
-	"goosefs/wire"
 
 	"golang.org/x/sys/unix"
 )

@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/test/program"
-	"goosefs/ufs/s3/s3test"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/test/s3test"
 
 	"golang.org/x/sys/unix"
 )

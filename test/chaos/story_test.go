@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/metastore"
 	"goosefs/test/model"
 )

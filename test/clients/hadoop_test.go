@@ -25,13 +25,13 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/test/costest"
 	"goosefs/test/engines"
 	"goosefs/test/program"
-	"goosefs/ufs/cosn/costest"
-	"goosefs/ufs/s3/s3test"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/test/s3test"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/ufs/cosn/costest"
+	"goosefs/test/costest"
 )
 
 // The AWS CLI and s5cmd copy, move and synchronize trees through the proxy. Both cut large objects into parts, and one is larger than the cache.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"goosefs/internal/host"
+	"goosefs/internal/wire/auth"
+	"goosefs/test/costest"
 	"goosefs/test/program"
-	"goosefs/ufs/cosn/costest"
-	"goosefs/wire/auth"
 )
 
 // boto3, pyarrow, DuckDB, rclone and a mount read what each of them writes (s3/test_s3.py): in a folder, and in a bucket. Afterwards each

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
 )
 
 // actor is a program on one mount.

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/host"
+	"goosefs/internal/wire"
 	"goosefs/test/program"
-	"goosefs/wire"
 
 	"golang.org/x/sys/unix"
 )

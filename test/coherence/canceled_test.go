@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // A change that commits after its caller was killed reaches all mounts, including the caller's.

@@ -15,11 +15,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/metrics"
-	"goosefs/roles/rolestest"
-	"goosefs/wire"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/roles/daemon/metrics"
+	"goosefs/test/rolestest"
 )
 
 const crowdSize = 500

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/wire"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 )
 
 // mount uses the client as package fuse does, without a kernel.

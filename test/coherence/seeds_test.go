@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 )
 
 var (

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 )
 
 // A subscription that the leader does not confirm costs the mount its lease, unless its caller gives up first. It is in force when the

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
-	"goosefs/wire"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/test/rolestest"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/ufs/cosn/costest"
+	"goosefs/test/costest"
 
 	"github.com/tencentyun/cos-go-sdk-v5"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/internal/azurite"
+	"goosefs/test/azurite"
 	"goosefs/test/need"
 	"goosefs/ufs/ufstest"
 

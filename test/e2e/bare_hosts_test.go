@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"

@@ -17,10 +17,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"goosefs/test/costest"
 	"goosefs/test/need"
 	"goosefs/test/program"
-	"goosefs/ufs/cosn/costest"
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/s3test"
 
 	"golang.org/x/sync/errgroup"
 )

@@ -13,11 +13,11 @@ import (
 	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
+
+	"golang.org/x/sys/unix"
 )
 
 // cluster is what `goosefs up` runs in a temporary folder.

@@ -10,8 +10,8 @@ import (
 
 	"goosefs/test/need"
 	"goosefs/test/program"
+	"goosefs/test/s3test"
 	"goosefs/test/wait"
-	"goosefs/ufs/s3/s3test"
 )
 
 // dropScript has a shell lose 6 bytes of $1/q/$2 without noticing: a quota that comes after the write refuses the close. They overwrite a

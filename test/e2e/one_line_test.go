@@ -19,8 +19,8 @@ import (
 
 	"goosefs/test/need"
 	"goosefs/test/program"
+	"goosefs/test/s3test"
 	"goosefs/test/wait"
-	"goosefs/ufs/s3/s3test"
 )
 
 // oneLine is a bucket behind a proxy, and a home folder for goosefs mount.

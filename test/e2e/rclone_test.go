@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/azurite"
+	"goosefs/test/azurite"
 	"goosefs/test/need"
 	"goosefs/test/program"
 )

@@ -11,12 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
+	"goosefs/test/s3test"
 	"goosefs/test/standin"
 	"goosefs/test/wait"
 	"goosefs/ufs/s3"
-	"goosefs/ufs/s3/s3test"
 )
 
 // The source has no sync interval, so all that shows is due to events.

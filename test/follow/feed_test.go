@@ -17,10 +17,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/auth"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
-	"goosefs/wire/auth"
 )
 
 var seeds = flag.Int("seeds", 2, "how many seeds TestFeedGivesTheFinalTree runs")

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
 	"goosefs/test/leaks"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
 	"goosefs/ufs"
 	"goosefs/ufs/object"

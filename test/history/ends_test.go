@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"goosefs/raftlog"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 )
 

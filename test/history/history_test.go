@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
+	"goosefs/internal/client"
 	"goosefs/test/wait"
 )
 

@@ -3,7 +3,7 @@ package history
 import (
 	"testing"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 )
 
 func TestMain(m *testing.M) {

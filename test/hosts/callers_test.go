@@ -10,9 +10,9 @@ import (
 	"runtime"
 	"slices"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/test/calls"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"testing"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
 	"goosefs/test/calls"
 	"goosefs/test/need"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 )
 
 // TestEveryPortAsEveryCaller starts goosefs in each way, with default settings. Then callers who do not run it try each RPC and each route at each

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 )
 
 func TestAbandonedMountEndsWithoutPublishing(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 )
 

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/mem"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 	"goosefs/ufs/scheme"
 
 	"golang.org/x/sys/unix"

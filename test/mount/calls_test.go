@@ -13,11 +13,11 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire"
 
 	"golang.org/x/sys/unix"
 )

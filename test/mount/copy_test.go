@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
 	"goosefs/ufs"
 	"goosefs/ufs/object"

@@ -7,10 +7,10 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire"
 )
 
 func (h hosts) setQuota(t *testing.T, dir string, bytes int64) {

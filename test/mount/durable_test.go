@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // fsync is about the file, not the descriptor. That of a directory is about the names in it.

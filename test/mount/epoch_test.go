@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 )
 
 // Reproducible archives give their files the time 0, which the journal's commands take for none. tar sets it before it closes a file.

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 // linkedFolder is a source in which an experiment links to a dataset.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"testing"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 )
 
 // With fsync_source the source has what was synced, however it was written and whichever descriptor syncs it.

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/draft"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"

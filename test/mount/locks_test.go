@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/roles/rolestest"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 
 	"golang.org/x/sys/unix"
 )

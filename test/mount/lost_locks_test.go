@@ -5,11 +5,11 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/filelock"
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/filelock"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"

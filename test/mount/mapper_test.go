@@ -10,8 +10,8 @@ import (
 	"slices"
 	"testing"
 
-	"goosefs/roles/rolestest"
 	"goosefs/test/isolate"
+	"goosefs/test/rolestest"
 
 	"golang.org/x/sys/unix"
 )

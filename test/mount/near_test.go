@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 )
 

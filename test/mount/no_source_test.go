@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // Outside all sources the call itself fails, and not a later close. What is there stays readable, movable and removable.

@@ -11,10 +11,10 @@ import (
 	"strconv"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/metrics"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/roles/daemon/metrics"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"

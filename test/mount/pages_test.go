@@ -9,9 +9,9 @@ import (
 	"sync"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 
 	"golang.org/x/sys/unix"
 )

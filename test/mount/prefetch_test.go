@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"

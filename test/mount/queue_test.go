@@ -11,17 +11,17 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/internal/queue"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 
 	"golang.org/x/sys/unix"
 )

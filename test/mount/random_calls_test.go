@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"

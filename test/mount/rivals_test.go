@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/roles/rolestest"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"

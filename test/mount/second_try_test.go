@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"

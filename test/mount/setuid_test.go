@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"testing"
 
-	"goosefs/roles/rolestest"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"

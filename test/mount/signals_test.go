@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 )
 
 // Rules of make write empty files anew, only for their times.

@@ -8,12 +8,12 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/conf"
 	"goosefs/fuse"
-	"goosefs/shell"
-	"goosefs/shell/shelltest"
+	"goosefs/internal/conf"
+	"goosefs/roles/shell"
 	"goosefs/test/need"
 	"goosefs/test/program"
+	"goosefs/test/shelltest"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"

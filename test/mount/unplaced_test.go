@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/draft"
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/draft"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 
 	"golang.org/x/sys/unix"
 )

@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"goosefs/fuse"
-	"goosefs/roles/rolestest"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 
 	"golang.org/x/sys/unix"
 )

@@ -4,9 +4,9 @@ import (
 	"os"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 )
 

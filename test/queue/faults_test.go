@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 )
 
 // revocations is a handler for the masters' log that counts the grants which they take from each session.

@@ -10,12 +10,12 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/internal/names"
-	"goosefs/internal/queue"
+	"goosefs/fuse/draft"
+	"goosefs/fuse/names"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 	"goosefs/ufs"
-	"goosefs/wire"
 )
 
 // host is a mount without a kernel. One program at a time uses it.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"goosefs/internal/queue"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/queue"
+	"goosefs/test/rolestest"
 )
 
 // A holder that has lost its grant, but not its stream, hears of another client's change by a path that it has renamed. It shows that

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/client"
-	"goosefs/wire"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 )
 
 type verb string

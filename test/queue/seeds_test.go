@@ -14,11 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/queue"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
+	"goosefs/test/mem"
+	"goosefs/test/rolestest"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 var (

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/queue"
+	"goosefs/fuse/queue"
 )
 
 // silence cuts a holder off while its program goes on, until the observer has read its area and another mount has changed that. The

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/queue"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
 )
 
 // program changes an area through a mount.

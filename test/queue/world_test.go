@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/internal/queue"
-	"goosefs/roles/rolestest"
-	"goosefs/ufs/mem"
+	"goosefs/fuse/queue"
+	"goosefs/internal/client"
+	"goosefs/test/mem"
+	"goosefs/test/rolestest"
 )
 
 const scenes = 10

@@ -14,8 +14,8 @@ import (
 
 	"goosefs/test/need"
 	"goosefs/test/program"
+	"goosefs/test/s3test"
 	"goosefs/test/wait"
-	"goosefs/ufs/s3/s3test"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 
 	"goosefs/internal/proc"
 	"goosefs/test/need"
+	"goosefs/test/s3test"
 	"goosefs/test/wait"
-	"goosefs/ufs/s3/s3test"
 
 	"golang.org/x/sys/unix"
 )

@@ -16,13 +16,13 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/test/need"
 	"goosefs/test/program"
+	"goosefs/test/s3test"
 	"goosefs/test/wait"
-	"goosefs/ufs/s3/s3test"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 )
 
 // Where the state says that master and S3 server are. The keys are made up.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/secrets"
+	"goosefs/internal/client"
+	"goosefs/internal/secrets"
 	"goosefs/test/need"
 	"goosefs/test/wait"
 )

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"goosefs/secrets"
+	"goosefs/internal/secrets"
 	"goosefs/test/marker"
 	"goosefs/test/need"
 	"goosefs/test/wait"

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/need"
 )
 

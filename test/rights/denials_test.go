@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
+	"goosefs/internal/client"
 	"goosefs/test/need"
 
 	"golang.org/x/sys/unix"

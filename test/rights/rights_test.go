@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 )
 
 var seeds = flag.Uint64("seeds", 4, "how many random trees are tried")

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
+	"goosefs/internal/client"
 	"goosefs/test/need"
 	"goosefs/test/program"
 

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 func TestVersionedBucket(t *testing.T) {

@@ -12,14 +12,14 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
 	"goosefs/fuse"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/mount"
-	"goosefs/roles/rolestest"
 	"goosefs/test/need"
 	"goosefs/test/program"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire/auth"
 )
 
 // overFolder starts a cluster over a folder that has d/a and d/sub/b.

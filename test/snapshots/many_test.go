@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
-	"goosefs/ufs/s3/s3test"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
+	"goosefs/test/s3test"
 )
 
 var manyFiles = flag.Int("files", 21_000, "how many files TestManyFiles has; the default makes two ranges of versions")

@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/conf"
-	"goosefs/roles/rolestest"
-	"goosefs/wire/auth"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire/auth"
+	"goosefs/test/rolestest"
 
 	"github.com/minio/minio-go/v7"
 )

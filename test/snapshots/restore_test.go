@@ -3,8 +3,8 @@ package snapshots
 import (
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 func TestRestoreRefusesSlips(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 
 	"github.com/minio/minio-go/v7"
 )

@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/auth"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire/auth"
 )
 
 const shardSize = 1000

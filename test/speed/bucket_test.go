@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"goosefs/internal/host"
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/s3test"
 )
 
 // TestBucket is `make bench-listing`: a master lists one directory of a bucket for the first time, again, and a tree of as many

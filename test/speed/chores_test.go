@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/s3test"
 
 	"golang.org/x/sys/unix"
 )

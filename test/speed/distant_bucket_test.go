@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/s3test"
 )
 
 const (

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/client"
-	"goosefs/ufs/s3/s3test"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/test/s3test"
 )
 
 // TestFullDisk is `make bench-full-disk`: what many cached small files cost in memory, and in the start of their worker. The bucket

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/s3test"
 	"goosefs/test/standin"
-	"goosefs/ufs/s3/s3test"
 )
 
 // startListedBucket serves objects that only exist in listings. A request takes a delay, and a full page three times that.

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/s3test"
 )
 
 const (

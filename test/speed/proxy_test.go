@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"testing"
 
-	"goosefs/wire/auth"
+	"goosefs/internal/wire/auth"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 )

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/internal/pki"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 )
 
 // TestSecured is the part of `make bench` that holds a cluster with TLS and permissions against one without.

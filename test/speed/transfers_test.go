@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/fuse/fusetest"
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/fusetest"
+	"goosefs/test/s3test"
 
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"

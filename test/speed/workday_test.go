@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/s3test"
 )
 
 // bucketDistance is how much later each request gets to the buckets of [TestChores], [TestWorkday] and [TestTraining].

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/s3test"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"

@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/test/program"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 
 	"golang.org/x/sys/unix"
 )

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/wait"
 )
 

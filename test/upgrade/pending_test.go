@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/test/s3test"
 	"goosefs/test/wait"
 	"goosefs/test/workload"
-	"goosefs/ufs/s3/s3test"
 )
 
 // TestUpgradeWithPendingWrites upgrades a cluster while programs write through a mount, to a folder and to a bucket. A second bucket

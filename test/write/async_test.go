@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"

@@ -10,11 +10,11 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/auth"
 	"goosefs/test/need"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire/auth"
 )
 
 // startCopy starts a job and fails the test if it cannot.

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/internal/history"
-	"goosefs/roles/rolestest"
-	"goosefs/wire"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/history"
+	"goosefs/test/rolestest"
 )
 
 // doomedMount is a mount whose host is about to lose power.

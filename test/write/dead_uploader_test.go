@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 )
 
 // stalling is a store whose first upload is filled, and whose worker then says nothing more.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 )
 

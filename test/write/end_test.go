@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

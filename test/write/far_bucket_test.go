@@ -15,15 +15,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/minio/minio-go/v7"
-
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
+
+	"github.com/minio/minio-go/v7"
 )
 
 // farBucket is a cluster in simulated time with a distant bucket at /b, whose parts have 1 MiB.

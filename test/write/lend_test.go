@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/test/rolestest"
 )
 
 // The worker on the writer's host gets all of a file. Others get what it has no room for, or takes along when it dies.

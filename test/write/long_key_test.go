@@ -6,10 +6,10 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
-	"goosefs/ufs/cosn/costest"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/test/costest"
+	"goosefs/test/rolestest"
 )
 
 // A path that the bucket would never take is refused when it is made. COS takes keys of 850 bytes.

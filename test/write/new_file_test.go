@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // A file shows nothing of the one that had its data file before.

@@ -6,10 +6,10 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 )
 
 // Outside all sources no call makes or changes a file, unless the caller or the directory asks for the cache alone.

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // A master that has just started knows no worker. A write waits a moment for one.

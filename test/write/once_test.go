@@ -5,9 +5,9 @@ import (
 	"os"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // bytesWritten is how many bytes this process has passed to write calls. The network of a test's cluster makes none.

@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 )
 
 func TestReadWithoutWorkers(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // TestPersistJob: what is only cached comes into the under file system, and never replaces what others put there.

@@ -7,10 +7,10 @@ import (
 	"math"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

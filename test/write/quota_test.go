@@ -5,10 +5,10 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/test/rolestest"
 )
 
 // What exceeds the quota of a directory, or of one above it, is refused; there is room again when something is removed.

@@ -5,10 +5,10 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
-	"goosefs/wire/clusterpb"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/test/rolestest"
 
 	"google.golang.org/grpc/codes"
 )

@@ -11,11 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"

@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/roles/metrics"
-	"goosefs/roles/rolestest"
+	"goosefs/roles/daemon/metrics"
+	"goosefs/test/rolestest"
 )
 
 // The leader counts each cut of a rival once, whether the shorter version was synced before its close or not.

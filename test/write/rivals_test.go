@@ -6,9 +6,9 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 )
 

@@ -3,8 +3,8 @@ package write
 import (
 	"testing"
 
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/draft"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 )
 

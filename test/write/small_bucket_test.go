@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
-	"goosefs/ufs/object/objecttest"
-	"goosefs/ufs/s3/s3test"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/test/objecttest"
+	"goosefs/test/rolestest"
+	"goosefs/test/s3test"
 )
 
 // A small file is not staged in a bucket. An object with its bytes is taken for an earlier try; another one stays.

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 	"goosefs/test/wait"
-	"goosefs/wire/pb"
 )
 
 // putDraft writes a file as a mount does.

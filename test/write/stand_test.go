@@ -13,10 +13,10 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
-	"goosefs/wire"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 
 	"google.golang.org/grpc"
 )

@@ -3,9 +3,9 @@ package write
 import (
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
-	"goosefs/wire/pb"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/pb"
+	"goosefs/test/rolestest"
 )
 
 // GooseFS's Rust client sends no write type unless its user sets one, and writes only to the cache.

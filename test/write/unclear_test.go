@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // ourPage is the file of one page, once a mapping has changed its first byte.

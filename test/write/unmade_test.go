@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // A directory in which somebody began to write through, and gave up before a byte came, is one that can be listed, moved and removed

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/ufs"
 )
 

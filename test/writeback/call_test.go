@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // harm is what a call may remove or replace of the outsider's versions.

@@ -10,14 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
-	"goosefs/roles/rolestest"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/auth"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
 	"goosefs/ufs/ufstest"
-	"goosefs/wire/auth"
 )
 
 // copySite is a cluster on a bucket that has the file "a".

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // direct runs a script in an empty store, with the checks of any run. Client 0 writes back, and client 1 writes through.

@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // doubtful is a call that writes through, the request that it makes, and the one by which the leader asks what has become of that.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
 )
 
 const modeHeader = "X-Amz-Meta-Mode"

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
 )

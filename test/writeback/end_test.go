@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // catchesUp is how long the store may take to follow, when it makes no more trouble.

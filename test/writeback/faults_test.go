@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
 )
 

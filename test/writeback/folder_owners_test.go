@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/need"
 	"goosefs/ufs"
 	"goosefs/ufs/file"

@@ -8,12 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/wire"
 )
 
 // host is a cluster of its own on a bucket that it shares with others.

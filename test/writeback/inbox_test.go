@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 const inbox = "inbox"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"goosefs/client"
-	"goosefs/draft"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
 )
 
 // mount is the drafts and the session of a client, without a kernel.

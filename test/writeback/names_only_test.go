@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 	"goosefs/test/standin"
-	"goosefs/wire"
 )
 
 func TestNamesCostNoRequestForEachFile(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/test/standin"
 )
 

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 )
 
 // plan is what a seed decides before the run. Most runs have few kinds of trouble, so that one kind does not excuse what another does.

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // All here is called with the world's lock held.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"syscall"
 
-	"goosefs/client"
+	"goosefs/internal/client"
 	"goosefs/ufs"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
 	"goosefs/ufs"
 	"goosefs/ufs/object"

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // store is the store as masters and workers get it. It is slow and unreliable, and has the promises checked after each request.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/roles/rolestest"
+	"goosefs/test/rolestest"
 	"goosefs/ufs"
 )
 

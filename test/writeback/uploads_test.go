@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
 	"goosefs/test/need"
 	"goosefs/test/standin"
 	"goosefs/ufs/object"

@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
+	"goosefs/fuse/draft"
+	"goosefs/internal/client"
 	"goosefs/test/standin"
 	"goosefs/ufs"
 	"goosefs/ufs/file"

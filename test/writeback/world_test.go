@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"goosefs/roles/master"
-	"goosefs/roles/rolestest"
+	"goosefs/test/mem"
+	"goosefs/test/rolestest"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // world is one run.

@@ -17,11 +17,11 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/costest"
 	"goosefs/test/need"
+	"goosefs/test/objecttest"
 	"goosefs/ufs"
-	"goosefs/ufs/cosn/costest"
 	"goosefs/ufs/object"
-	"goosefs/ufs/object/objecttest"
 	"goosefs/ufs/ufstest"
 )
 

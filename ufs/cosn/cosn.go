@@ -10,9 +10,9 @@ import (
 	"os"
 	"strings"
 
-	"goosefs/internal/link"
-	"goosefs/ufs/internal/keys"
+	"goosefs/ufs/link"
 	"goosefs/ufs/object"
+	"goosefs/ufs/object/keys"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/encrypt"

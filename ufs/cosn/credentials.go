@@ -7,8 +7,8 @@ import (
 	"os"
 	"strings"
 
-	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/object"
+	"goosefs/ufs/object/keys"
 	"goosefs/ufs/options"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/ufs/cosn/costest"
+	"goosefs/test/costest"
 	"goosefs/ufs/ufstest"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net"
 	"testing"
 
-	"goosefs/ufs/cosn/costest"
-	"goosefs/ufs/object/objecttest"
+	"goosefs/test/costest"
+	"goosefs/test/objecttest"
 	"goosefs/ufs/ufstest"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/costest"
 	"goosefs/ufs"
-	"goosefs/ufs/cosn/costest"
 	"goosefs/ufs/object"
 	"goosefs/ufs/ufstest"
 )

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/costest"
+	"goosefs/test/objecttest"
 	"goosefs/ufs"
-	"goosefs/ufs/cosn/costest"
 	"goosefs/ufs/object"
-	"goosefs/ufs/object/objecttest"
 	"goosefs/ufs/ufstest"
 )
 

@@ -3,9 +3,9 @@ package cosn
 import (
 	"slices"
 
-	"goosefs/internal/link"
-	"goosefs/ufs/internal/keys"
+	"goosefs/ufs/link"
 	"goosefs/ufs/object"
+	"goosefs/ufs/object/keys"
 	"goosefs/ufs/options"
 )
 

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/object"
+	"goosefs/ufs/object/keys"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )

@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/costest"
 	"goosefs/ufs"
-	"goosefs/ufs/cosn/costest"
-	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/object"
+	"goosefs/ufs/object/keys"
 )
 
 // alone keeps the secrets of whoever runs the tests out of them.

@@ -3,7 +3,7 @@ package cosn
 import (
 	"testing"
 
-	"goosefs/ufs/cosn/costest"
+	"goosefs/test/costest"
 	"goosefs/ufs/object"
 	"goosefs/ufs/ufstest"
 )

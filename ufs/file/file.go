@@ -28,9 +28,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/hidden"
 	"goosefs/internal/rights"
 	"goosefs/ufs"
+	"goosefs/ufs/hidden"
 )
 
 // Options are the settings of one mount.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/internal/hidden"
 	"goosefs/ufs"
+	"goosefs/ufs/hidden"
 
 	"golang.org/x/sys/unix"
 )

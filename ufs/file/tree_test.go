@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/internal/hidden"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
+	"goosefs/ufs/hidden"
 
 	"golang.org/x/sys/unix"
 )

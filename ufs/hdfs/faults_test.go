@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"goosefs/internal/host"
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 	"goosefs/ufs/ufstest"
 )
 

@@ -23,8 +23,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 
 	"github.com/colinmarc/hdfs/v2"
 )

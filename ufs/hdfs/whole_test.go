@@ -7,8 +7,8 @@ import (
 	"io"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 	"goosefs/ufs/hdfs"
 	"goosefs/ufs/ufstest"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link/fetch"
 )
 
 // maxAnswer bounds one answer of the API, in bytes. A page of 1,000 entries has less than a megabyte.

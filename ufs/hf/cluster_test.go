@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 	"goosefs/ufs/hf"
 	"goosefs/ufs/ufstest"
 )

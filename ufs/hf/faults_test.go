@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 	"goosefs/ufs/ufstest"
 )
 

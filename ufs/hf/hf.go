@@ -27,9 +27,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link"
+	"goosefs/ufs/link/fetch"
 )
 
 const dialTimeout = 5 * time.Second

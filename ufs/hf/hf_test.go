@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/internal/link"
+	"goosefs/ufs/link"
 	"goosefs/ufs/ufstest"
 )
 

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link"
+	"goosefs/ufs/link/fetch"
 )
 
 // version names the bytes of a file, together with the file's name.

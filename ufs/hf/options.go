@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"strings"
 
-	"goosefs/internal/link"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link"
+	"goosefs/ufs/link/fetch"
 	"goosefs/ufs/options"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link/fetch"
 )
 
 // refusal is what an answer means that is no success. It is never ENOENT, which would delete metadata: nothing goes from a commit.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/internal/link"
+	"goosefs/ufs/link"
 )
 
 func TestSpaceIsNotAskedForItsGate(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link/fetch"
 )
 
 // token says where the access token is. The zero value is none.

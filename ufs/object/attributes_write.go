@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 	"goosefs/ufs/options"
 )
 

@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // removeBatch removes up to mostKeys keys in one request, each only if it has its ETag, where it has one and the store can. It returns

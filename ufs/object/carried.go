@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // A HEAD shows neither the ACL of an object nor its tags, so each takes a request of its own. Those have no condition. But the write that

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // ProbeWrite asks a store that begins uploads without a request, as Azure does, whether it takes a write beside a name. See

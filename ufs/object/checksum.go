@@ -10,7 +10,7 @@ import (
 	"net/http"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // The store checks each part of an upload against a checksum. Every store knows MD5, which takes more processor time than all the rest of

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // collation turns keys, by key or by tree, into what a file system shows. An object "a" waits until it is certain that no

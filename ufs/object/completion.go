@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // Amazon dates an object of several parts by the start of its upload, so the past would show it too early. Its metadata is fixed at that

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // A request that makes an object carries a condition: that the name is free, or that it has a certain ETag. Some stores refuse

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // wasKey is the metadata of an object that was moved: the versions it had before, the newest first, with a bar between two.

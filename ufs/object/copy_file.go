@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // CopyFile is [UFS.PutFile] with the bytes of another file, which the store copies. Of that file's metadata the copy gets only the tags,

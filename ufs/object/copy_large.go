@@ -7,10 +7,10 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/link"
-	"goosefs/internal/uploads"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/link"
+	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 // A store copies about as slowly in one request as it sends on one connection. So a large object is copied in parts, all at once. If it

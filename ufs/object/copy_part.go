@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"goosefs/internal/uploads"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 // source is a version of an object that an upload takes ranges of, as an [uploads.Copier].

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"syscall"
 
-	"goosefs/internal/uploads"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 // CopyVersion implements [ufs.Versioner]. The copy has the metadata of that version, unless it is too large for one request.

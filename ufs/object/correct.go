@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // correction is how far one listing has been compared with the recent keys. See late.go.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // A store gives an object only what the request that makes it says. So a copy, and the next version of a file, repeat what the object

@@ -3,7 +3,7 @@ package object
 import (
 	"net/http"
 
-	"goosefs/ufs/internal/s3store"
+	"goosefs/ufs/object/s3store"
 )
 
 // A Dialect translates for a store whose headers are not S3's. Its methods are called concurrently.

@@ -7,7 +7,7 @@ import (
 	"iter"
 	"syscall"
 
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 const repeatedPage = "the store gives the same page of its listing again"

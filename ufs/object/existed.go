@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // clockError bounds the error of comparing a time of this host with an object's. Stores give their own time, and some the times of their

@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"strings"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/link"
+	"goosefs/ufs/object/store"
 )
 
 // do runs one operation on the store until it succeeds, fails for good, or takes too long.

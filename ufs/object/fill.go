@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // handle is what any process needs to know of an upload in parts. Its receipt is a [note].

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/link"
+	"goosefs/ufs/object/store"
 )
 
 var _ ufs.Versioner = (*UFS)(nil)

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // Hadoop's older clients and Amazon's EMR mark a directory "d" by an empty object "d_$folder$" beside it. Such a folder marker is shown

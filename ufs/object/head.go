@@ -3,7 +3,7 @@ package object
 import (
 	"context"
 
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // head describes one object, metadata included.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 var _ ufs.HeaderKeeper = (*UFS)(nil)

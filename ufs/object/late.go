@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // Some stores answer a HEAD with the present state of a key, but list it as it was a while ago. A mount of such a store notes each

@@ -1,8 +1,6 @@
 package object
 
-import (
-	"goosefs/internal/uploads"
-)
+import "goosefs/ufs/uploads"
 
 const (
 	leastPart  = uploads.MinPart  // bytes of each part but the last that every store takes

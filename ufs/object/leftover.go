@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // removeLeftover removes a directory that the store still lists although it has no key. SeaweedFS keeps such a one for a while, unless its

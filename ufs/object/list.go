@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 )
 
 var _ ufs.Pager = (*UFS)(nil)

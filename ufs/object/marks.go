@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // Attributes are metadata of objects, which no listing shows. So they are read only where a listing says that there may be some:

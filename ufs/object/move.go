@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // mostTested is the length of the longest object that is copied twice to test a condition.

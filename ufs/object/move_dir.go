@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // inParallel calls f for all items, for several at a time, until the first error.

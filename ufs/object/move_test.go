@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/test/standin"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 	"goosefs/ufs/ufstest"
 )
 

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/link"
+	"goosefs/ufs/object/store"
 )
 
 // UFS is one mounted prefix of a bucket. Make it with New.

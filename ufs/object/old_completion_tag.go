@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // Release 0.6 stored the time at which an upload was completed in a tag, and not in a completion note. Every later copy of such an object

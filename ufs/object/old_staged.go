@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // This file reads and removes what workers of journal formats up to 7 have left in buckets. They kept a file under a staged name until it was

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // This file carries out the pending removals that journal formats up to 7 have stored.

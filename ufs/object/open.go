@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"syscall"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/link"
+	"goosefs/ufs/object/store"
 )
 
 // Open reads n bytes from off of version v. An answer that breaks off or stalls is continued by a range that is pinned to the same version.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3store"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/link"
+	"goosefs/ufs/object/s3store"
+	"goosefs/ufs/object/store"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // orders is a set of orders in which keys may come. Amazon and COS list by key, SeaweedFS by tree, rclone by neither.

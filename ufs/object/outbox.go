@@ -6,10 +6,10 @@ import (
 	"math/bits"
 	"sync"
 
-	"goosefs/internal/link"
-	"goosefs/internal/memory"
-	"goosefs/internal/uploads"
-	"goosefs/ufs/internal/store"
+	"goosefs/internal/host/memory"
+	"goosefs/ufs/link"
+	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 // readyBytes is how much is read and hashed ahead of the link's window.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"goosefs/internal/uploads"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 // While the link starts no request, few files are read, and one that a program waits for does not queue behind the others.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // mostKeys is how many keys a store lists at once.

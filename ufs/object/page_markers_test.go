@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // pagedStore lists its entries, three to a page, as objects, versions or uploads. It records the uploads that are aborted.

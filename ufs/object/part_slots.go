@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"goosefs/internal/memory"
+	"goosefs/internal/host/memory"
 )
 
 // reservedParts is how many parts of an upload may be on their way without further memory.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // past is the keys of a bucket at an instant, as its versions and delete markers show them. It takes them in any order, except that of

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // Prober returns the checks of the store, which write only into a directory. That, or the mount itself, must be in a directory of goosefs check.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // FORMERLY Package probe finds out what an object store does, for goosefs check. It makes the requests of a [store.Store] directly, without the fallbacks

@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 
 	"golang.org/x/sync/errgroup"
 )

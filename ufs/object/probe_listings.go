@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // lagPatience is how long a check waits for listings to catch up.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // writeRate writes one key in a row, without the pauses and repetitions of the mount.

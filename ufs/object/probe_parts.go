@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/uploads"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 const wrongBytes = "files would get wrong bytes"

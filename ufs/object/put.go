@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 var _ ufs.Changer = (*UFS)(nil)

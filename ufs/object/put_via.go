@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/uploads"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 // The process that decides about a write knows the store's traits, the marks of directories and the recent keys. The one that has the bytes

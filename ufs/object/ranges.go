@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 )
 
 // FORMERLY Package ranges reads a long listing of keys faster than its pages can follow each other: it guesses where later pages begin, and asks

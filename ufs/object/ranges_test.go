@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/internal/listing/listingtest"
+	"goosefs/test/listingtest"
 	"goosefs/ufs"
 )
 

@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // Remove removes an object or an empty directory. What waits in it for a name keeps no directory from being empty.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // worthListing is for how many names a page of a listing is cheaper than a HEAD for each.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // Rename copies an object, or all in a directory, within the store, and then deletes it under the old name. A failure leaves

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/internal/uploads"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 // SeaweedFS 4.18 refuses to copy an object that was uploaded in parts on the condition of its own ETag. Without the condition the copy could

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // No store says in which order it lists. A listing is passed on page by page while the store has kept an order that the caller can use.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"syscall"
 
-	"goosefs/internal/uploads"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 var _ uploads.Bucket = (*UFS)(nil)

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // A spliced range becomes parts that the store copies (copy_part.go), as far as the bounds of parts allow (layout.go). The rest becomes

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/costest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/cosn/costest"
 	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7"

@@ -14,10 +14,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/internal/link"
-	"goosefs/internal/listing/listingtest"
+	"goosefs/test/listingtest"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/link"
+	"goosefs/ufs/object/store"
 )
 
 // keyStore is a store that only lists. Its pages are short, so that few keys make a long listing.

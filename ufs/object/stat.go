@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // Stat describes an object or a directory by listing what begins with its name: that tells both apart, and the same as

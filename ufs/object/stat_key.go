@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // StatKey implements [ufs.KeyReader] by one HEAD.

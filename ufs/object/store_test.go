@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"goosefs/test/standin"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 	"goosefs/ufs/ufstest"
 )
 

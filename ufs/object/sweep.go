@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // Sweep gives up the uploads below the mount that were begun longer ago than age, and than the mount's own CleanAge, and never

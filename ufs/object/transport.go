@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/internal/link"
-	"goosefs/ufs/internal/s3store"
+	"goosefs/ufs/link"
+	"goosefs/ufs/object/s3store"
 )
 
 // newTransport makes the link and the connection pool of a mount.

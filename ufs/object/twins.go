@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // proveTwins reports whether the source of a pair, as it was listed, and its target have the same bytes. ENOENT says that one is gone.

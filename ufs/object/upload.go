@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // tokenKey is the metadata of an object by which its writer finds it again, after an answer that was lost. (The store shows

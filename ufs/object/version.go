@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/store"
+	"goosefs/ufs/object/store"
 )
 
 // pin is what is known of one version of an object: a Version, taken apart.

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/ufs"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 )
 
 // closable counts how often it is closed.

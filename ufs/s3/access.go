@@ -9,8 +9,8 @@ import (
 	"net/url"
 	"strings"
 
-	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/object"
+	"goosefs/ufs/object/keys"
 	"goosefs/ufs/options"
 
 	"github.com/minio/minio-go/v7/pkg/encrypt"

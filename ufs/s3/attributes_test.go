@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/s3test"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/s3/s3test"
 )
 
 func TestAttributes(t *testing.T) {

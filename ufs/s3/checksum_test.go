@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"goosefs/ufs/object/objecttest"
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/objecttest"
+	"goosefs/test/s3test"
 	"goosefs/ufs/ufstest"
 )
 

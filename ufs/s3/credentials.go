@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/object"
+	"goosefs/ufs/object/keys"
 	"goosefs/ufs/options"
 
 	"github.com/aws/aws-sdk-go-v2/aws"

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/costest"
 	"goosefs/ufs"
-	"goosefs/ufs/cosn/costest"
-	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/object"
+	"goosefs/ufs/object/keys"
 	"goosefs/ufs/options"
 	"goosefs/ufs/ufstest"
 )

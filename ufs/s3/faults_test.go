@@ -3,9 +3,9 @@ package s3
 import (
 	"testing"
 
+	"goosefs/test/objecttest"
+	"goosefs/test/s3test"
 	"goosefs/ufs/object"
-	"goosefs/ufs/object/objecttest"
-	"goosefs/ufs/s3/s3test"
 	"goosefs/ufs/ufstest"
 )
 

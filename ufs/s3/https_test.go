@@ -20,8 +20,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/costest"
 	"goosefs/ufs"
-	"goosefs/ufs/cosn/costest"
 	"goosefs/ufs/object"
 	"goosefs/ufs/ufstest"
 )

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"goosefs/test/s3test"
 	"goosefs/ufs"
-	"goosefs/ufs/s3/s3test"
 )
 
 // A directory of 10,000 objects is listed by ten requests, and a tree of as many directories by as many. None asks for an object.

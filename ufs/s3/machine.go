@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/ufs/internal/keys"
+	"goosefs/ufs/object/keys"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"

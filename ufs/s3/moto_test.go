@@ -3,7 +3,7 @@ package s3
 import (
 	"testing"
 
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/s3test"
 	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7"

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"goosefs/internal/link"
-	"goosefs/ufs/internal/keys"
+	"goosefs/ufs/link"
 	"goosefs/ufs/object"
+	"goosefs/ufs/object/keys"
 	"goosefs/ufs/options"
 )
 

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"os"
 
-	"goosefs/ufs/internal/keys"
+	"goosefs/ufs/object/keys"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 )

@@ -19,8 +19,8 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"

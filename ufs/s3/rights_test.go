@@ -14,10 +14,10 @@ import (
 	"sync"
 	"testing"
 
+	"goosefs/test/s3test"
 	"goosefs/test/standin"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/s3/s3test"
 	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/ufs/internal/keys"
+	"goosefs/ufs/object/keys"
 	"goosefs/ufs/options"
 
 	"github.com/aws/aws-sdk-go-v2/aws"

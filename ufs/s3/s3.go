@@ -10,10 +10,10 @@ import (
 	"path"
 	"strings"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/keys"
+	"goosefs/ufs/link"
 	"goosefs/ufs/object"
+	"goosefs/ufs/object/keys"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/s3utils"

@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"os"
 
-	"goosefs/internal/link"
+	"goosefs/ufs/link"
 	"goosefs/ufs/options"
 
 	"github.com/aws/aws-sdk-go-v2/aws"

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/s3test"
 	"goosefs/ufs"
-	"goosefs/ufs/s3/s3test"
 	"goosefs/ufs/ufstest"
 
 	"golang.org/x/sync/errgroup"

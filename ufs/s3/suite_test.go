@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/ufs/s3/s3test"
+	"goosefs/test/s3test"
 	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7"

@@ -5,9 +5,9 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/s3test"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/s3/s3test"
 
 	"github.com/minio/minio-go/v7"
 )

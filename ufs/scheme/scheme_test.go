@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 	"goosefs/ufs"
 	"goosefs/ufs/cosn"
 	"goosefs/ufs/hdfs"

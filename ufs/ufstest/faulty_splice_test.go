@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
 )
 

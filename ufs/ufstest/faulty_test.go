@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/mem"
 	"goosefs/ufs"
-	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
 )
 

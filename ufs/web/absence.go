@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link/fetch"
 )
 
 // absence is how a server says that a name does not exist: with 404, or with a

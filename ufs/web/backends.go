@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 )
 
 // Several servers may stand behind one address, each with ETags of its own for the same file (Apache makes them of inode

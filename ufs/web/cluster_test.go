@@ -8,8 +8,8 @@ import (
 	"testing/fstest"
 	"time"
 
-	"goosefs/client"
-	"goosefs/roles/rolestest"
+	"goosefs/internal/client"
+	"goosefs/test/rolestest"
 )
 
 // The master finds out that a URL is that of a file, and workers read it, also after its options were replaced.

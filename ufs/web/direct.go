@@ -16,7 +16,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link/fetch"
 )
 
 const maxInterim = 5 // answers of status 1xx before the real one

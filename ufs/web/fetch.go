@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/internal/link"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link"
+	"goosefs/ufs/link/fetch"
 )
 
 // newTransport makes the link and the connection pools of one mount.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link/fetch"
 
 	"golang.org/x/net/html"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link/fetch"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files of index pages anew; look at the difference")

@@ -11,9 +11,9 @@ import (
 	"net/url"
 	"syscall"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link"
+	"goosefs/ufs/link/fetch"
 )
 
 // List yields the children that the index page of a directory names, each with

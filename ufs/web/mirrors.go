@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link/fetch"
 )
 
 // A download server may redirect each request for a file to another of its mirrors. Mirrors have ETags of their own, so a mount

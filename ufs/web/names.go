@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link/fetch"
 )
 
 // urlOf is the URL of a clean name.

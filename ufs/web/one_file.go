@@ -6,9 +6,9 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link"
+	"goosefs/ufs/link/fetch"
 )
 
 // FileOption is the name of the mount option that gives [Options.File].

@@ -7,9 +7,9 @@ import (
 	"io/fs"
 	"syscall"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link"
+	"goosefs/ufs/link/fetch"
 )
 
 // Open reads n bytes from off of version v. An answer that breaks off or stalls is continued by a new range that is

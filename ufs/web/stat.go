@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link"
+	"goosefs/ufs/link/fetch"
 )
 
 // Stat describes the object or directory called name.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link/fetch"
 )
 
 // transfer makes one attempt to read [off, off+n) of a pinned version (n > 0). The

@@ -53,9 +53,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/link"
+	"goosefs/ufs/link/fetch"
 )
 
 // Options are the settings of one mount; the zero value means the defaults.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 	"goosefs/ufs/ufstest"
 )
 

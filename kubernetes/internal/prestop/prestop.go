@@ -14,9 +14,9 @@ import (
 	"strconv"
 	"time"
 
-	"goosefs/client"
-	"goosefs/wire"
-	"goosefs/wire/auth"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"goosefs/conf"
+	"goosefs/internal/conf"
 
 	corev1 "k8s.io/api/core/v1"
 )

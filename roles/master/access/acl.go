@@ -5,8 +5,8 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 )
 
 // keyLife is how long a key signs. A worker that leaves the cluster knows two keys, which soon are of no use.

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
 )
 
 // treeOf is a namespace that only resolves paths.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/wire/auth"
 	"goosefs/metastore"
-	"goosefs/wire/auth"
 )
 
 // right is what may be done with an inode: the bits of one class of a mode.

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 
 	"github.com/cockroachdb/datadriven"
 	"google.golang.org/protobuf/reflect/protoreflect"

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"path"
 
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 )
 
 // requiredPermissions returns what a call needs of which paths. It is false for a call that names no path.

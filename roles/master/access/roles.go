@@ -5,9 +5,9 @@ import (
 	"path"
 	"syscall"
 
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
 )
 
 // checkRole checks a call that is not open and names no path. It is for workers, or for superusers. Without permissions, everybody

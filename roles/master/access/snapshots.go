@@ -3,9 +3,9 @@ package access
 import (
 	"context"
 
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/ufs/frozen"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 )

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 // blockState is what has become of a block that is nowhere but in the cache.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/wire/clusterpb"
 )
 
 // tells has a worker report all that it holds, and say that this is all.

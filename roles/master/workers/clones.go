@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // refusedFor is how long a refusal counts. A worker that is refused tries again every second or two.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 func TestClonesAreListedWhileTheyAreRefused(t *testing.T) {

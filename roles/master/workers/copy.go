@@ -1,6 +1,6 @@
 package workers
 
-import "goosefs/wire"
+import "goosefs/internal/wire"
 
 // Copiers are the live workers, by id, with their hosts.
 func (r *Registry) Copiers() map[int64]string {

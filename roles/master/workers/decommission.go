@@ -4,9 +4,9 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 )
 
 // stayingLocked are the live workers that get new data: those that neither leave nor are avoided, if there are any.

@@ -5,9 +5,9 @@ import (
 	"iter"
 	"slices"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/ring"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/ring"
 )
 
 // Unpersisted is a version of a file that only workers have.

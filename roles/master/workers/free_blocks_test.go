@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 // Free tells every worker that lives, whatever it is known to hold, and returns when the last has obeyed and reports the

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // A worker is silent when so many of its reports are overdue, and so much time has passed.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 const healthFile = 1<<24 | wire.BlockMask

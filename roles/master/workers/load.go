@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // LoadRange is a part of a file that is to be loaded. Workers are those that it was given to.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"goosefs/wire"
+	"goosefs/internal/wire"
 )
 
 // locations is the table of which worker holds how much of which block. An entry takes 16 bytes and has no pointer.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 func TestLocationsAgainstAMap(t *testing.T) {

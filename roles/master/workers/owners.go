@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // ownersLocked are up to n live workers that are to hold a block of a file of that length: the ring names them. Where several

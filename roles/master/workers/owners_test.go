@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // on has workers report that they are on a host.

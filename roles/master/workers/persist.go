@@ -1,8 +1,8 @@
 package workers
 
 import (
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // Live are the workers that live.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // PinOn tells the worker on a stream which files it must not evict, and which it may.

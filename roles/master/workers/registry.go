@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/ring"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/ring"
 )
 
 // Registry knows the workers, and which of them holds what: soft state, from the reports of the workers themselves.

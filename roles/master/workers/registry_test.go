@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // crew is a registry and workers that a story moves about.

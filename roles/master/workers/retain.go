@@ -1,8 +1,8 @@
 package workers
 
 import (
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/wire/clusterpb"
 )
 
 // Retain has each block of a version cached, and not evicted, by the worker that readers would ask first.

@@ -1,8 +1,8 @@
 package workers
 
 import (
-	"goosefs/wire/clusterpb"
-	"goosefs/wire/paths"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/paths"
 
 	"google.golang.org/protobuf/proto"
 )

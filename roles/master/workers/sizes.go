@@ -3,7 +3,7 @@ package workers
 import (
 	"math"
 
-	"goosefs/wire/ring"
+	"goosefs/internal/wire/ring"
 )
 
 // fullBelow is the room in bytes below which a worker counts as full, unless its cache is tiny.

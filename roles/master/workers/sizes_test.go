@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // sized is a registry whose workers report their tiers.

@@ -3,7 +3,7 @@ package workers
 import (
 	"slices"
 
-	"goosefs/wire/clusterpb"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // substitute is a copy of a block that a worker has fetched while all its holders were away, as during a restart. It is freed when

@@ -6,9 +6,9 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
 
 	"google.golang.org/protobuf/proto"
 )

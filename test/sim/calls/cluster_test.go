@@ -13,11 +13,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"goosefs/roles/rolestest"
+	"goosefs/internal/wire"
+	"goosefs/test/rolestest"
 	"goosefs/test/standin"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/wire"
 )
 
 var (

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"goosefs/internal/client"
 
-	"goosefs/client"
+	"golang.org/x/sync/errgroup"
 )
 
 // cancelJobs has two clients cancel a load, a copy and a move at some moment. Both must learn the same end, which never changes

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/anishathalye/porcupine"
-
-	"goosefs/client"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/ufs"
-	"goosefs/wire/clusterpb"
+
+	"github.com/anishathalye/porcupine"
 )
 
 // call is a request about a key. An object is known by its ETag; "" is none.

@@ -1,0 +1,185 @@
+package draft
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+	"time"
+
+	"goosefs/internal/client"
+	"goosefs/internal/extent"
+	"goosefs/ufs/uploads"
+)
+
+// A file that is larger than the cache goes through it: its upload takes all parts, and the writer waits for those. Its patch is applied
+// when the bucket has completed the upload, so the old version stays until then.
+//
+// While this host has all bytes, a lost upload is begun anew, and any other failure falls back to pieces (spill.go). But the folder may be
+// too small as well. The upload is then pinned, and the parts that it has are released. Nobody can read an unfinished upload, so whatever
+// needs released bytes publishes the file first.
+
+var errReleased = fmt.Errorf("the file is larger than the cache, and a part of it is only in an upload that was not completed: %w", syscall.EIO)
+
+// awaitUpload returns the file's upload when the leader has begun it, or nil if it cannot go through a cache of a size.
+func (f *File) awaitUpload(cache int64) *upload {
+	for tried := (*upload)(nil); cache >= 2*uploads.MinPart; {
+		switch {
+		case !f.inOrder() || len(f.Released) > 0:
+		case f.upload == nil:
+			f.beginUpload()
+		default:
+			f.upload = f.upload.Renew()
+		}
+		u, first := f.upload, int64(0)
+		if u == tried {
+			break
+		}
+		f.showUpload()
+		f.unlocked(func() { first = u.AwaitBegun() })
+		tried = u
+		if u == f.upload && first > 0 && cache >= 2*first {
+			return u
+		}
+	}
+	return nil
+}
+
+// beginThrough reports whether the file goes through a cache of a size from now on. It gives up the lock meanwhile.
+func (f *File) beginThrough(cache int64) bool {
+	u := f.awaitUpload(cache)
+	if u != nil {
+		f.endTransfer(nil)
+	}
+	if u != nil && u == f.upload && (f.turn == nil || f.turn.frozen == noEnd) {
+		f.space.cache = cache
+		u.GoThrough(cache)
+		f.showUpload()
+	}
+	return f.upload.GoesThrough()
+}
+
+// makeRoomThrough is [File.makeRoom] for a file that goes through.
+func (f *File) makeRoomThrough() error {
+	u := f.upload
+	f.unlocked(u.Throttle)
+	if !f.mayLook() {
+		return nil
+	}
+	folder := measureFolder(f.files.opts.Dir)
+	if folder.tight() {
+		f.unlocked(u.Drain)
+	} else if folder.free > f.Written.Bytes()-f.Released.Bytes() {
+		return nil
+	}
+	f.unlocked(u.Pin)
+	if u != f.upload || !u.GoesThrough() { // the next write takes another way
+		return f.lostParts()
+	}
+	f.releaseSent()
+	if folder.tight() && measureFolder(f.files.opts.Dir).tight() && f.maySpill() {
+		return f.spill()
+	}
+	return nil
+}
+
+// lostParts returns why released bytes will never be stored, if that is so.
+func (f *File) lostParts() error {
+	if len(f.Released) == 0 || f.upload.GoesThrough() || f.stage == removed {
+		return nil
+	}
+	return fmt.Errorf("%w (%v)", errReleased, f.upload.Err())
+}
+
+// releaseSent frees the parts that a pinned upload has.
+func (f *File) releaseSent() {
+	if f.turn != nil || f.doubt != nil || f.mapped || f.Tail != nil {
+		return
+	}
+	before := f.Released
+	f.Released = slices.Clone(before)
+	for _, s := range f.upload.Releasable() {
+		f.Released = f.Released.Add(s.From, s.To)
+	}
+	if slices.Equal(before, f.Released) || f.note() != nil { // the next process must know before they are gone
+		f.Released = before
+		return
+	}
+	for _, s := range f.Released {
+		f.data.release(s.From, s.To)
+	}
+}
+
+// isReleased reports whether any byte of a range is.
+func (c *changes) isReleased(from, to int64) bool { return len(c.Released.Within(from, to)) > 0 }
+
+// prepareThrough sends the remaining parts, and notes a patch of the whole file as in doubt. It does nothing if the upload has failed.
+func (f *File) prepareThrough(ctx context.Context) (err error) {
+	u, size := f.upload, f.size()
+	var named *uploads.Early
+	var reserved client.Info
+	f.unlocked(func() {
+		if named = u.Seal(ctx, size); named != nil {
+			reserved, err = f.files.fs.Reserve(ctx)
+		}
+	})
+	if named == nil || err != nil {
+		u.Unseal()
+		return cmp.Or(err, ctx.Err())
+	}
+	p, _ := f.changes.patch(f.info, size)
+	p.Bytes, p.Writes, p.Exact, p.Base = client.NewBytes{ID: reserved.ID, Size: size}, extent.Spans{{To: size}}, true, f.info.Revision
+	p.Modified, p.Changed, p.Rewrite = f.time, f.status, f.rewrites(f.latest().Revision)
+	p.Early, named.Written = named, f.lastWrite
+	f.doubt = &doubt{Patch: p, UpTo: size}
+	f.noteIfPossible()
+	return nil
+}
+
+// awaitBucket is for a patch that has got no clear answer since a time. It reports whether it is to be repeated: the cache has no copy that
+// the masters could store later.
+func (f *File) awaitBucket(ctx context.Context, since time.Time) bool {
+	if f.doubt == nil || f.upload.State() != uploadSealed || time.Since(since) > f.upload.Patience() || ctx.Err() != nil {
+		return false
+	}
+	f.unlocked(func() { time.Sleep(time.Second) })
+	return true
+}
+
+// uploadRefused is for a patch with an upload that the masters have not applied. It reports whether another way is to be tried.
+func (f *File) uploadRefused(named *uploads.Early, err error) bool {
+	switch {
+	case !named.Through, f.upload == nil:
+		go f.files.fs.AbortEarly(context.Background(), named.Number, named.ID) // or the leader does, when the file has no writer
+		return named.Through && len(f.Released) == 0
+	case len(f.Released) > 0, errors.Is(err, syscall.ESTALE): // then the next patch has the other host's bytes too
+		f.upload.Unseal()
+		return false
+	case errors.Is(err, syscall.ENOSPC):
+		err = fmt.Errorf("%w: %v", errUploadLost, err)
+	}
+	f.upload.End(err)
+	return true
+}
+
+func (f *File) resumeThrough(s *savedUpload) {
+	if s == nil {
+		return
+	}
+	f.mu.Lock() // before the upload uses the file
+	defer f.mu.Unlock()
+	f.space.cache = 2 * s.Window
+	f.upload = resumeUpload(f.files.fs, uploaded{f}, f.info.FileNumber(), s, f.doubt != nil)
+	f.showUpload()
+}
+
+// local returns the written bytes that this host has.
+func (c *changes) local() extent.Spans {
+	local := slices.Clone(c.Written)
+	for _, s := range c.Released {
+		local = local.Without(s.From, s.To)
+	}
+	return local
+}

@@ -1,0 +1,296 @@
+// Package names is what a mount knows of names: which are in a directory, and what each stands for. It does no I/O, and has no clock.
+// All that it returns is dated, and the caller decides how long to believe that.
+package names
+
+import (
+	"container/list"
+	"path"
+	"strings"
+	"sync"
+	"time"
+
+	"goosefs/internal/client"
+	"goosefs/ufs"
+)
+
+// Moment is a point in the order of invalidations: a question asked at moment m saw everything pushed before m.
+type Moment uint64
+
+// Date says how old an answer is.
+type Date struct {
+	Asked   Moment
+	Learned time.Time // when it came
+}
+
+// Entry is what the masters said of a file or a directory.
+type Entry struct {
+	Info client.Info
+	Date
+}
+
+// Dir identifies a directory. Changes come by path, and another directory may have had that before.
+type Dir struct {
+	Path   string // clean and absolute
+	Number uint64
+}
+
+// Level says how much is known of a directory. Each level includes those before it.
+type Level uint8
+
+// The levels.
+const (
+	Partial  Level = iota // only some names that were looked up in vain
+	Listed                // all names of one listing, until something in it changes. The source may have others by now
+	Complete              // all names: the masters have granted that, and changes are applied in place
+	// Exclusive is for a complete directory without rules of its own. While the mount holds a tree around it, nobody else looks at it or
+	// changes it, and the mount's changes enter the table before the masters have them. See edits.go.
+	Exclusive
+)
+
+// State is what is known of a name.
+type State uint8
+
+// The states.
+const (
+	Unknown  State = iota // nothing, or it has changed
+	Present               // it has these attributes
+	Missed                // the masters have not found it
+	Unlisted              // a listed directory lacks it
+	Absent                // a complete directory lacks it
+)
+
+// Record is a name in a directory. Unless it is present, its Info has only the name.
+type Record struct {
+	Entry
+	State State
+}
+
+// Table has directories by path, and the latest entries by node.
+//
+// Invariants:
+//
+//   - Nothing in a directory is older than a change that the table was told of. A change makes its name [Unknown], and only an answer makes
+//     it known again.
+//   - A question is registered before it is sent, and its answer is dropped if a change crosses it. See [Question] and [Listing].
+//   - A directory that is listed or complete has a record of every name that may exist in it.
+//   - The directories stay within a number of bytes. Those that were not used for the longest time go first, each as a whole.
+//
+// Nothing waits with the lock held. The entries have a lock of their own.
+type Table struct {
+	Entries Entries
+
+	most int64 // bytes
+
+	mu     sync.Mutex
+	root   branch
+	recent list.List // of *branch with a directory, the last used in front
+	bytes  int64
+}
+
+// branch is a path at or below which the table has something.
+type branch struct {
+	name   string
+	parent *branch
+	below  map[string]*branch
+
+	dir   *directory
+	place *list.Element // in recent
+	size  int64         // of dir, as it is counted
+
+	questions []*Question // about this path
+	listings  []*Listing
+}
+
+// branchBytes is about what a branch with a directory takes besides its records.
+const branchBytes = 400
+
+// New returns an empty table whose directories take at most so many bytes.
+func New(bytes int64) *Table { return &Table{most: bytes} }
+
+// Find returns what is known of a name.
+func (t *Table) Find(in Dir, name string) Record {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if d := t.useLocked(in); d != nil {
+		return d.find(name)
+	}
+	return Record{}
+}
+
+// Page is a part of a directory that is listed or complete.
+type Page struct {
+	Date    // of the listing
+	Names   int
+	Records []Record // present or unknown
+}
+
+// Read moves a cursor past the next names of a directory, about so many. A page without records is the end. It reports whether all names
+// of the directory are known.
+func (t *Table) Read(in Dir, cursor *ufs.Cursor, most int) (Page, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	d := t.useLocked(in)
+	if d == nil || d.level == Partial {
+		return Page{}, false
+	}
+	return Page{d.date, d.records.count, d.next(cursor, most)}, true
+}
+
+// Level returns how much is known of a directory, and since when.
+func (t *Table) Level(in Dir) (Level, Date) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if d := t.useLocked(in); d != nil {
+		return d.level, d.date
+	}
+	return Partial, Date{}
+}
+
+// Invalidate is for a path that may mean anything now, as may all paths below it.
+func (t *Table) Invalidate(at string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.invalidateLocked(path.Clean("/" + at))
+}
+
+// Touch is for a path whose attributes have changed. If it is a directory, its names are what they were.
+func (t *Table) Touch(at string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.touchLocked(path.Clean("/" + at))
+}
+
+func (t *Table) invalidateLocked(at string) {
+	t.touchLocked(at)
+	if b := t.walkLocked(at, false); b != nil {
+		t.emptyLocked(b)
+		b.prune()
+	}
+}
+
+func (t *Table) touchLocked(at string) {
+	if b := t.walkLocked(at, false); b != nil {
+		b.crossQuestions()
+	}
+	b, name := t.walkLocked(path.Dir(at), false), path.Base(at)
+	if b == nil || at == "/" {
+		return
+	}
+	for _, l := range b.listings {
+		l.cross(name)
+	}
+	switch {
+	case b.dir == nil:
+	case b.dir.level == Listed:
+		t.dropLocked(b)
+		b.prune()
+	default:
+		b.dir.forget(name)
+		t.countLocked(b)
+	}
+}
+
+// emptyLocked drops the directories at and below a branch, and voids all that is being asked there.
+func (t *Table) emptyLocked(b *branch) {
+	t.dropLocked(b)
+	b.crossQuestions()
+	for _, l := range b.listings {
+		l.void = true
+	}
+	for name, child := range b.below {
+		t.emptyLocked(child)
+		if child.idle() {
+			delete(b.below, name)
+		}
+	}
+}
+
+// useLocked returns a directory, or nil.
+func (t *Table) useLocked(in Dir) *directory {
+	if in.Path == "" {
+		return nil
+	}
+	b := t.walkLocked(in.Path, false)
+	if b == nil || b.dir == nil || b.dir.Number != in.Number {
+		return nil
+	}
+	t.recent.MoveToFront(b.place)
+	return b.dir
+}
+
+// setLocked gives a branch another directory. [Table.countLocked] follows.
+func (t *Table) setLocked(b *branch, d *directory) {
+	t.dropLocked(b)
+	b.dir, b.place = d, t.recent.PushFront(b)
+}
+
+// countLocked takes note of the size of a branch's directory, and makes room. One directory may take half of it.
+func (t *Table) countLocked(b *branch) {
+	size := branchBytes + b.dir.size()
+	t.bytes, b.size = t.bytes+size-b.size, size
+	if size > t.most/2 {
+		t.dropLocked(b)
+		b.prune()
+	}
+	for t.bytes > t.most {
+		oldest := t.recent.Back().Value.(*branch)
+		t.dropLocked(oldest)
+		oldest.prune()
+	}
+}
+
+func (t *Table) dropLocked(b *branch) {
+	if b.dir != nil {
+		t.recent.Remove(b.place)
+		t.bytes -= b.size
+		b.dir, b.place, b.size = nil, nil, 0
+	}
+}
+
+// walkLocked returns the branch of a clean path. Without create it may be nil.
+func (t *Table) walkLocked(at string, create bool) *branch {
+	b := &t.root
+	if at == "/" {
+		return b
+	}
+	for name := range strings.SplitSeq(at[1:], "/") {
+		next := b.below[name]
+		if next == nil && !create {
+			return nil
+		}
+		if next == nil {
+			if b.below == nil {
+				b.below = map[string]*branch{}
+			}
+			next = &branch{name: strings.Clone(name), parent: b}
+			b.below[next.name] = next
+		}
+		b = next
+	}
+	return b
+}
+
+func (b *branch) idle() bool {
+	return b.dir == nil && len(b.below)+len(b.questions)+len(b.listings) == 0
+}
+
+// prune removes a branch and those above it, as far as they hold nothing.
+func (b *branch) prune() {
+	for ; b.parent != nil && b.idle() && b.parent.below[b.name] == b; b = b.parent {
+		delete(b.parent.below, b.name)
+	}
+}
+
+func (b *branch) crossQuestions() {
+	for _, q := range b.questions {
+		q.crossed = true
+	}
+}
+
+// Child returns the path of a name in a directory.
+func Child(dir, name string) string {
+	if dir == "/" {
+		return "/" + name
+	}
+	return dir + "/" + name
+}

@@ -1,0 +1,13 @@
+package client_test
+
+import (
+	"testing"
+
+	"goosefs/test/leaks"
+	"goosefs/test/rolestest"
+)
+
+func TestMain(m *testing.M) {
+	rolestest.UseSmallJournals()
+	leaks.Main(m)
+}

@@ -1,0 +1,147 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/wire"
+	"goosefs/roles/master/offline"
+
+	"github.com/urfave/cli/v2"
+)
+
+// Places on a host.
+const (
+	confDir    = "/etc/goosefs"
+	unitDir    = "/etc/systemd/system"
+	stateDir   = "/var/lib/goosefs"
+	sitePath   = confDir + "/" + conf.SiteFile
+	tokenPath  = confDir + "/token" // only until the host has its certificate
+	recordPath = confDir + "/join.json"
+)
+
+// Deps is what the commands need of the program.
+type Deps struct {
+	Properties []string // the -D pairs and the flags of conf, as [conf.Input] takes them
+
+	Open     func(*conf.Conf, wire.Network) (*client.FS, error) // a nil network is the configured one
+	FindSelf func(c *conf.Conf) (name string, err error)        // this host's name in the list of masters; empty if it is not there
+	IsLocal  func(host string) bool
+	SetAside func(journal, cluster string) error // has a stopped master start with an empty journal, and deletes nothing
+	Resolves func(host string) bool
+
+	// The checks of a process's start. They change nothing, and the process may be running.
+	CheckMaster  func(*conf.Conf) (offline.Journal, error)
+	CheckWorker  func(c *conf.Conf, former []string) (abandoned []string, err error) // see [blockcache.Check]
+	Ports        func(*conf.Conf, conf.Role) ([]Port, error)
+	ExplainStart func(error, conf.Role, *conf.Conf) error
+}
+
+// localHost is one run of a command.
+type localHost struct {
+	Deps
+	out  io.Writer
+	wait time.Duration // for one step
+}
+
+func (h *localHost) say(format string, args ...any) { fmt.Fprintf(h.out, format+"\n", args...) }
+
+// Commands returns goosefs join and goosefs leave.
+func Commands(d Deps) []*cli.Command {
+	action := func(run func(context.Context, *localHost, *cli.Context) error) cli.ActionFunc {
+		return func(c *cli.Context) error {
+			wait, err := conf.ParseDuration(c.String("wait"))
+			if c.Args().Present() || err != nil || wait <= 0 {
+				return cli.Exit(fmt.Sprintf("%s takes no arguments, and --wait a duration such as 5min\nUsage: %s", c.Command.Name, c.Command.UsageText), 2)
+			}
+			ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			if err := run(ctx, &localHost{d, c.App.Writer, wait}, c); err != nil {
+				return cli.Exit(c.Command.Name+": "+err.Error(), 1)
+			}
+			return nil
+		}
+	}
+	return []*cli.Command{{
+		Name:      "join",
+		Usage:     "make this host part of a cluster, as systemd services",
+		UsageText: "goosefs join --masters HOSTS [--token-file FILE] [--tier MEDIUM:DIR:QUOTA]... [--mount DIR [-o OPTIONS]] [--restore BACKUP] [--dry-run] [-Dkey=value]...",
+		Description: "The host is a master if it is in the list, a worker with --tier, and mounts with --mount. Hosts join in any order. The command stores\n" +
+			"the setup in " + sitePath + ", creates the user goosefs and the folders, takes over from\n" +
+			"foreground processes, and starts the units. If the cluster needs more masters, it says so and ends. A host that is no master needs a token.\n\n" +
+			"Run it again to change the setup or to upgrade: it restarts only what has changed. Without flags it keeps the stored setup.\n" +
+			"On a new master it removes a dead one that the list leaves out.\n\n" +
+			"Examples:\n" +
+			"  sudo goosefs join --masters m1,m2,m3 --token-file token --tier HDD:/mnt/disk1:2G --mount /mnt/goosefs -o rw\n" +
+			"  sudo ./goosefs join",
+		Flags: []cli.Flag{
+			&cli.StringSliceFlag{Name: "mount", Usage: "mount the namespace at `DIR`"},
+			&cli.StringSliceFlag{Name: "o", Usage: "mount `OPTIONS`, as of goosefs fuse; rw allows writes"},
+			&cli.StringFlag{Name: "restore", Usage: "on each master, after all were lost: start the cluster from this `BACKUP`"},
+			&cli.StringFlag{Name: "secrets-key", Usage: "with --restore, the `FILE` with the lost masters' key for secrets, or none"},
+			&cli.BoolFlag{Name: "dry-run", Usage: "print the files, and change nothing"},
+			&cli.StringFlag{Name: "wait", Value: "2min", Usage: "fail if a unit is not ready within this `DURATION`; it keeps trying"},
+		},
+		Action: action(func(ctx context.Context, h *localHost, c *cli.Context) error {
+			if c.IsSet("restore") && c.String("restore") == "" {
+				return errors.New("--restore: the value is empty")
+			}
+			return h.join(ctx, request{
+				properties: h.Properties, mounts: c.StringSlice("mount"), options: c.StringSlice("o"), backup: c.String("restore"), key: c.String("secrets-key"),
+			}, c.Bool("dry-run"))
+		}),
+	}, {
+		Name:      "leave",
+		Usage:     "take this host out of its cluster, and remove its services",
+		UsageText: "goosefs leave [--force]",
+		Description: "The mount ends, the worker hands over what only it has, and the master leaves the quorum. Cache and journal stay on the disks.\n" +
+			"The last master or worker first waits until the sources have all pending changes. The command refuses if they cannot be stored, or if\n" +
+			"the other masters would have no majority. The host then serves as before.\n\nExamples:\n  sudo goosefs leave",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "force", Usage: "stop and remove the units in any case, and say what stays unstored; for the cluster this host then counts as failed"},
+			&cli.StringFlag{Name: "wait", Value: "5min", Usage: "fail if nothing is handed over or stored for this `DURATION`"},
+		},
+		Action: action(func(ctx context.Context, h *localHost, c *cli.Context) error { return h.leave(ctx, c.Bool("force")) }),
+	}}
+}
+
+// claim checks that this process can manage the host's units, and keeps a second join or leave out until release is called.
+func claim() (release func(), err error) {
+	if os.Geteuid() != 0 {
+		return nil, errors.New("this needs root: use sudo")
+	}
+	if _, err := os.Stat("/run/systemd/system"); err != nil {
+		return nil, errors.New("systemd does not run on this host: run goosefs master, worker and fuse in the foreground, or under your service manager")
+	}
+	f, err := os.OpenFile("/run/goosefs-join.lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		f.Close()
+		return nil, errors.New("another goosefs join or leave is running on this host")
+	}
+	return func() { f.Close() }, nil
+}
+
+const pollInterval = 100 * time.Millisecond
+
+var errInterrupted = errors.New("interrupted; run the command again to continue")
+
+// pause waits until the next poll.
+func pause(ctx context.Context) error {
+	select {
+	case <-time.After(pollInterval):
+		return nil
+	case <-ctx.Done():
+		return errInterrupted
+	}
+}

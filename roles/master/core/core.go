@@ -1,0 +1,133 @@
+// Package core is what all services of a master share: it resolves paths, authorizes callers, proposes commands and reaches sources.
+//
+// propose.go has the path of a command through the journal, writeback.go that of a change which a source has to follow, and term.go the
+// state of one leadership. recall.go takes trees back from mounts. Operations that several services perform, such as creating and removing a file, have a file each.
+//
+// # Decisions
+//
+//   - Where is a small file when close returns? In the raft log of a majority of the masters. The mount sends up to 64 KiB with the call
+//     that publishes the file, so one log entry makes the name and the bytes durable. The metastore keeps them until the file is persisted
+//     (publish_content.go, metastore/content.go).
+//   - How does a removed file stay readable? The leader asks the mounts that use its directory whether it is open. If so, the inode stays
+//     without a name, and workers cache its bytes (open_files.go, roles/master/internal/sessions/keep.go).
+//   - Where are credentials encrypted? On the leader, before the command enters the log. Applying it needs no key (secrets.go,
+//     roles/master/internal/sealing).
+package core
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/history"
+	"goosefs/internal/wire/paths"
+	"goosefs/metastore"
+	"goosefs/raftlog"
+	"goosefs/roles/master/access"
+	"goosefs/roles/master/membership"
+	"goosefs/roles/master/metasync"
+	"goosefs/roles/master/sources"
+	"goosefs/roles/master/workers"
+	"goosefs/ufs/hidden"
+
+	"golang.org/x/sync/semaphore"
+)
+
+// Options are the master's options of the same names.
+type Options struct {
+	Address string // of this master, for clients
+	Sources sources.Options
+	State   *hidden.Set // of the servers of this host
+	Log     *slog.Logger
+
+	NamesMax    int64
+	NamesUnused time.Duration
+
+	ReadOnly        bool
+	SyncInterval    time.Duration
+	SyncAtStart     bool
+	FollowInterval  time.Duration
+	ReadThroughRate int64
+	BlockSize       int64
+	ContentBytes    int64
+	StripeSize      int64
+	VirtualNodes    int
+	WorkerTimeout   time.Duration
+	SoleWorker      bool
+	NewMountsOnly   bool
+	AbandonedAfter  time.Duration
+	TTLEvery        time.Duration
+	CopiesEvery     time.Duration
+	BacklogChanges  int64
+	BacklogBytes    int64
+	PersistEvery    time.Duration
+	PersistTries    time.Duration
+	Election        time.Duration
+	Heartbeat       time.Duration
+	CacheShares     []paths.Share
+	Auth            auth.Options
+	Supergroup      string
+	User            string
+}
+
+// Core is the namespace as one master serves it. Its exported fields are set before the master serves clients, and do not change afterwards.
+//
+// A list of changes under a grant waits for no lock that a recalling change may hold. The lock of the leadership is never held during a call.
+type Core struct {
+	Options  Options
+	Log      *slog.Logger
+	Started  time.Time
+	Now      func() time.Time
+	Sources  *sources.Pool
+	Keys     *sources.Keyring
+	Workers  *workers.Registry
+	Settings *Settings
+
+	Permissions atomic.Bool // whether owners and modes count now
+
+	// The master sets these while it joins its cluster.
+	Quorum   *membership.Quorum
+	Identity raftlog.Identity
+	Raft     *raftlog.Log
+
+	// [Core.Open] sets these.
+	Store    *metastore.Store
+	History  history.Name
+	Metadata *metasync.Syncer
+	Rights   *access.Checker
+
+	Expiries *semaphore.Weighted // one for each file that is being removed because its time is over, of TTLRemovals
+	InfosGot atomic.Int64        // descriptions of files that clients were sent
+
+	ctx          context.Context // ends when the master stops
+	spawn        func(func())
+	leadership   leadership
+	retryCache   retryCache
+	mounting     sync.RWMutex // of a read-only master: a change holds it for reading from its check on, a new mount for writing
+	reservations reservations
+}
+
+// New returns a Core that has no namespace yet. ctx ends when the master stops, which then waits for what spawn has started.
+func New(ctx context.Context, o Options, spawn func(func())) *Core {
+	co := &Core{
+		Options: o, Log: o.Log, Started: time.Now(), Now: time.Now, Sources: sources.NewPool(o.Sources),
+		Workers:  workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()),
+		Expiries: semaphore.NewWeighted(TTLRemovals), ctx: ctx, spawn: spawn,
+	}
+	co.Workers.Sole = o.SoleWorker
+	co.Keys, co.Settings = co.Sources.Keys(), &Settings{core: co}
+	return co
+}
+
+// Open gives the core its namespace. Identity must be set.
+func (co *Core) Open(store *metastore.Store) {
+	co.Store, co.retryCache.store = store, store
+	co.History = history.Of(membership.ClusterName(co.Identity.ClusterID), co.Identity.Recovery.Epoch)
+	co.Metadata, co.Rights = co.newSyncer(), co.newChecker()
+}
+
+// Go starts a goroutine that the master waits for when it stops.
+func (co *Core) Go(run func()) { co.spawn(run) }

@@ -1,0 +1,112 @@
+package core
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"goosefs/internal/wire/pb"
+	"goosefs/metastore"
+	"goosefs/roles/master/metasync"
+	"goosefs/roles/master/writeback"
+)
+
+func (co *Core) newSyncer() *metasync.Syncer {
+	o := metasync.Options{Store: co.Store, Leader: co, Sources: co.Sources, BlockSize: co.Options.BlockSize, Now: co.Now, Log: co.Log}
+	o.FlatMost = co.Options.NamesMax / 4
+	if co.Options.SyncAtStart {
+		o.Since = co.Started
+	}
+	return metasync.New(o)
+}
+
+func (co *Core) newRefresher() *metasync.Refresher {
+	return metasync.NewRefresher(metasync.RefreshOptions{
+		Namespace: co.Store, Loader: co.Metadata.Loader(), Log: co.Log,
+		Mounted: func() bool { return len(co.Store.Sessions()) > 0 },
+	})
+}
+
+// useChanged counts the paths that a client has changed as in use: its mount keeps them like any answer.
+func (co *Core) useChanged(paths []string) {
+	for _, p := range paths {
+		co.Metadata.Use(p, co.MaxAgeFor(p, nil))
+	}
+}
+
+// IsFresh reports whether the namespace can answer a lookup or a listing of a path, and counts that as a use.
+func (co *Core) IsFresh(p string, listing bool, max metasync.MaxAge) bool {
+	r, err := co.Store.Resolve(p)
+	if err == nil && listing {
+		return co.Metadata.ListingFresh(r, max)
+	}
+	return err == nil && co.Metadata.Fresh(r, max)
+}
+
+// StatNew resolves a name that is about to be added with a write type. Under ASYNC_THROUGH, a lookup that has just missed will do:
+// write-back parks the change if the name has been taken since. With the other types, the caller is to hear of that, or nothing would tell.
+func (co *Core) StatNew(ctx context.Context, p string, max metasync.MaxAge, kind pb.WritePType) (metastore.Resolution, error) {
+	if kind != pb.WritePType_ASYNC_THROUGH {
+		return co.Metadata.Stat(ctx, p, max)
+	}
+	return co.Metadata.StatNew(ctx, p, max)
+}
+
+// Refresher is nil unless this master leads.
+func (co *Core) Refresher() *metasync.Refresher {
+	if t := co.CurrentTerm(); t != nil {
+		return t.Refresher
+	}
+	return nil
+}
+
+// Look begins a look at entries of a directory, see [writeback.Look].
+func (co *Core) Look(ctx context.Context, dir string) (look *writeback.Look, err error) {
+	err = co.WithLog(func(log *writeback.Log) (err error) {
+		look, err = log.Look(ctx, dir)
+		return err
+	})
+	return look, err
+}
+
+func (co *Core) newHints() *metasync.Hints {
+	return metasync.NewHints(metasync.HintOptions{Namespace: co.Store, Look: co.Metadata.SyncKey, Log: co.Log})
+}
+
+// MaxAgeForRead is what the options of a call that reads p demand: load, if it is set, and common.
+func (co *Core) MaxAgeForRead(p string, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) metasync.MaxAge {
+	switch {
+	case load != nil && *load == pb.LoadMetadataPType_NEVER:
+		return metasync.CachedOnly
+	case load != nil && *load == pb.LoadMetadataPType_ALWAYS:
+		return 0
+	}
+	return co.MaxAgeFor(p, common)
+}
+
+// MaxAgeFor is what the options of a call about p demand, or else the policy of its namespace, or else the configuration.
+func (co *Core) MaxAgeFor(p string, o *pb.FileSystemMasterCommonPOptions) metasync.MaxAge {
+	if o == nil || o.SyncIntervalMs == nil {
+		if age, set := co.Settings.maxAgeAt(p); set {
+			return age
+		}
+		mount := co.Store.MountAt(p)
+		if co.Settings.policyAt(p, mount.Policy).Read.Consistent() {
+			return 0
+		}
+		return co.defaultAge(mount)
+	}
+	ms := o.GetSyncIntervalMs()
+	if ms < 0 || ms > math.MaxInt64/int64(time.Millisecond) {
+		return metasync.AnyAge
+	}
+	return metasync.MaxAge(time.Duration(ms) * time.Millisecond)
+}
+
+// defaultAge is the sync interval of a source where nothing is set for the path or the namespace.
+func (co *Core) defaultAge(mount metastore.Mount) metasync.MaxAge {
+	if mount.Followed && co.Options.FollowInterval != 0 {
+		return metasync.MaxAge(co.Options.FollowInterval)
+	}
+	return metasync.MaxAge(co.Options.SyncInterval)
+}

@@ -1,0 +1,288 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/ufs"
+	"goosefs/ufs/uploads"
+)
+
+func draftOf(r *metastore.Record) ufs.Draft {
+	return ufs.Draft{
+		Name: r.Name, Over: ufs.Version(r.Over.Version), Strict: r.Conditional, Token: r.Token, Size: r.Length, Mode: modeOf(r), ModTime: timeOf(r.ModTime),
+		Edit: r.Edit != metastore.NoEdit, Chmod: r.Edit.SetsMode(), Owner: ownerOf(r), AfterRemoval: r.AfterRemoval,
+	}
+}
+
+// noter keeps the receipts of a task's edit in the log.
+type noter struct {
+	t *try
+	k *task
+}
+
+// Note implements [ufs.Draft.Noter].
+func (n noter) Note(receipt string) error { return n.t.note(n.k, receipt) }
+
+// draft is the draft of a task, for a request that may change the store.
+func (t *try) draft(k *task) ufs.Draft {
+	d := draftOf(k.Record)
+	d.Noter = noter{t, k}
+	return d
+}
+
+func (t *try) put(s store, k *task) error {
+	info, err := t.write(s, k)
+	if err == nil {
+		k.upload, k.settled.Version, k.settled.Weak = "", string(info.Version), info.Weak
+		k.noteDescribed(info)
+		t.followDenials(s, k, info)
+		if linker, able := s.plain.(ufs.HardLinker); able && info.Aliased && t.SyncPath != nil {
+			t.refreshOtherNames(t.mount, linker, info.Version)
+		}
+	} else if k.Conditional && k.unsure && judge(k.Record, err) == conflict { // its caller must not take that for a defeat
+		at := t.pathOf(k.Record)
+		return judged{errorf(at, syscall.EIO, "%s has been written, and the under file system cannot tell whether by this request", at), conflict}
+	}
+	return err
+}
+
+// write gives the store a file, unless an earlier try has.
+func (t *try) write(s store, k *task) (ufs.Info, error) {
+	d := t.draft(k)
+	d.Attributes, d.Headers = t.attributes(s, k), t.headers(k)
+	merged := t.inherit(s, k, &d)
+	info, err := t.writeDraft(s, k, d)
+	return merged.described(info), err
+}
+
+func (t *try) writeDraft(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	if k.Link != "" {
+		return t.link(s, k, d)
+	}
+	if info, err := t.earlier(s, k, d); ufs.Errno(err) != syscall.ENOENT {
+		return info, err
+	}
+	if k.IsCopy() {
+		return t.copyStored(s, k, d)
+	}
+	if k.Multipart != 0 {
+		return t.join(s, k, d)
+	}
+	if k.Receipt != "" {
+		if info, err := t.completeAgain(s, k, d); ufs.Errno(err) != syscall.ENOENT {
+			return info, err
+		}
+	}
+	streamed := k.Held != "" && !k.Conditional // its writer has filled the upload
+	if streamed && k.Length > 0 && t.Store.Content(k.File) == nil {
+		return ufs.Info{}, t.uploadLost(k)
+	}
+	if !streamed && (k.repeated || k.upload != "") {
+		t.logCutShort(k)
+		if err := s.Cancel(t.ctx, d, k.upload); err != nil {
+			return ufs.Info{}, err
+		}
+		k.upload = ""
+	}
+	return t.sendBytes(s, k, d)
+}
+
+// sendBytes finds out the situation of a file, and takes the way that follows from it.
+func (t *try) sendBytes(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	if k.HeldDamaged() {
+		return ufs.Info{}, t.errDamaged(k.Record)
+	}
+	content := t.Store.Content(k.File)
+	if held := k.HeldPut().Content; len(held) > 0 {
+		content = held
+	}
+	now := situation{length: k.Length, inJournal: content != nil, failures: k.failures}
+	if now.way() == byJournal {
+		t.cancelUpload(k)
+		t.keepCached(k.Record, content)
+		return t.putFile(s, k, d, content)
+	}
+	now.incomparable = !s.Copies() && t.buildsOnStored(k.Record)
+	compares := k.unsure && k.Length <= mostRelayed && !t.buildsOnStored(k.Record) // only its bytes tell the file of an earlier try
+	if (k.Park == metastore.Conflict || k.Patched != 0) && !compares {             // which may need bytes of what it replaces
+		if err := stillTaken(t.ctx, s, d); err != nil {
+			return ufs.Info{}, err
+		}
+	}
+	worker, err := t.chooseSender(k.Record)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	bucket, isBucket := s.plain.(uploads.Bucket)
+	now.takesParts = isBucket
+	early, check := (*metastore.Record)(nil), uploads.PutCheck{End: func() {}}
+	if now.takesParts {
+		early, check = t.earlyOf(k), bucket.CheckPut(t.ctx, d)
+		now.early, now.partial, now.conditions = early != nil, t.needsObject(k.Record), check.Conditions
+	}
+	defer check.End()
+	if now.way() == byWorker {
+		info, err := bucket.PutVia(t.ctx, d, holder{t, k, worker})
+		if !errors.Is(err, uploads.ErrNotSent) {
+			return info, err
+		}
+		now.conditions = uploads.Unchecked // for this object
+	}
+	if now.way() == byRelay {
+		return t.relay(s, k, d, worker, check)
+	}
+	check.End()
+	if now.way() == byParts {
+		return t.putParts(s, bucket, k, d, worker, early)
+	}
+	return t.putStream(s, k, d, worker)
+}
+
+// earlier finds what an earlier try has made; ENOENT if it has not.
+func (t *try) earlier(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	if k.Placed != "" { // stored by journal format 7
+		if info, err := s.Moved(t.ctx, k.Name, ufs.Version(k.Placed)); ufs.Errno(err) != syscall.ESTALE && ufs.Errno(err) != syscall.ENOENT {
+			return info, err
+		}
+	}
+	if !k.repeated && k.Receipt == "" || !k.unsure {
+		return ufs.Info{}, syscall.ENOENT
+	}
+	info, err := s.Landed(t.ctx, d, k.Receipt)
+	if ufs.Errno(err) == syscall.ENOENT && (k.Receipt != "" || s.Copies()) { // a folder cannot tell of a small file
+		k.unsure = false
+	}
+	return info, err
+}
+
+func (t *try) link(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	if d.Attributes != nil {
+		return t.putFile(s, k, d, []byte(k.Link))
+	}
+	linker, able := s.plain.(ufs.Linker)
+	if !able {
+		return ufs.Info{}, errorf(k.Name, syscall.EOPNOTSUPP, "the under file system of %s has no symbolic links", t.mount.Path)
+	}
+	if err := t.confirm(k); err != nil {
+		return ufs.Info{}, err
+	}
+	version, err := linker.PutLink(t.ctx, d, k.Link)
+	return ufs.Info{Version: version}, err
+}
+
+func (t *try) complete(s store, k *task, d ufs.Draft, receipt string) (ufs.Info, error) {
+	if err := t.confirm(k); err != nil {
+		return ufs.Info{}, err
+	}
+	return s.Complete(t.ctx, d, k.upload, receipt)
+}
+
+// completeAgain completes an upload that an earlier try may have asked for, or of which the cache has no copy. A store that was interrupted
+// may confirm that without having made the object, so it is looked at.
+func (t *try) completeAgain(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	info, err := t.complete(s, k, d, k.Receipt)
+	if err == nil && s.Copies() {
+		_, err = s.Landed(t.ctx, d, k.Receipt)
+	}
+	return info, err
+}
+
+// begin begins the upload of a task. The log knows of it before it has a byte, and of its receipt before it is completed.
+func (t *try) begin(s store, k *task, d ufs.Draft) (err error) {
+	if k.upload, err = s.Begin(t.ctx, d); err != nil {
+		return err
+	}
+	return t.note(k, "")
+}
+
+// putStream stores a file [byStream].
+func (t *try) putStream(s store, k *task, d ufs.Draft, worker int64) (ufs.Info, error) {
+	if err := t.begin(s, k, d); err != nil {
+		return ufs.Info{}, err
+	}
+	sent, err := t.send(k, worker)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	return t.completeFilled(s, k, d, sent.GetReceipt())
+}
+
+// completeFilled logs the receipt of an upload that this try has filled, and completes it.
+func (t *try) completeFilled(s store, k *task, d ufs.Draft, receipt string) (ufs.Info, error) {
+	if err := t.note(k, receipt); err != nil {
+		return ufs.Info{}, err
+	}
+	k.filled = true
+	info, err := t.complete(s, k, d, receipt)
+	if ufs.Errno(err) == syscall.ENOENT { // the next try begins anew
+		k.restarts++
+		if k.restarts >= restartsToPark {
+			err = judged{errorf(t.pathOf(k.Record), syscall.EIO, "%d uploads were in vain: %v", k.restarts, err), refused}
+		}
+	}
+	return info, err
+}
+
+// restartsToPark is how many uploads of one file a store may discard before that counts as a refusal.
+const restartsToPark = 3
+
+// stillTaken is EEXIST if a conflict lasts, which saves an upload.
+func stillTaken(ctx context.Context, s store, d ufs.Draft) error {
+	info, err := s.plain.Stat(ctx, d.Name)
+	if err != nil || info.Version == d.Over && !info.Dir {
+		return nil
+	}
+	if _, err := s.Moved(ctx, d.Name, d.Over); err == nil && d.Over != "" {
+		return nil
+	}
+	return syscall.EEXIST
+}
+
+// uploadLost returns the error of a held put that has no upload to complete. The cache has no copy of its bytes.
+func (t *try) uploadLost(k *task) error {
+	at := t.pathOf(k.Record)
+	if u := t.Store.RecordOf(k.File, metastore.Upload); u != nil && u.Early != 0 {
+		t.giveUpEarly(u.Seq)
+		return judged{errorf(at, syscall.ENOSPC, "%s is larger than the cache, and the under file system has lost its upload", at), refused}
+	}
+	return errShort(at, 0, k.Length)
+}
+
+func errShort(path string, has, wanted int64) error {
+	return errorf(path, syscall.EIO, "%s has %d bytes in the under file system, not %d: it was not written completely", path, has, wanted)
+}
+
+func (t *try) note(k *task, receipt string) error {
+	err := t.advance(metastore.Step{Seq: k.Seq, Kind: metastore.Note, Token: k.Token, Upload: k.upload, Receipt: receipt})
+	if r, _ := t.Store.Record(k.Seq); err != nil || r == nil || r.Upload != k.upload {
+		t.cancelUpload(k) // nobody else may know of it
+		return judged{errorf(k.Name, syscall.EAGAIN, "the upload could not be noted in the log"), later}
+	}
+	return nil
+}
+
+// cancelUpload forgets the upload of a task, and says whether nothing is left of it.
+func (t *try) cancelUpload(k *task) bool {
+	if k.upload == "" {
+		return true
+	}
+	t.logCutShort(k)
+	if err := t.Log.cancelUpload(t.mount, k.Record, k.upload); err != nil {
+		return false
+	}
+	k.upload = ""
+	return true
+}
+
+// cancelUpload also works when the leadership has just ended: the upload is this cluster's alone.
+func (l *Log) cancelUpload(m metastore.Mount, r *metastore.Record, upload string) error {
+	if now := l.mountOf(m.ID); now.ID != 0 && stopped(now) != nil {
+		return stopped(now)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), cancelLimit)
+	defer cancel()
+	return l.use(m, func(s store) error { return s.Cancel(ctx, draftOf(r), upload) })
+}

@@ -1,0 +1,130 @@
+package writeback
+
+import (
+	"context"
+	"slices"
+	"syscall"
+	"time"
+
+	"goosefs/internal/extent"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/metastore"
+	"goosefs/ufs"
+	"goosefs/ufs/uploads"
+)
+
+// partList is the upload of a put, as one try sees it. An ordinary upload is an early one of which nothing has been ordered.
+type partList struct {
+	upload   string
+	ranges   []extent.Span // by index, as is the rest
+	receipts []string
+
+	// The tries that were ordered while the file was written, and those of them whose bytes are the version's.
+	ordered, sealed map[int32]*earlyPart
+}
+
+// putParts stores a file [byParts]. early is the record of the upload that it goes on with, or nil. After a failure the next try begins anew.
+func (t *try) putParts(s store, bucket uploads.Bucket, k *task, d ufs.Draft, worker int64, early *metastore.Record) (ufs.Info, error) {
+	var list partList
+	if early != nil {
+		u := t.early.of(t.Log.ctx, early.Seq)
+		defer u.giveUp()
+		list.upload = early.Upload
+		list.ordered, list.sealed = t.early.partsOf(u)
+	} else if err := t.begin(s, k, d); err != nil {
+		return ufs.Info{}, err
+	} else {
+		list.upload = k.upload
+	}
+	layout, err := bucket.LayoutOf(list.upload)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	if layout.Count(k.Length) > uploads.MaxParts {
+		return ufs.Info{}, judged{errorf(k.Name, syscall.EAGAIN, "the file needs larger parts than its early upload has"), later}
+	}
+	list.ranges = layout.Cut(k.Length, t.storedRanges(k.Record))
+	list.receipts = make([]string, len(list.ranges))
+	if err := t.completeList(k, worker, &list); err != nil {
+		return ufs.Info{}, err
+	}
+	receipt, err := bucket.Join(list.upload, k.Length, list.receipts)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	k.upload = list.upload
+	return t.completeFilled(s, k, d, receipt)
+}
+
+// storedRanges returns the ranges of a version that it takes from objects in the store.
+func (t *try) storedRanges(r *metastore.Record) (ranges []extent.Span) {
+	for from := int64(0); r.Patched != 0 && from < r.Length; {
+		l, err := t.Store.Layout(r.File, from)
+		if err != nil || l.Plain { // the worker finds the same
+			break
+		}
+		for _, p := range l.Pieces {
+			if slices.ContainsFunc(l.Parts, func(part metastore.Part) bool { return part.ID == p.Source && part.Stored }) {
+				ranges = append(ranges, extent.Span{From: p.Offset, To: p.End()})
+			}
+		}
+		from = l.End
+	}
+	return ranges
+}
+
+// completeList returns when all parts have receipts.
+func (t *try) completeList(k *task, worker int64, list *partList) error {
+	if err := t.orderMissing(k, worker, list, t.worthCaching(k)); err != nil { // beside the parts in flight
+		return err
+	}
+	if err := t.awaitOrdered(k, list); err != nil {
+		return err
+	}
+	return t.orderMissing(k, worker, list, false) // those of them that have failed, or were outdated
+}
+
+// missing collects the receipts that have come, and returns the other parts that are not in flight.
+func (l *partList) missing() (ranges []*clusterpb.PartRange) {
+	for i, r := range l.ranges {
+		switch p := l.sealed[int32(i)]; {
+		case l.receipts[i] != "", l.ordered[int32(i)].inFlight(), p.inFlight():
+		case p != nil && p.receipt != "" && p.size == r.To-r.From:
+			l.receipts[i] = p.receipt
+		default:
+			ranges = append(ranges, &clusterpb.PartRange{Index: int32(i), Offset: r.From, Size: r.To - r.From})
+		}
+	}
+	return ranges
+}
+
+func (t *try) orderMissing(k *task, worker int64, list *partList, cache bool) error {
+	ranges := list.missing()
+	if len(ranges) == 0 {
+		return nil
+	}
+	answer, err := t.sendOrder(k, worker, func(o *clusterpb.UploadOrder) { o.Source.Upload, o.Ranges, o.Cache = list.upload, ranges, cache })
+	for i := range min(len(ranges), len(answer.GetReceipts())) {
+		list.receipts[ranges[i].Index] = answer.GetReceipts()[i]
+	}
+	return err
+}
+
+func (t *try) awaitOrdered(k *task, list *partList) error {
+	look := time.NewTicker(t.Every)
+	defer look.Stop()
+	for _, p := range list.ordered {
+		for p.inFlight() {
+			select {
+			case <-p.over:
+			case <-t.ctx.Done():
+				return context.Cause(t.ctx)
+			case <-look.C:
+				if t.needless(k) {
+					return errSuperseded()
+				}
+			}
+		}
+	}
+	return nil
+}

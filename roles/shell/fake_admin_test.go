@@ -1,0 +1,248 @@
+package shell
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
+	"goosefs/internal/host/hostcheck"
+)
+
+func (f *fakeCluster) OpenInfo(i client.Info) file {
+	x, err := f.Open(context.Background(), i.Path)
+	if err != nil {
+		panic(err) // it was there a moment ago
+	}
+	return x
+}
+
+func (f *fakeCluster) SetAttributes(_ context.Context, p string, a client.Attributes) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	i, err := f.lookupLocked("setattribute", p)
+	if err != nil {
+		return err
+	}
+	list := []string{i.Path}
+	if a.Recursive {
+		list = f.belowLocked(p)
+	}
+	for _, q := range list {
+		n := f.mu.nodes[q]
+		if a.Mode != nil {
+			n.Mode = *a.Mode
+		}
+		if a.Owner != nil {
+			n.Owner = *a.Owner
+		}
+		if a.Group != nil {
+			n.Group = *a.Group
+		}
+	}
+	return nil
+}
+
+// CheckConsistency finds what the directive changed of files; a look at them sets it right.
+func (f *fakeCluster) CheckConsistency(_ context.Context, p string) (wrong []string, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, err := f.lookupLocked("check", p); err != nil {
+		return nil, err
+	}
+	for _, q := range f.belowLocked(p) {
+		if f.mu.fails["changed "+q] != nil {
+			wrong = append(wrong, q)
+		}
+	}
+	return wrong, nil
+}
+
+// Process is one of a cluster whose hosts are as hosts says.
+func (f *fakeCluster) Process(_ context.Context, addr string) (client.Process, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.mu.fails["process "+addr]; err != nil {
+		return client.Process{}, err
+	}
+	p := client.Process{LogLevel: cmp.Or(f.admin.levels[addr], "info"), Host: fmt.Appendf(nil, `{"host":%q,"timeMs":%d}`, hostOf(addr), time.Now().UnixMilli())}
+	if facts := f.admin.hosts[addr]; facts != "" {
+		p.Host = []byte(facts)
+	}
+	for _, e := range conf.Defaults().All() {
+		value := e.Shown()
+		if own, ok := f.admin.properties[addr+" "+e.Name]; ok {
+			value = own
+		}
+		p.Properties = append(p.Properties, client.Property{Name: e.Name, Value: value, Source: "DEFAULT"})
+	}
+	return p, nil
+}
+
+// CheckPorts finds all ports open.
+func (f *fakeCluster) CheckPorts(context.Context, string, []string) (map[string]string, int, error) {
+	return nil, 0, nil
+}
+
+func (f *fakeCluster) ConsoleLink(_ context.Context, master string) (client.ConsoleLink, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	url := "http://" + hostOf(cmp.Or(master, f.mu.state.Leader)) + ":26001/login#TICKET"
+	return client.ConsoleLink{URL: url, User: "hadoop", Valid: 2 * time.Minute}, f.mu.fails["console "+master]
+}
+
+func (f *fakeCluster) MountSessions(context.Context) ([]client.MountSession, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return []client.MountSession{
+		{Host: "10.0.0.7", Connected: true}, {Host: "gpu-1", Point: "/mnt/a\nb", Release: "0.5.0", OpenFiles: 1200},
+	}, f.mu.fails["sessions /"]
+}
+
+func (f *fakeCluster) SetLogLevel(_ context.Context, addr, level string) (string, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.mu.fails["process "+addr]; err != nil {
+		return "", err
+	}
+	was := cmp.Or(f.admin.levels[addr], "info")
+	f.admin.levels[addr] = level
+	return was, nil
+}
+
+func (f *fakeCluster) ClearMetrics(context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.calls = append(f.mu.calls, "clear metrics")
+	return f.mu.fails["clear /"]
+}
+
+func (f *fakeCluster) ClearWorkerMetrics(_ context.Context, addr string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.calls = append(f.mu.calls, "clear metrics of "+addr)
+	return f.mu.fails["clear "+addr]
+}
+
+func (f *fakeCluster) BlockInfo(_ context.Context, id int64) (client.BlockInfo, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, p := range f.belowLocked("/") {
+		i := f.mu.nodes[p]
+		for _, b := range i.Blocks {
+			if b.ID != id {
+				continue
+			}
+			x := client.BlockInfo{Block: b, File: i.ID, Path: i.Path}
+			for _, l := range b.Locations {
+				if l.Cached() {
+					x.Holders = append(x.Holders, client.BlockHolder{WorkerID: l.WorkerID, Host: l.Host, Port: l.Port, Live: true, Bytes: b.Length})
+				}
+			}
+			return x, nil
+		}
+	}
+	return client.BlockInfo{}, faultf("block", fmt.Sprint(id), syscall.ENOENT, "block %d: no such file or directory", id)
+}
+
+func (f *fakeCluster) SetUFSMode(_ context.Context, ufs string, mode client.UFSMode) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i := range f.mu.mounts {
+		if m := &f.mu.mounts[i]; strings.TrimRight(m.UFS, "/") == strings.TrimRight(ufs, "/") {
+			m.ReadOnly = mode == client.UFSReadOnly
+			return nil
+		}
+	}
+	return faultf("ufs mode", ufs, syscall.ENOENT, "%s is not mounted; goosefs fs mount lists what is", ufs)
+}
+
+func (f *fakeCluster) StateLockHolders(context.Context) ([]string, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return nil, f.mu.fails["lock /"]
+}
+
+// fakeAdmin is what processes of a fake cluster say of themselves, by address.
+type fakeAdmin struct {
+	levels     map[string]string
+	hosts      map[string]string // JSON of hostcheck.Facts
+	properties map[string]string // by address and name
+	settings   client.PathSettings
+}
+
+// fakeHost has the surroundings of a test: nothing of the real host is asked.
+func fakeHost(props []string) surroundings {
+	return surroundings{
+		load: func(role conf.Role) (*conf.Conf, []conf.Warning, error) {
+			return conf.Load(conf.Input{Args: props, Env: func(string) string { return "" }, EtcDir: "conf", Role: role})
+		},
+		host: func(_ context.Context, _ *conf.Conf, name string) hostcheck.Facts {
+			f := hostcheck.Facts{
+				Host: name, TimeMs: time.Now().UnixMilli(), Kernel: "6.12.0", OpenFiles: 1 << 20,
+				Names:   []hostcheck.Name{{Name: name, Addresses: []string{"192.0.2.7"}}},
+				Folders: []hostcheck.Folder{{Property: "goosefs.worker.tieredstore.level0.dirs.quota", Path: "/mnt/ssd", Quota: 1 << 30, Disk: 1, Size: 4 << 30}},
+			}
+			if slices.Contains(props, "-Djava.test.sick=true") {
+				f.Kernel, f.Abilities, f.Folders[0].Quota = "5.10.0", map[string]bool{"FUSE resend": false}, 8<<30
+			}
+			return f
+		},
+		hostname: func() (string, error) { return "here", nil },
+		listen: func(addr string) error {
+			if strings.HasSuffix(addr, ":9203") {
+				return fmt.Errorf("listen tcp %s: %w", addr, syscall.EADDRINUSE)
+			}
+			return nil
+		},
+		journal: func(context.Context) ([]byte, error) {
+			return []byte("level=INFO msg=mounted fs.cosn.userinfo.secretKey=hush ufs=https://me:hush@example.org/\n"), nil
+		},
+		pages:  "drop_caches",
+		fuse:   new(fakeFuseHost),
+		isHere: func(host string) bool { return host == "127.0.0.1" },
+		now:    func() time.Time { return time.Date(2026, 3, 11, 3, 46, 15, 0, time.UTC) },
+	}
+}
+
+func (f *fakeCluster) PathSettings(context.Context) (client.PathSettings, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.admin.settings, f.mu.fails["settings /"]
+}
+
+func (f *fakeCluster) ChangeSettings(_ context.Context, p string, c client.SettingsChange) (err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, err := f.lookupLocked("set", p); err != nil {
+		return err
+	}
+	f.admin.settings, _, err = f.admin.settings.With(c.Request(p))
+	return err
+}
+
+func (f *fakeCluster) HotFiles(_ context.Context, addr string) (map[int64]int64, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	hot := map[int64]int64{77: 5}
+	if i := f.mu.nodes["/data/part"]; i != nil {
+		hot[i.ID] = 6000
+	}
+	return hot, f.mu.fails["process "+addr]
+}
+
+func (f *fakeCluster) FilePath(_ context.Context, id int64) (string, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for p, i := range f.mu.nodes {
+		if i.ID == id {
+			return p, nil
+		}
+	}
+	return "", syscall.ENOENT
+}

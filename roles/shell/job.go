@@ -1,0 +1,122 @@
+package shell
+
+import (
+	"context"
+	"strconv"
+
+	"goosefs/internal/client"
+
+	"github.com/urfave/cli/v2"
+)
+
+func jobLsVerb() verb {
+	return verb{
+		name: "ls", summary: "list the jobs: number, kind and status",
+		about:    "Jobs that have ended are listed until a hundred newer ones have.",
+		examples: []string{"goosefs job ls"},
+		run: func(ctx context.Context, s *session) error {
+			c, err := s.cluster()
+			if err != nil {
+				return err
+			}
+			jobs, err := c.Jobs(ctx)
+			for _, j := range jobs {
+				s.printf("%d %s %s\n", j.ID, j.Name, j.Status)
+			}
+			return err
+		},
+	}
+}
+
+func jobStatVerb() verb {
+	return verb{
+		name: "stat", args: "[-v] <id>",
+		summary:  "print how far a job is",
+		examples: []string{"goosefs job stat 1576539334518", "goosefs job stat -v 1576539334518"},
+		flags:    func() []cli.Flag { return []cli.Flag{toggle("v", "print what each worker does for it, too")} },
+		min:      1, max: 1,
+		run: func(ctx context.Context, s *session) error {
+			j, err := s.jobOf(ctx, cluster.Job)
+			if err != nil {
+				return err
+			}
+			s.printJob(j)
+			if s.flags.Bool("v") {
+				s.printTasks(j)
+			}
+			return nil
+		},
+	}
+}
+
+func jobCancelVerb() verb {
+	return verb{
+		name: "cancel", args: "<id>",
+		summary:  "end a job; what it has done stays",
+		examples: []string{"goosefs job cancel 1576539334518"},
+		min:      1, max: 1,
+		run: func(ctx context.Context, s *session) error {
+			j, err := s.jobOf(ctx, cluster.CancelJob)
+			if err != nil {
+				return err
+			}
+			return s.printf("Job %d is %s\n", j.ID, j.Status)
+		},
+	}
+}
+
+// jobLeaderVerb is for scripts: the masters are the job masters, too.
+func jobLeaderVerb() verb {
+	v := leaderVerb()
+	v.summary, v.examples = "print the host of the master that runs the jobs", []string{"goosefs job leader"}
+	return v
+}
+
+// jobOf calls do with the job that the argument names.
+func (s *session) jobOf(ctx context.Context, do func(c cluster, ctx context.Context, id int64) (client.Job, error)) (client.Job, error) {
+	id, err := strconv.ParseInt(s.arg(0), 10, 64)
+	if err != nil {
+		return client.Job{}, usagef("%s is not the number of a job; goosefs job ls lists them", oneLine(s.arg(0)))
+	}
+	c, err := s.cluster()
+	if err != nil {
+		return client.Job{}, err
+	}
+	return do(c, ctx, id)
+}
+
+func (s *session) printJob(j client.Job) {
+	s.printf("ID: %d\nName: %s\nDescription: %s\nStatus: %s\n", j.ID, j.Name, s.name(j.Description), j.Status)
+	if j.Reason != "" {
+		s.printf("Error: %s\n", s.name(j.Reason))
+	}
+	total := ""
+	if j.TotalFiles > 0 && !j.Ended() {
+		total = " of " + strconv.FormatInt(j.TotalFiles, 10)
+		if !j.Counted {
+			total += " or more"
+		}
+	}
+	done, before := "loaded", "cached"
+	switch {
+	case j.Target != "":
+		done, before = "copied", "copied"
+	case j.Name == "Persist":
+		done, before = "persisted", "persisted"
+	}
+	s.printf("Files: %d%s %s, %d were %s before, %d failed\nBytes: %s %s, %s were %s before\n",
+		j.Files, total, done, j.CachedFiles, before, j.Failed, humanSize(j.Bytes), done, humanSize(j.CachedBytes), before)
+	for _, f := range j.Failures {
+		s.printf("Failed: %s: %s\n", s.name(f.Path), s.name(f.Reason))
+	}
+}
+
+func (s *session) printTasks(j client.Job) {
+	for i, t := range j.Tasks {
+		status := j.Status
+		if !j.Ended() && t.Pending == 0 {
+			status = "CREATED"
+		}
+		s.printf("Task %d\nWorker: %s\nStatus: %s\nPieces: %d done, %s, %d pending\n", i, t.Worker, status, t.Pieces, humanSize(t.Bytes), t.Pending)
+	}
+}

@@ -1,0 +1,233 @@
+package shell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"syscall"
+	"time"
+
+	"goosefs/internal/client"
+
+	"github.com/urfave/cli/v2"
+)
+
+const (
+	persistTimeout = 20 * time.Minute
+	persistPoll    = 100 * time.Millisecond
+	persistPollMax = 2 * time.Second
+)
+
+func persistVerb() verb {
+	return verb{
+		name: "persist", args: "[-p <n>] [-t <ms>] [-w <ms>] [--active-jobs <n>] [--batch-size <n>] [--bandwidth <size>] [--dryrun] <path> ...",
+		summary: "write files that are only cached to the under file system, and wait until it is done",
+		about: "For a directory, this includes all files below it. Persisted files are skipped. With --active-jobs, --batch-size or " +
+			"--bandwidth the masters do it as a job, which is faster for many files.",
+		examples: []string{"goosefs fs persist /data", "goosefs fs persist -p 16 -t 60000 '/logs/*'", "goosefs fs persist --active-jobs 1000 /data"},
+		flags: func() []cli.Flag {
+			return append(jobFlags("persist"),
+				&cli.IntFlag{Name: "p", Aliases: []string{"parallelism"}, Usage: "number of files to wait for in parallel", Value: 4},
+				&cli.Int64Flag{Name: "t", Aliases: []string{"timeout"}, Usage: "how long to wait for one file, in ms", Value: persistTimeout.Milliseconds()},
+				&cli.Int64Flag{Name: "w", Aliases: []string{"wait"}, Usage: "delay before each file is started, in ms"},
+				dryRunFlag("persisted"))
+		},
+		min: 1, max: -1,
+		run: runPersist,
+	}
+}
+
+func runPersist(ctx context.Context, s *session) error {
+	at, timeout := s.flags.Int("p"), s.flags.Int64("t")
+	if at < 1 || at > mostThreads {
+		return usagef("-p: %d is not between 1 and %d", at, mostThreads)
+	}
+	wait := s.flags.Int64("w")
+	if wait < 0 || wait > time.Duration(1<<62).Milliseconds() {
+		return usagef("-w: %d is not a valid time in ms", wait)
+	}
+	if timeout < 1 || timeout > time.Duration(1<<62).Milliseconds() {
+		return usagef("-t: %d is not a valid time in ms", timeout)
+	}
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	if s.flags.IsSet("active-jobs") || s.flags.IsSet("batch-size") || s.flags.IsSet("bandwidth") {
+		return s.persistAsJobs(ctx, c)
+	}
+	var named []string // their files are looked for again: there may be too many to remember
+	var total totals
+	err = s.each(ctx, 0, func(path string) error {
+		count := countUnpersisted
+		if s.flags.Bool("dryrun") {
+			count = dryPersist
+		}
+		t, err := count(ctx, s, c, path)
+		named, total.files = append(named, path), total.files+t.files
+		return err
+	})
+	var said *reportedError
+	if err != nil && !errors.As(err, &said) {
+		return err
+	}
+	if s.flags.Bool("dryrun") {
+		return s.result()
+	}
+	var done int64
+	err = inParallelOf(ctx, at, unpersistedBelow(ctx, c, named),
+		func(ctx context.Context, i client.Info) error {
+			return persistOne(ctx, c, i.Path, time.Duration(wait)*time.Millisecond, time.Duration(timeout)*time.Millisecond)
+		},
+		func(i client.Info, err error) error {
+			if stops(err) {
+				return err
+			}
+			if err != nil {
+				s.report(err)
+				return nil
+			}
+			done++
+			return s.sayf("(%d/%d) Successfully persisted file: %s\n", done, max(done, total.files), s.name(i.Path))
+		})
+	if err != nil {
+		return err
+	}
+	return s.result()
+}
+
+// persistAsJobs has the masters persist the paths, and waits for it.
+func (s *session) persistAsJobs(ctx context.Context, c cluster) (err error) {
+	var o client.PersistOptions
+	if o.Files, o.Batch, o.Bandwidth, err = s.jobLimits(); err != nil {
+		return err
+	}
+	return s.each(ctx, 0, func(path string) error {
+		if s.flags.Bool("dryrun") {
+			_, err := dryPersist(ctx, s, c, path)
+			return err
+		}
+		job, err := c.StartPersist(ctx, path, o)
+		if err == nil {
+			job, err = s.watchJob(ctx, c, job)
+		}
+		if err != nil {
+			return err
+		}
+		s.reportFailures(job, "persisting")
+		switch {
+		case job.Status != "COMPLETED":
+			return faultf("persist", path, syscall.EIO, "Job %d ended as %s after %d files, %s: %s", job.ID, job.Status, job.Files, humanSize(job.Bytes), job.Reason)
+		case job.Failed > 0:
+			return faultf("persist", path, syscall.EIO, "%s: %d of %d files failed to persist", path, job.Failed, job.Failed+job.Files+job.CachedFiles)
+		}
+		return s.sayf("Successfully persisted path %s\n%d files, %s written; %d files were persisted before\n",
+			s.name(path), job.Files, humanSize(job.Bytes), job.CachedFiles)
+	})
+}
+
+// dryPersist says what there is to do for a path.
+func dryPersist(ctx context.Context, s *session, c cluster, path string) (totals, error) {
+	t, err := countUnpersisted(ctx, s, c, path)
+	if err != nil {
+		return t, err
+	}
+	return t, s.sayf("%s: %d files, %s would be persisted\n", s.name(path), t.files, humanSize(t.bytes))
+}
+
+// countUnpersisted adds up what there is to do for a path.
+func countUnpersisted(ctx context.Context, s *session, c cluster, path string) (t totals, err error) {
+	m := s.startMeter("Counting "+shown(path), 0, inNames)
+	defer func() { m.stop(err == nil) }()
+	for info, err := range unpersisted(ctx, c, path) {
+		if err != nil {
+			return t, err
+		}
+		t.add(info)
+		m.add(1)
+	}
+	return t, nil
+}
+
+// unpersistedBelow is [unpersisted] for several paths. What cannot be listed was reported when it was counted.
+func unpersistedBelow(ctx context.Context, c cluster, paths []string) iter.Seq2[client.Info, error] {
+	return func(yield func(client.Info, error) bool) {
+		for _, path := range paths {
+			for info, err := range unpersisted(ctx, c, path) {
+				if stops(err) {
+					yield(info, err)
+					return
+				}
+				if err == nil && !yield(info, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// unpersisted yields the files at and below path that are not in the under file system.
+func unpersisted(ctx context.Context, c cluster, path string) iter.Seq2[client.Info, error] {
+	return func(yield func(client.Info, error) bool) {
+		top, err := c.Stat(ctx, path, client.StatOptions{})
+		if err != nil {
+			yield(top, err)
+			return
+		}
+		if !top.Dir {
+			if top.Persistence != "PERSISTED" {
+				yield(top, nil)
+			}
+			return
+		}
+		for info, err := range tree(ctx, c, path, client.StatOptions{}) {
+			if err != nil {
+				yield(info, err)
+				return
+			}
+			if !info.Dir && info.Symlink == "" && info.Completed && info.Persistence != "PERSISTED" && !yield(info, nil) {
+				return
+			}
+		}
+	}
+}
+
+// persistOne has a file persisted, after a wait, and returns when it is, when nothing is left to be persisted, or when that
+// will not be before somebody does something about it.
+func persistOne(ctx context.Context, c cluster, path string, wait, timeout time.Duration) error {
+	before, _ := c.PersistTries(ctx, path) // it only explains: not to know it is no failure
+	if err := c.PersistAfter(ctx, path, wait); err != nil {
+		return err
+	}
+	limit := time.NewTimer(timeout)
+	defer limit.Stop()
+	for pause := persistPoll; ; pause = min(2*pause, persistPollMax) {
+		info, err := c.Stat(ctx, path, client.StatOptions{})
+		if err != nil || info.Persistence == "PERSISTED" {
+			return err
+		}
+		if info.Persistence == "LOST" {
+			return faultf("persist", path, syscall.EIO, "Cannot persist %s: the worker that holds it is lost; if the worker returns, the file is persisted", path)
+		}
+		tries, _ := c.PersistTries(ctx, path)
+		if tries.Stuck && tries.Failed != before.Failed {
+			return faultf("persist", path, tries.Errno, "Cannot persist %s: %s; fix this and run the command again to retry at once", path, tries.Reason)
+		}
+		select {
+		case <-time.After(pause):
+		case <-limit.C:
+			return timedOut(path, tries)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func timedOut(path string, tries client.PersistTries) error {
+	why := ""
+	if tries.Failed > 0 {
+		why = fmt.Sprintf("; of %d tries the last failed: %s", tries.Failed, tries.Reason)
+	}
+	return faultf("persist", path, syscall.ETIMEDOUT, "Timed out waiting for file to be persisted: %s%s; it goes on in the background", path, why)
+}

@@ -1,0 +1,268 @@
+package shell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"goosefs/internal/client"
+	"goosefs/ufs/frozen"
+
+	"github.com/urfave/cli/v2"
+)
+
+func snapshotVerbs() []entry {
+	return []entry{
+		snapshotCreateVerb(), snapshotLsVerb(), snapshotDiffVerb(), snapshotVerifyVerb(), snapshotRestoreVerb(),
+		snapshotStoreVerb(), snapshotImportVerb(), snapshotImageVerb(), snapshotRmVerb(),
+	}
+}
+
+// snapshot is a snapshot as the table of mounts shows it, and as --json prints it.
+type snapshot struct {
+	Name     string `json:"name"`
+	At       string `json:"at"`
+	Complete bool   `json:"complete"`
+	frozen.Snapshot
+}
+
+func snapshotsOf(ctx context.Context, c cluster) (all []snapshot, err error) {
+	mounts, err := c.Mounts(ctx)
+	for _, m := range mounts {
+		if frozen.IsSnapshot(m.UFS) && m.Path != frozen.SnapshotDir {
+			all = append(all, snapshot{path.Base(m.Path), m.Path, m.ReadOnly, frozen.SnapshotOf(m.UFS, m.Options)})
+		}
+	}
+	return all, err
+}
+
+func findSnapshot(ctx context.Context, c cluster, name string) (snapshot, error) {
+	all, err := snapshotsOf(ctx, c)
+	if err != nil {
+		return snapshot{}, err
+	}
+	for _, one := range all {
+		if one.Name == name {
+			return one, nil
+		}
+	}
+	return snapshot{}, faultf("snapshot", name, syscall.ENOENT, "There is no snapshot %s: goosefs snapshot ls lists them", name)
+}
+
+// withSnapshot runs do with the complete snapshot that the first argument names.
+func withSnapshot(do func(context.Context, *session, clientCluster, snapshot) error) func(context.Context, *session) error {
+	return func(ctx context.Context, s *session) error {
+		c, err := s.cluster()
+		if err != nil {
+			return err
+		}
+		one, err := completeSnapshot(ctx, c, s.arg(0))
+		if err != nil {
+			return err
+		}
+		return do(ctx, s, c.(clientCluster), one)
+	}
+}
+
+func completeSnapshot(ctx context.Context, c cluster, name string) (snapshot, error) {
+	one, err := findSnapshot(ctx, c, name)
+	if err == nil && !one.Complete {
+		err = faultf("snapshot", one.At, syscall.EBUSY, "The snapshot %[1]s is incomplete. Unless it is being made, run: goosefs snapshot rm %[1]s", name)
+	}
+	return one, err
+}
+
+func snapshotLsVerb() verb {
+	return verb{
+		name: "ls", args: "[--json]",
+		summary:  "list the snapshots",
+		about:    "Users other than superusers see only the names and paths of those that they did not make.",
+		examples: []string{"goosefs snapshot ls"},
+		flags:    onlyJSON,
+		run:      runSnapshotLs,
+	}
+}
+
+func runSnapshotLs(ctx context.Context, s *session) error {
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	clock, err := s.clock()
+	if err != nil {
+		return err
+	}
+	all, err := snapshotsOf(ctx, c)
+	if err != nil {
+		return err
+	}
+	table := [][]string{{"name", "files", "size", "created", "state", "path"}}
+	for _, one := range all {
+		switch {
+		case s.wantsJSON():
+			err = errors.Join(err, s.json(one))
+		case one.ID == "":
+			table = append(table, []string{one.Name, "-", "-", "-", one.state(), s.name(one.Tree)})
+		default:
+			table = append(table, []string{one.Name, strconv.FormatInt(one.Files, 10), humanSize(one.Bytes), clock(one.Created), one.state(), s.name(one.Tree)})
+		}
+	}
+	switch {
+	case s.wantsJSON():
+		return err
+	case len(all) == 0:
+		return s.printf("There is no snapshot. Make one: goosefs snapshot create <path> <name>\n")
+	}
+	return s.printColumns(table, []int{12, 8, 10, 22, 12, 0})
+}
+
+func (one snapshot) state() string {
+	state := "versioned"
+	switch {
+	case !one.Complete:
+		return "incomplete"
+	case one.ID == "":
+		return "-"
+	case one.Unversioned > 0:
+		state = "unversioned"
+	}
+	if !one.Instant.IsZero() {
+		state = "past"
+	}
+	if one.Flaws > 0 {
+		state += ",inexact"
+	}
+	return state
+}
+
+func snapshotRmVerb() verb {
+	return verb{
+		name: "rm", args: "<name>",
+		summary:  "remove a snapshot from this cluster, with its pin and its image",
+		about:    "The source is not touched: its old versions and a stored list stay.",
+		examples: []string{"goosefs snapshot rm v3"},
+		min:      1, max: 1,
+		run: runSnapshotRm,
+	}
+}
+
+func runSnapshotRm(ctx context.Context, s *session) error {
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	one, err := findSnapshot(ctx, c, s.arg(0))
+	if err == nil {
+		err = dropImage(ctx, c, one)
+	}
+	if err == nil {
+		err = c.Unmount(ctx, one.At)
+	}
+	if err != nil {
+		return err
+	}
+	return s.sayf("Removed the snapshot %s\n", one.Name)
+}
+
+func (one snapshot) imagePath() string { return frozen.Dir + "/" + one.StateName(one.Name) }
+
+func dropImage(ctx context.Context, c cluster, one snapshot) error {
+	_, found, err := stateAt(ctx, c, one.imagePath())
+	if err != nil || !found {
+		return err
+	}
+	return c.Unmount(ctx, one.imagePath())
+}
+
+func snapshotImageVerb() verb {
+	return verb{
+		name: "image", args: "[--load] <name>",
+		summary:  "make the image of a snapshot, from which small files are read as fast as from a disk",
+		about:    "Pods and goosefs fuse --snapshot mount it where the host can. It is a frozen state, which only the cache has. An earlier image is replaced.",
+		examples: []string{"goosefs snapshot image --load v3"},
+		flags:    func() []cli.Flag { return []cli.Flag{toggle("load", "also cache the contents of the image")} },
+		min:      1, max: 1,
+		run: withSnapshot(makeImage),
+	}
+}
+
+func makeImage(ctx context.Context, s *session, c clientCluster, one snapshot) error {
+	if err := dropImage(ctx, c, one); err != nil {
+		return err
+	}
+	// Asked first: if the snapshot is replaced meanwhile, the image is taken for that of neither.
+	root, err := c.Stat(ctx, one.At, client.StatOptions{})
+	if err != nil {
+		return err
+	}
+	if err := s.freeze(ctx, c, one.At, one.imagePath(), "--snapshot "+one.Name); err != nil {
+		return err
+	}
+	err = store(ctx, c, join(one.imagePath(), frozen.RootFile), strings.NewReader(strconv.FormatInt(root.FileNumber(), 10)+"\n"))
+	if err != nil || !s.flags.Bool("load") {
+		return err
+	}
+	return loadImage(ctx, s, c, one)
+}
+
+func loadImage(ctx context.Context, s *session, c clientCluster, one snapshot) error {
+	data, err := c.Stat(ctx, join(one.imagePath(), frozen.Data), client.StatOptions{})
+	if err != nil {
+		return err
+	}
+	m := s.startMeter("Loading the image of "+one.Name, data.Length, inBytes)
+	err = c.Load(ctx, data, m.add)
+	if m.stop(err == nil); err == nil {
+		err = checkLoaded(ctx, s, []string{data.Path}, true)
+	}
+	if err != nil {
+		return fmt.Errorf("the image is made, but not all of it is cached; goosefs snapshot verify %s says what the source lacks: %w", one.Name, err)
+	}
+	return s.sayf("Its contents are cached\n")
+}
+
+func snapshotVerifyVerb() verb {
+	return verb{
+		name: "verify", args: "<name>",
+		summary:  "say which files of a snapshot cannot be read from the source now",
+		about:    "It reads one byte of each file. The exit code is 1 if a file is gone, archived or denied, even if it is still cached.",
+		examples: []string{"goosefs snapshot verify v3"},
+		min:      1, max: 1, fails: exitProblems,
+		run: withSnapshot(verifySnapshot),
+	}
+}
+
+func verifySnapshot(ctx context.Context, s *session, c clientCluster, one snapshot) error {
+	found, err := c.VerifySnapshot(ctx, one.Name)
+	if err != nil {
+		return err
+	}
+	for _, f := range found.GetFirst() {
+		state, why := "gone", ""
+		if f.GetRefusal() != "" {
+			state, why = "refused", ": "+oneLine(f.GetRefusal())
+		}
+		if f.GetCached() {
+			state = "only cached"
+		}
+		s.printf("%-12s %s%s\n", state, s.name(f.GetPath()), why)
+	}
+	if why := found.GetUnversioned(); why != "" {
+		s.printf("Later changes of the source may take files away: %s\n", oneLine(why))
+	}
+	if found.GetGone() > 0 {
+		return faultf("verify", one.At, syscall.ESTALE, "The source lacks %d of the %d files of %s; %d of them are still cached",
+			found.GetGone(), found.GetFiles(), one.Name, found.GetCached())
+	}
+	return s.sayf("The source has all %d files of %s\n", found.GetFiles(), one.Name)
+}
+
+func pinFlag() cli.Flag {
+	return toggle("pin", "load all its files into the cache, and keep them there")
+}
+
+func imageFlag() cli.Flag { return toggle("image", "also make its image: see goosefs snapshot image") }

@@ -1,0 +1,13 @@
+package wiretest
+
+import (
+	"testing"
+
+	"goosefs/test/leaks"
+	"goosefs/test/rolestest"
+)
+
+func TestMain(m *testing.M) {
+	rolestest.UseSmallJournals()
+	leaks.Main(m)
+}

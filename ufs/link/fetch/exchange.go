@@ -1,0 +1,205 @@
+// Package fetch is what under file systems share that read files by plain HTTP requests: an exchange that follows redirects,
+// and its errors.
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"goosefs/ufs/link"
+)
+
+// Bounds of connections.
+const (
+	MaxHeader  = 256 << 10 // bytes of an answer's header
+	IdleFor    = time.Minute
+	BufferSize = 64 << 10
+)
+
+const (
+	maxRedirects = 5
+	userAgent    = "goosefs"
+)
+
+var errRedirects = errors.New("more than 5 redirects")
+
+// NewTransport makes the connection pool of one mount. endpoint is the URL that the mount names.
+func NewTransport(addresses *link.Dialer, rule link.AddressRule, endpoint *url.URL, dial time.Duration, connections int) *http.Transport {
+	connect := func(ctx context.Context, network, to string) (net.Conn, error) {
+		dialer := net.Dialer{Timeout: dial, Control: ruleFor(rule, endpoint, to).Control}
+		return addresses.Dial(ctx, &dialer, network, to)
+	}
+	return &http.Transport{
+		Proxy:                  http.ProxyFromEnvironment,
+		DialContext:            connect,
+		TLSHandshakeTimeout:    dial,
+		MaxResponseHeaderBytes: MaxHeader,
+		MaxConnsPerHost:        connections,
+		MaxIdleConnsPerHost:    connections,
+		IdleConnTimeout:        IdleFor,
+		DisableCompression:     true, // what is asked for is what is counted
+		ReadBufferSize:         BufferSize,
+	}
+}
+
+// ruleFor is the rule for a connection to host:port. Only the mount's own endpoint counts as configured, not where a redirect leads.
+func ruleFor(rule link.AddressRule, endpoint *url.URL, to string) link.AddressRule {
+	port := cmp.Or(endpoint.Port(), map[string]string{"http": "80", "https": "443"}[endpoint.Scheme])
+	rule.Configured = strings.EqualFold(to, net.JoinHostPort(endpoint.Hostname(), port))
+	return rule
+}
+
+// Client sends the requests of one mount.
+type Client struct {
+	*link.Transport
+
+	// Authorize adds credentials to a request, if they are for its host. It is called anew after each redirect.
+	Authorize func(*http.Request)
+}
+
+// A Redirect decides about an answer that leads from one URL to another. If follow is false, it is the exchange's answer.
+type Redirect func(answer *http.Response, from, to *url.URL) (follow bool, err error)
+
+// Exchange is one request and its answer, redirects followed.
+type Exchange struct {
+	*http.Response
+	URL *url.URL // where the answer came from
+
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	mu struct { // the caller's context, which may change while the transfer is parked
+		sync.Mutex
+		stop func() bool
+	}
+}
+
+// Do sends a request and waits for the answer's header. The caller closes the exchange. Errors are for [Unanswered].
+func (c *Client) Do(ctx context.Context, method string, to *url.URL, header http.Header, redirect Redirect) (*Exchange, error) {
+	if ctx.Err() != nil { // the link below is heard a moment later, and a quick answer would be faster
+		return nil, context.Cause(ctx)
+	}
+	inner, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	x := &Exchange{ctx: inner, cancel: cancel, URL: to}
+	x.Link(ctx)
+	if err := c.follow(x, method, header, redirect); err != nil {
+		if !errors.Is(err, link.ErrTurn) {
+			err = cmp.Or(context.Cause(inner), err)
+		}
+		x.Unlink()
+		cancel(nil)
+		return nil, err
+	}
+	return x, nil
+}
+
+// follow sends requests until one is answered with something else than a redirect to follow.
+func (c *Client) follow(x *Exchange, method string, header http.Header, redirect Redirect) error {
+	for range maxRedirects + 1 {
+		request, err := http.NewRequestWithContext(x.ctx, method, x.URL.String(), nil)
+		if err != nil {
+			return err
+		}
+		for key, values := range header {
+			request.Header[key] = values
+		}
+		request.Header.Set("Accept-Encoding", "identity")
+		request.Header.Set("User-Agent", userAgent)
+		c.Authorize(request)
+		response, err := c.RoundTrip(request)
+		if err != nil {
+			return err
+		}
+		to, follow, err := redirection(x.URL, response)
+		if err == nil && follow {
+			follow, err = redirect(response, x.URL, to)
+		}
+		x.Response = response
+		if err == nil && !follow {
+			return nil
+		}
+		x.skipBody()
+		if err != nil {
+			return err
+		}
+		x.URL = to
+	}
+	return errRedirects
+}
+
+// redirection reads where a response sends us.
+func redirection(from *url.URL, r *http.Response) (to *url.URL, redirect bool, err error) {
+	switch r.StatusCode {
+	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther,
+		http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
+	default:
+		return nil, false, nil
+	}
+	ref, err := url.Parse(r.Header.Get("Location"))
+	if err != nil || r.Header.Get("Location") == "" {
+		return nil, true, &Strayed{}
+	}
+	return from.ResolveReference(ref), true, nil
+}
+
+// Link makes ctx one that ends the transfer, until Unlink.
+func (x *Exchange) Link(ctx context.Context) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.mu.stop = context.AfterFunc(ctx, func() { x.cancel(context.Cause(ctx)) })
+}
+
+// Unlink makes the transfer nobody's.
+func (x *Exchange) Unlink() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.mu.stop != nil {
+		x.mu.stop()
+		x.mu.stop = nil
+	}
+}
+
+// Read reads the body.
+func (x *Exchange) Read(p []byte) (int, error) {
+	n, err := x.Body.Read(p)
+	if err != nil && err != io.EOF {
+		err = cmp.Or(context.Cause(x.ctx), err)
+	}
+	return n, err
+}
+
+// Close ends the exchange. A connection whose answer was read to its end is used again.
+func (x *Exchange) Close() error {
+	x.Unlink()
+	if x.isShort() {
+		enough := time.AfterFunc(time.Second, func() { x.cancel(nil) })
+		io.CopyN(io.Discard, x, maxDrain) // a failure costs the connection only
+		enough.Stop()
+	}
+	err := x.Body.Close()
+	x.cancel(nil)
+	return err
+}
+
+// skipBody closes the body of a redirect. It reads a short one, so that the connection is kept.
+func (x *Exchange) skipBody() {
+	if x.isShort() {
+		io.CopyN(io.Discard, x.Body, maxDrain) // a failure costs the connection only
+	}
+	x.Body.Close()
+}
+
+func (x *Exchange) isShort() bool {
+	return x.ContentLength > 0 && x.ContentLength <= maxDrain && x.Request.Method != http.MethodHead
+}
+
+// maxDrain is the longest answer whose rest is read to keep its connection.
+const maxDrain = 4 << 10

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -9,13 +10,20 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"goosefs/internal/host"
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc"
 )
 
 // masters are master processes on this host that a run started. They die with this process.
@@ -272,4 +280,150 @@ func (m *masters) awaitIdle(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// reportPage is how many blocks one report of a simulated worker names.
+const reportPage = 10_000
+
+// simulatedWorker reports files to one master as cached, and drops those that it is told to. It has no bytes and serves nobody.
+type simulatedWorker struct {
+	id      int64
+	cluster string
+	files   []int64
+}
+
+// report runs until the stream ends. It calls heard when the master has all files.
+func (w simulatedWorker) report(ctx context.Context, conn *grpc.ClientConn, heard func()) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := clusterpb.NewWorkersClient(conn).Report(ctx)
+	if err != nil {
+		return err
+	}
+	var sending sync.Mutex
+	send := func(r *clusterpb.WorkerReport, files []int64, bytes int64) {
+		r.WorkerId, r.ClusterId, r.Host, r.RpcPort = w.id, w.cluster, fmt.Sprintf("simulated-%d.invalid", w.id), 1
+		r.Assembles, r.ReadsContent, r.Uploads = true, true, true
+		for _, id := range files {
+			r.Changes = append(r.Changes, &clusterpb.BlockChange{BlockId: wire.BlockID(id, 0), Bytes: bytes})
+		}
+		sending.Lock()
+		defer sending.Unlock()
+		_ = stream.Send(r) // Recv has the error
+	}
+	go func() {
+		send(&clusterpb.WorkerReport{Reset_: true}, nil, 0)
+		for page := range slices.Chunk(w.files, reportPage) {
+			send(&clusterpb.WorkerReport{}, page, 1)
+		}
+		for ; ctx.Err() == nil; time.Sleep(time.Second) {
+			send(&clusterpb.WorkerReport{Ticket: 1}, nil, 0)
+		}
+	}()
+	for {
+		orders, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		if orders.GetTold() > 0 {
+			heard()
+		}
+		if orders.GetNumber() > 0 {
+			send(&clusterpb.WorkerReport{Obeyed: orders.GetNumber()}, orders.GetFreeFiles(), 0)
+		}
+	}
+}
+
+// reportTo has all workers report to a master until ctx ends, and returns when that master has their files.
+func (m *masters) reportTo(ctx context.Context, h *masterHost, workers []simulatedWorker) error {
+	conn, err := auth.Self().Dial(m.network(), wire.HostPort(h.name, h.rpc))
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+	for _, w := range workers {
+		result := make(chan error, 2)
+		go func() { result <- w.report(ctx, conn, sync.OnceFunc(func() { result <- nil })) }()
+		if err := <-result; err != nil {
+			return fmt.Errorf("a simulated worker cannot report to %s: %w", h.name, err)
+		}
+	}
+	return nil
+}
+
+// memory is what the kernel says of a process's memory, in bytes.
+type memory struct{ resident, anonymous, mapped, peak int64 }
+
+// memoryOf reads /proc/PID/status.
+func memoryOf(pid int) (memory, error) {
+	name := fmt.Sprintf("/proc/%d/status", pid)
+	f, err := os.Open(name)
+	if err != nil {
+		return memory{}, err
+	}
+	defer f.Close()
+	var m memory
+	fields := map[string]*int64{"VmRSS": &m.resident, "RssAnon": &m.anonymous, "RssFile": &m.mapped, "VmHWM": &m.peak}
+	lines := bufio.NewScanner(f)
+	for lines.Scan() {
+		key, value, _ := strings.Cut(lines.Text(), ":")
+		field := fields[key]
+		if field == nil {
+			continue
+		}
+		if _, err := fmt.Sscanf(value, "%d kB", field); err != nil {
+			return m, &fs.PathError{Op: "read", Path: name, Err: syscall.EPROTO}
+		}
+		*field <<= 10
+	}
+	return m, lines.Err()
+}
+
+// clockTick is the kernel's unit of processor time in /proc: USER_HZ, the same on all of Linux's common machines.
+const clockTick = time.Second / 100
+
+// busyOf is the processor time that a process has used.
+func busyOf(pid int) (time.Duration, error) {
+	name := fmt.Sprintf("/proc/%d/stat", pid)
+	b, err := os.ReadFile(name)
+	if err != nil {
+		return 0, err
+	}
+	text := string(b)
+	// The second field is the program's name in parentheses, and may hold anything.
+	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+	var user, system int64
+	if len(fields) < 13 {
+		return 0, &fs.PathError{Op: "read", Path: name, Err: syscall.EPROTO}
+	}
+	if _, err := fmt.Sscan(fields[11]+" "+fields[12], &user, &system); err != nil {
+		return 0, &fs.PathError{Op: "read", Path: name, Err: syscall.EPROTO}
+	}
+	return time.Duration(user+system) * clockTick, nil
+}
+
+// ownBusy is the processor time that this process has used.
+func ownBusy() time.Duration {
+	var u unix.Rusage
+	if unix.Getrusage(unix.RUSAGE_SELF, &u) != nil {
+		return 0
+	}
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// occupied is the space that the files below dir take on disk. Files that come and go meanwhile may be missed.
+func occupied(dir string) int64 {
+	var total int64
+	filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || !d.Type().IsRegular() {
+			return nil
+		}
+		if info, err := d.Info(); err == nil {
+			if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+				total += stat.Blocks * 512
+			}
+		}
+		return nil
+	})
+	return total
 }

@@ -4,9 +4,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math/bits"
+	"os"
 	"strconv"
+	"sync/atomic"
 	"text/tabwriter"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Report is what a run found: a point of the curve for each size.
@@ -155,4 +160,140 @@ func commas(n int64) string {
 		text = text[:i] + "," + text[i:]
 	}
 	return text
+}
+
+// histogram counts durations in buckets that are at most 1/32 wide of what they hold. The zero value is empty.
+type histogram struct {
+	counts [buckets]int64
+	total  int64
+	max    time.Duration
+}
+
+const (
+	fineBits = 5 // 32 buckets for each power of two
+	fine     = 1 << fineBits
+	buckets  = (64 - fineBits) * fine
+)
+
+func bucketOf(d time.Duration) int {
+	n := uint64(max(d, 0))
+	if n < fine {
+		return int(n)
+	}
+	shift := bits.Len64(n) - 1 - fineBits
+	return (shift+1)*fine + int(n>>shift) - fine
+}
+
+// upper is the largest duration in the bucket.
+func upper(bucket int) time.Duration {
+	if bucket < fine {
+		return time.Duration(bucket)
+	}
+	shift := bucket/fine - 1
+	return time.Duration(uint64(fine+bucket%fine+1)<<shift - 1)
+}
+
+func (h *histogram) add(d time.Duration) {
+	h.counts[bucketOf(d)]++
+	h.total++
+	h.max = max(h.max, d)
+}
+
+func (h *histogram) merge(o *histogram) {
+	for i, n := range o.counts {
+		h.counts[i] += n
+	}
+	h.total += o.total
+	h.max = max(h.max, o.max)
+}
+
+// quantile is a duration that the part q of all durations does not exceed; 0 if there are none.
+func (h *histogram) quantile(q float64) time.Duration {
+	rank := int64(q * float64(h.total))
+	for i, n := range h.counts {
+		if rank -= n; rank < 0 {
+			return min(upper(i), h.max)
+		}
+	}
+	return h.max
+}
+
+// progress tells how far a run is: on a terminal a line that is written over, elsewhere a line now and then.
+type progress struct {
+	to   io.Writer
+	live bool // to is a terminal
+}
+
+const (
+	liveEvery  = 500 * time.Millisecond
+	linesEvery = 30 * time.Second
+)
+
+func newProgress(w io.Writer) *progress {
+	p := &progress{to: w}
+	if f, ok := w.(*os.File); ok {
+		_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+		p.live = err == nil
+	}
+	return p
+}
+
+// watch tells of done, of which there will be total (0: unknown), until the returned function is called.
+func (p *progress) watch(what string, done *atomic.Int64, total int64) (stop func()) {
+	quit, ended := make(chan struct{}), make(chan struct{})
+	began, first := time.Now(), done.Load()
+	every := linesEvery
+	if p.live {
+		every = liveEvery
+	}
+	go func() {
+		defer close(ended)
+		tick := time.NewTicker(every)
+		defer tick.Stop()
+		for {
+			select {
+			case <-tick.C:
+				p.show(line(what, done.Load(), first, total, time.Since(began)))
+			case <-quit:
+				return
+			}
+		}
+	}()
+	return func() {
+		close(quit)
+		<-ended
+		if p.live {
+			fmt.Fprint(p.to, "\r\x1b[K")
+		}
+	}
+}
+
+// line words progress.
+func line(what string, done, first, total int64, passed time.Duration) string {
+	perSecond := float64(done-first) / max(passed.Seconds(), 1e-3)
+	if total == 0 {
+		return fmt.Sprintf("%s: %s, %s/s", what, commas(done), commas(int64(perSecond)))
+	}
+	text := fmt.Sprintf("%s: %s of %s, %s/s", what, commas(done), commas(total), commas(int64(perSecond)))
+	if perSecond >= 1 {
+		left := time.Duration(float64(total-done) / perSecond * float64(time.Second))
+		text += fmt.Sprintf(", %s left", left.Round(time.Second))
+	}
+	return text
+}
+
+func (p *progress) show(text string) {
+	if p.live {
+		fmt.Fprintf(p.to, "\r\x1b[K%s", text)
+	} else {
+		fmt.Fprintln(p.to, text)
+	}
+}
+
+// say tells what happens next.
+func (p *progress) say(format string, args ...any) {
+	if p.live {
+		fmt.Fprint(p.to, "\r\x1b[K")
+	}
+	fmt.Fprintf(p.to, format+"\n", args...)
 }

@@ -25,6 +25,11 @@ import (
 	"goosefs/test/rolestest"
 )
 
+func TestMain(m *testing.M) {
+	rolestest.UseSmallJournals()
+	m.Run()
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -23,6 +23,11 @@ import (
 	"github.com/minio/minio-go/v7/pkg/signer"
 )
 
+func TestMain(m *testing.M) {
+	rolestest.UseSmallJournals()
+	m.Run()
+}
+
 // stand is a cluster over a folder with the bucket "bkt", a proxy on the host of its first worker, and a key of the superuser. Requests are
 // signed by minio-go.
 type stand struct {

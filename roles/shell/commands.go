@@ -148,3 +148,72 @@ func fsVerbs() []entry {
 		startSyncVerb(), stopSyncVerb(), getSyncPathListVerb(), watchVerb(),
 	}
 }
+
+// topCommands are those that stand behind goosefs itself.
+func topCommands(e env) (list []*cli.Command) {
+	verbs := []verb{
+		bootstrapConfVerb(), validateConfVerb(), validateEnvVerb(), logLevelVerb(), collectInfoVerb(), collectLogsVerb(),
+		runTestsVerb("runTests"), runTestsVerb("runTest"), clearCacheVerb(), topVerb(), traceVerb(), statusVerb(), consoleVerb(),
+	}
+	for _, v := range append(verbs, legacyVerbs()...) {
+		list = append(list, v.command(e, "goosefs"))
+	}
+	return append(list, fuseProgram(e))
+}
+
+// unsupportedVerb is a command of GooseFS 1.x that is not here. It says what to do instead, and fails.
+func unsupportedVerb(parent, name, args, instead string) verb {
+	return verb{
+		name: name, args: args, summary: "not supported", about: instead,
+		examples: []string{parent + " " + name},
+		hidden:   true, raw: true, max: -1,
+		run: func(context.Context, *session) error {
+			return &exit{code: exitFailure, text: parent + " " + name + " is not supported. " + instead}
+		},
+	}
+}
+
+func legacyVerbs() (list []verb) {
+	for _, c := range []struct{ name, args, instead string }{
+		{"copyDir", "<PATH>", "Copy files to other hosts by rsync or scp. goosefs systemd render writes the configuration of each host."},
+		{"docGen", "", "goosefs getConf lists all properties, and goosefs man prints the pages of the manual."},
+		{"extensions", "ls|install|uninstall", "All under file systems are part of the program: goosefs fs mount --help lists them."},
+		{"killAll", "[-s] <WORD>", "Stop processes by what started them: goosefs down, or systemctl stop 'goosefs-*'."},
+		{"runClass", "<CLASS>", "There are no Java classes. goosefs --help lists the commands."},
+		{"runHmsTest", "", "Tables are read as files. Test the storage of a table: goosefs runTests --directory PATH."},
+		{"runJournalCrashTest", "", "To see that the cluster survives it, stop the leading master, which goosefs fs masterInfo names."},
+		{"table", "attachdb|detachdb|ls|sync|load|free|stat|transform|transformStatus", "There is no catalog of tables. Mount the warehouse (goosefs fs mount) " +
+			"and load partitions by their paths: goosefs fs load /warehouse/db/table/dt=2026-01-01."},
+		{"upgradeJournal", "", "Journals of GooseFS 1.x and Alluxio cannot be read. Start a new cluster and mount the same under file systems by goosefs fs mount: they have the data."},
+	} {
+		list = append(list, unsupportedVerb("goosefs", c.name, c.args, c.instead))
+	}
+	return list
+}
+
+// helpVerb tells of the commands of one group.
+func helpVerb(group *cli.Command, path string) verb {
+	return verb{
+		name: "help", args: "[command]",
+		summary:  "show the usage of a command, or list all commands",
+		examples: []string{path + " help " + group.Subcommands[0].Name},
+		max:      1,
+		run: func(_ context.Context, s *session) error {
+			word := s.arg(0)
+			if word == "" {
+				cli.HelpPrinter(s.out, groupTemplate, group)
+				return nil
+			}
+			c := group.Command(word)
+			if c == nil {
+				return &exit{code: exitFailure, text: unknownCommand(group, word)}
+			}
+			template := cli.CommandHelpTemplate
+			if len(c.Subcommands) > 0 {
+				template = groupTemplate
+			}
+			cli.HelpPrinter(s.out, template, c)
+			return nil
+		},
+	}
+}

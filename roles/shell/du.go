@@ -1,9 +1,11 @@
 package shell
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"goosefs/internal/client"
 
@@ -126,4 +128,171 @@ func (s *session) printDu(bytes, cached, memory, worker, path string) error {
 		s.printf("%-25s ", worker)
 	}
 	return s.printf("%s\n", path)
+}
+
+const countFormat = "%-25s%-25s%-15s\n"
+
+func countVerb() verb {
+	return verb{
+		name: "count", args: "[-h] <path> ...",
+		summary:  "count the files, directories and bytes below a path",
+		about:    "The path itself is counted if it is a file.",
+		examples: []string{"goosefs fs count /", "goosefs fs count -h /data"},
+		flags: func() []cli.Flag {
+			return []cli.Flag{toggle("h", "print human-readable sizes"), jsonFlag()}
+		},
+		min: 1, max: -1,
+		run: func(ctx context.Context, s *session) error {
+			o, err := s.fresh(false)
+			if err != nil {
+				return err
+			}
+			headed := false
+			return s.each(ctx, 0, func(path string) error {
+				t, err := s.count(ctx, path, o)
+				if err != nil {
+					return err
+				}
+				if s.wantsJSON() {
+					return s.json(map[string]any{"path": path, "files": t.files, "directories": t.dirs, "bytes": t.bytes})
+				}
+				if !headed {
+					s.printf(countFormat, "File Count", "Folder Count", "Folder Size")
+					headed = true
+				}
+				return s.sayf(countFormat, strconv.FormatInt(t.files, 10), strconv.FormatInt(t.dirs, 10), size(t.bytes, s.flags.Bool("h")))
+			})
+		},
+	}
+}
+
+// totals of what is below a path.
+type totals struct {
+	files, dirs, bytes, cached int64
+}
+
+func (t *totals) add(i client.Info) {
+	if i.Dir {
+		t.dirs++
+		return
+	}
+	t.files++
+	if i.Symlink != "" {
+		return // its text is no bytes that could be cached
+	}
+	t.bytes += i.Length
+	t.cached += cachedBytes(i)
+}
+
+// count adds up what is below path, and shows on a terminal how far it is.
+func (s *session) count(ctx context.Context, path string, o client.StatOptions) (totals, error) {
+	var t totals
+	c, err := s.cluster()
+	if err != nil {
+		return t, err
+	}
+	m := s.startMeter("Counting "+shown(path), 0, inNames)
+	err = visit(ctx, c, path, o, func(i client.Info) {
+		t.add(i)
+		m.add(1)
+	})
+	m.stop(err == nil)
+	return t, err
+}
+
+func getCapacityBytesVerb() verb {
+	return verb{
+		name: "getCapacityBytes", summary: "print the capacity of the live workers, in bytes",
+		examples: []string{"goosefs fs getCapacityBytes"},
+		flags:    onlyJSON,
+		run: func(ctx context.Context, s *session) error {
+			all, err := s.liveStorage(ctx)
+			switch {
+			case err != nil:
+				return err
+			case s.wantsJSON():
+				return s.json(map[string]int64{"capacity": all.quota})
+			}
+			return s.printf("Capacity Bytes: %d\n", all.quota)
+		},
+	}
+}
+
+func getUsedBytesVerb() verb {
+	return verb{
+		name: "getUsedBytes", summary: "print the space that the live workers use, in bytes",
+		examples: []string{"goosefs fs getUsedBytes"},
+		flags:    onlyJSON,
+		run: func(ctx context.Context, s *session) error {
+			all, err := s.liveStorage(ctx)
+			switch {
+			case err != nil:
+				return err
+			case s.wantsJSON():
+				return s.json(map[string]int64{"used": all.used})
+			}
+			return s.printf("Used Bytes: %d\n", all.used)
+		},
+	}
+}
+
+func (s *session) liveStorage(ctx context.Context) (storage, error) {
+	c, err := s.cluster()
+	if err != nil {
+		return storage{}, err
+	}
+	workers, err := c.Workers(ctx)
+	if err != nil {
+		return storage{}, err
+	}
+	live, _ := byLife(workers)
+	return storageOf(live), nil
+}
+
+// storage is what workers have together, in bytes.
+type storage struct {
+	quota, used int64
+	tiers       []client.Tier // one of each alias, the fastest first
+}
+
+func storageOf(workers []client.Worker) storage {
+	var all storage
+	for _, w := range workers {
+		for _, t := range w.Tiers {
+			all.quota += t.Quota
+			all.used += t.Used
+			i := slices.IndexFunc(all.tiers, func(x client.Tier) bool { return x.Alias == t.Alias })
+			if i < 0 {
+				i = len(all.tiers)
+				all.tiers = append(all.tiers, client.Tier{Alias: t.Alias})
+			}
+			all.tiers[i].Quota += t.Quota
+			all.tiers[i].Used += t.Used
+		}
+	}
+	slices.SortFunc(all.tiers, func(a, b client.Tier) int {
+		return cmp.Or(cmp.Compare(speed(a.Alias), speed(b.Alias)), cmp.Compare(a.Alias, b.Alias))
+	})
+	return all
+}
+
+// speed ranks media; unknown ones come last.
+func speed(alias string) int {
+	known := []string{"MEM", "SSD", "HDD"}
+	if i := slices.Index(known, alias); i >= 0 {
+		return i
+	}
+	return len(known)
+}
+
+// byLife parts workers into those that report and those that ceased to.
+func byLife(workers []client.Worker) (live, lost []client.Worker) {
+	for _, w := range workers {
+		if w.Live {
+			live = append(live, w)
+		} else {
+			lost = append(lost, w)
+		}
+	}
+	return live, lost
 }

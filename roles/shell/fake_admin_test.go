@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"syscall"
@@ -245,4 +246,52 @@ func (f *fakeCluster) FilePath(_ context.Context, id int64) (string, error) {
 		}
 	}
 	return "", syscall.ENOENT
+}
+
+func (f *fakeCluster) PlanRecovery(context.Context) (client.Recovery, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return client.Recovery{Survivor: "hbase-master-0:26000", Pending: 7, Parked: 2, Journals: []client.MasterJournal{
+		{JournalAddress: "hbase-master-0:26002", State: client.JournalKept, Last: 4711},
+		{JournalAddress: "hbase-master-1:26002", State: client.JournalGone},
+		{JournalAddress: "hbase-master-2:26002", State: client.JournalUnknown},
+		{JournalAddress: "hbase-master-3:26002", State: client.JournalKept, Last: 4700},
+	}}, f.mu.fails["plan /"]
+}
+
+func (f *fakeCluster) Recover(_ context.Context, survivor string, _ bool) (client.Recovery, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.state.Recovered = time.UnixMilli(1)
+	return client.Recovery{Survivor: survivor, Began: f.mu.state.Recovered}, f.mu.fails["recover /"]
+}
+
+func (f *fakeCluster) Rejoin(_ context.Context, master, _ string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.mu.fails["rejoin "+master]
+}
+
+// LostFiles are the files that say so. Who had them is the last worker, if that is lost.
+func (f *fakeCluster) LostFiles(_ context.Context, most int64) (files []client.LostFile, count int64, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.mu.fails["lost /"]; err != nil {
+		return nil, 0, err
+	}
+	for _, p := range slices.Sorted(maps.Keys(f.mu.nodes)) {
+		i := f.mu.nodes[p]
+		if i.Persistence != "LOST" {
+			continue
+		}
+		if count++; count > most {
+			continue
+		}
+		lost := client.LostFile{Path: p, Length: i.Length, Block: int64(len(i.Blocks)) - 1}
+		if n := len(f.mu.workers); n > 0 && !f.mu.workers[n-1].Live {
+			lost.Worker, lost.Contact = fmt.Sprint(f.mu.workers[n-1].Host, ":", f.mu.workers[n-1].Port), f.mu.workers[n-1].LastContact
+		}
+		files = append(files, lost)
+	}
+	return files, count, nil
 }

@@ -8,6 +8,9 @@ import (
 	"syscall"
 
 	"goosefs/internal/client"
+	"goosefs/internal/conf"
+
+	"github.com/urfave/cli/v2"
 )
 
 // cleanPath reads a path as a user writes it: absolute, or a goosefs://, gfs:// or alluxio:// URI whose authority is of no interest, as the
@@ -132,4 +135,104 @@ func fits(pattern, name string) bool {
 		rest = rest[at+len(part):]
 	}
 	return strings.HasSuffix(rest, parts[len(parts)-1])
+}
+
+// translatePaths rewrites the paths of a command that lie in a mount of its cluster on this host, such as /mnt/goosefs/data, as paths of the namespace.
+func (s *session) translatePaths(ctx context.Context, command string) error {
+	args := slices.Clone(s.flags.Args().Slice())
+	paths := pathArguments(command, args)
+	switch {
+	case slices.Contains([]string{"mount", "unmount", "updateMount", "import"}, command):
+		paths = args[:min(1, len(args))]
+	case command == "distributedLoad" && s.flags.Bool("index"): // the arguments are lists
+		paths = nil
+	}
+	target := targetFlag(command)
+	if s.env.mounts.Roots == nil || len(paths) == 0 && !s.flags.IsSet(target) {
+		return nil
+	}
+	cfg, err := s.conf()
+	if err != nil {
+		return nil // the command reports it
+	}
+	roots := s.env.mounts.Roots(cfg)
+	if len(roots) == 0 {
+		return nil
+	}
+	cwd, _ := syscall.Getwd()
+	exists := func(p string) bool {
+		c, err := s.cluster()
+		if err == nil {
+			_, err = c.Stat(ctx, p, client.StatOptions{})
+		}
+		return !isNotExist(err) // the command meets any other failure again
+	}
+	for i, p := range paths {
+		paths[i] = namespacePath(p, cwd, roots, exists)
+	}
+	if s.flags.IsSet(target) {
+		if err := s.flags.Set(target, namespacePath(s.flags.String(target), cwd, roots, exists)); err != nil {
+			return err
+		}
+	}
+	return s.setArguments(command, args)
+}
+
+// namespacePath returns the path of the namespace that a user means. roots has, for each mount point, the directory that it shows. A path that the
+// namespace has keeps its meaning, and so does a new name in a directory that it has, unless the mount has that name.
+func namespacePath(typed, cwd string, roots map[string]string, exists func(string) bool) string {
+	if typed == "" || strings.Contains(typed, "://") {
+		return typed
+	}
+	local, point := path.Clean(typed), ""
+	if !path.IsAbs(local) {
+		local = path.Join(cwd, local)
+	}
+	for p := range roots {
+		if strings.HasPrefix(local+"/", p+"/") && len(p) > len(point) {
+			point = p
+		}
+	}
+	if point == "" {
+		return typed
+	}
+	inner := path.Join(roots[point], strings.TrimPrefix(local, point))
+	if path.IsAbs(typed) && exists(point) && (exists(local) || exists(path.Dir(local)) && !exists(inner)) {
+		return typed
+	}
+	return inner
+}
+
+// destructive are the commands that delete data or give up a member of the cluster.
+func destructive() []string {
+	return []string{"formatMaster", "formatJournal", "formatWorker", "format", "formatMasters", "formatWorkers", "rm", "delete", "remove"}
+}
+
+// Below finds a command that stands behind another one: "fs ls" for ls. It is "" where there is none.
+func Below(word string, commands []*cli.Command) string {
+	for _, group := range commands {
+		if group.Hidden {
+			continue
+		}
+		for _, c := range group.Subcommands {
+			if c.HasName(word) && word != "help" {
+				return group.Name + " " + word
+			}
+		}
+	}
+	return ""
+}
+
+// Meant is the command that a mistyped word most likely means, "" when none is near. It is never a destructive one:
+// people repeat what a program proposes without a second look.
+func Meant(word string, commands []*cli.Command) string {
+	var names []string
+	for _, c := range commands {
+		names = append(names, c.Name)
+	}
+	near := conf.Nearest(word, names)
+	if slices.Contains(destructive(), near) {
+		return ""
+	}
+	return near
 }

@@ -4,7 +4,12 @@ import (
 	"context"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
+
+	"goosefs/internal/client"
+
+	"github.com/urfave/cli/v2"
 )
 
 // A process is a master or a worker that a command speaks to.
@@ -96,3 +101,156 @@ func liveWorkers(ctx context.Context, c cluster) (list []process, err error) {
 	}
 	return list, err
 }
+
+func logLevelVerb() verb {
+	return verb{
+		name: "logLevel", args: "[--target <master|masters|workers|all|host[:port]>] [--level <level>]",
+		summary: "print or change which lines running processes log",
+		about: "Levels are debug, info, warn and error. A change lasts until the process is started again or reloads its configuration; " +
+			"goosefs.logs.level keeps it. The level is that of the whole process: --logName is accepted and has no effect.",
+		examples: []string{"goosefs logLevel", "goosefs logLevel --target workers --level debug", "goosefs logLevel --target worker-1 --level info"},
+		flags: func() []cli.Flag {
+			return []cli.Flag{
+				&cli.StringFlag{Name: "target", Usage: "processes: master (the leading one), masters, workers, all or `HOST[:PORT]`; several with commas", Value: "all"},
+				&cli.StringFlag{Name: "level", Usage: "the new level"},
+				&cli.StringFlag{Name: "logName", Usage: "has no effect"},
+				jsonFlag(),
+			}
+		},
+		run: func(ctx context.Context, s *session) error {
+			level, err := logLevelOf(s.flags.String("level"))
+			if err != nil {
+				return err
+			}
+			c, err := s.cluster()
+			if err != nil {
+				return err
+			}
+			list, err := s.processes(ctx, c, s.flags.String("target"))
+			if err != nil {
+				return err
+			}
+			return s.setLogLevel(ctx, c, list, level)
+		},
+	}
+}
+
+// logLevelOf reads a level as log4j or as slog names it.
+func logLevelOf(text string) (string, error) {
+	switch level := strings.ToLower(text); level {
+	case "", "debug", "info", "warn", "error":
+		return level, nil
+	case "trace", "all":
+		return "debug", nil
+	case "fatal", "off":
+		return "error", nil
+	}
+	return "", usagef("there is no log level %q; use debug, info, warn or error", text)
+}
+
+// setLogLevel sets the level of all processes, or prints it where none is given.
+func (s *session) setLogLevel(ctx context.Context, c cluster, list []process, level string) error {
+	for _, p := range list {
+		now, was, err := level, "", error(nil)
+		if level != "" {
+			was, err = c.SetLogLevel(ctx, p.address, level)
+		} else {
+			var found client.Process
+			found, err = c.Process(ctx, p.address)
+			now, was = found.LogLevel, found.LogLevel
+		}
+		switch {
+		case stops(err):
+			return err
+		case err != nil:
+			s.report(err)
+			continue
+		case s.wantsJSON():
+			err = s.json(map[string]string{"process": p.kind, "address": p.address, "level": now, "was": was})
+		case level == "":
+			err = s.sayf("%s: %s\n", p, now)
+		default:
+			err = s.sayf("%s: %s, was %s\n", p, now, was)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return s.result()
+}
+
+const metricsClearExample = "goosefs fsadmin metrics clear"
+
+func metricsClearVerb() verb {
+	return verb{
+		name: "clear", args: "[--master] [--workers <host,host…>] [--parallelism <n>]",
+		summary:  "count from 0 again",
+		about:    "Without a flag, the leading master and all live workers do.",
+		examples: []string{metricsClearExample, "goosefs fsadmin metrics clear --workers worker-1,worker-2"},
+		flags: func() []cli.Flag {
+			return []cli.Flag{
+				toggle("master", "the leading master only"),
+				&cli.StringFlag{Name: "workers", Usage: "these workers only, `host,host…`"},
+				&cli.IntFlag{Name: "parallelism", Usage: "number of workers to ask in parallel", Value: parallel},
+			}
+		},
+		run: runMetricsClear,
+	}
+}
+
+func runMetricsClear(ctx context.Context, s *session) error {
+	threads := s.flags.Int("parallelism")
+	if threads < 1 || threads > mostThreads {
+		return usagef("--parallelism: %d is not between 1 and %d", threads, mostThreads)
+	}
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	named := s.flags.String("workers")
+	if s.flags.Bool("master") || named == "" {
+		if err := c.ClearMetrics(ctx); err != nil {
+			return err
+		}
+		s.sayf("Successfully cleared metrics of the leading master.\n")
+	}
+	if s.flags.Bool("master") && named == "" {
+		return nil
+	}
+	workers, err := c.Workers(ctx)
+	if err != nil {
+		return err
+	}
+	live, _ := byLife(workers)
+	if named != "" {
+		hosts := strings.Split(named, ",")
+		for i := range hosts {
+			hosts[i] = s.workerName(hosts[i], live)
+		}
+		for _, host := range hosts {
+			if !slices.ContainsFunc(live, func(w client.Worker) bool { return w.Host == host }) {
+				return usagef("there is no live worker %q", host)
+			}
+		}
+		live = slices.DeleteFunc(live, func(w client.Worker) bool { return !slices.Contains(hosts, w.Host) })
+	}
+	err = inParallelOf(ctx, threads, each(live),
+		func(ctx context.Context, w client.Worker) error { return c.ClearWorkerMetrics(ctx, addressOf(w)) },
+		func(w client.Worker, err error) error {
+			if stops(err) {
+				return err
+			}
+			if err != nil {
+				s.report(err)
+				return nil
+			}
+			return s.sayf("Successfully cleared metrics of worker %s.\n", w.Host)
+		})
+	if err != nil {
+		return err
+	}
+	return s.result()
+}
+
+// addressOf is where a worker is reached.
+func addressOf(w client.Worker) string { return net.JoinHostPort(w.Host, strconv.Itoa(w.Port)) }

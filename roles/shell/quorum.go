@@ -2,7 +2,13 @@ package shell
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
+	"syscall"
+	"time"
+
+	"goosefs/internal/client"
 
 	"github.com/urfave/cli/v2"
 )
@@ -176,4 +182,102 @@ func runQuorumInfo(ctx context.Context, s *session) error {
 		s.printf("%s\t %s%s\n", word, m.JournalAddress, remark)
 	}
 	return nil
+}
+
+const (
+	votePause   = 200 * time.Millisecond
+	learnerGone = time.Minute // for which a new master may be out of the leader's reach
+)
+
+// awaitVote returns when a new master votes, and every master that answers knows it: one that does not would not ask for its vote.
+// The copy of the journal may take long, so there is no limit while the new master answers the leader.
+func awaitVote(ctx context.Context, c cluster, addr string) error {
+	for heard := time.Now(); ; {
+		state, err := leading(ctx, c)
+		if err != nil {
+			return err
+		}
+		added, member := memberAt(state, addr)
+		switch {
+		case !member:
+			return faultf("quorum", addr, syscall.ENOENT, "%s was removed from the quorum before it had a vote", addr)
+		case !added.Learner && allKnowVoter(ctx, c, state, addr):
+			return nil
+		case added.Available:
+			heard = time.Now()
+		case time.Since(heard) > learnerGone:
+			return faultf("quorum", addr, syscall.EHOSTUNREACH, "%s was added, but has stopped answering and cannot vote. See its log; it gets its vote when it is back", addr)
+		}
+		select {
+		case <-time.After(votePause):
+		case <-ctx.Done():
+			return faultf("quorum", addr, syscall.EINTR, "interrupted; %s has no vote yet, and goes on copying the journal", addr)
+		}
+	}
+}
+
+func allKnowVoter(ctx context.Context, c cluster, state client.Cluster, addr string) bool {
+	return !slices.ContainsFunc(state.Masters, func(m client.Master) bool {
+		if !m.Available {
+			return m.JournalAddress == addr
+		}
+		its, err := c.ClusterOf(ctx, m.Address)
+		added, member := memberAt(its, addr)
+		return err == nil && (!member || added.Learner)
+	})
+}
+
+func memberAt(state client.Cluster, addr string) (m client.Master, found bool) {
+	i := slices.IndexFunc(state.Masters, func(m client.Master) bool { return m.JournalAddress == addr })
+	if i < 0 {
+		return m, false
+	}
+	return state.Masters[i], true
+}
+
+func rejoinVerb() verb {
+	return verb{
+		name: "rejoin", args: "[-address HOST:PORT -cluster ID]", summary: "have a master give up its journal and join the other masters",
+		about: "With -address and -cluster, as doctor prints them, a running master of another cluster sets its journal aside and joins. Nothing is deleted. " +
+			"Without them it deletes the data of this host's master: one whose journal is damaged, whose state differs from the others, or which was removed. Stop it first. " +
+			"The command fails unless another master leads, because that master must have the data. After its start the master copies the journal " +
+			"from the others, and then gets a vote.",
+		examples: []string{"goosefs fsadmin journal rejoin -address m2:9200 -cluster 1f0c5a7be3d29480", "goosefs fsadmin journal rejoin"},
+		flags: func() []cli.Flag {
+			return []cli.Flag{addressFlag("address for clients of a running master, HOST:PORT"), &cli.StringFlag{Name: "cluster", Usage: "id of the cluster that it is to leave"}}
+		},
+		run: runRejoin,
+	}
+}
+
+func runRejoin(ctx context.Context, s *session) error {
+	if s.flags.IsSet("address") || s.flags.IsSet("cluster") {
+		return rejoinRunning(ctx, s, s.flags.String("address"), s.flags.String("cluster"))
+	}
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	leader, err := c.Leader(ctx)
+	if err != nil {
+		return fmt.Errorf("no other master leads, so nothing is deleted: this may be the only copy of the data: %w", err)
+	}
+	if err := s.env.formatMaster(s.flags, s.out); err != nil {
+		return err
+	}
+	return s.printf("%s leads. Start the master here: it joins again.\n", leader)
+}
+
+func rejoinRunning(ctx context.Context, s *session, master, id string) error {
+	if master == "" || id == "" {
+		return usagef("give both -address and -cluster; goosefs fsadmin doctor prints the whole command")
+	}
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	if err := c.Rejoin(ctx, master, id); err != nil {
+		return err
+	}
+	return s.printf("%s sets its journal aside and joins the other masters. Its log names the folders; goosefs fs masterInfo shows when it has joined.\n", master)
 }

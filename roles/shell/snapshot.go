@@ -1,15 +1,19 @@
 package shell
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 
 	"goosefs/internal/client"
+	"goosefs/internal/secrets"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -266,3 +270,175 @@ func pinFlag() cli.Flag {
 }
 
 func imageFlag() cli.Flag { return toggle("image", "also make its image: see goosefs snapshot image") }
+
+func snapshotDiffVerb() verb {
+	return verb{
+		name: "diff", args: "[--json] <name> <other name>",
+		summary:  "list what differs between two snapshots",
+		about:    "Each line has + for a path that only the second has, - for one that only the first has, or M for one whose content, type, mode or owner differs.",
+		examples: []string{"goosefs snapshot diff v2 v3"},
+		flags:    onlyJSON,
+		min:      2, max: 2,
+		run: withSnapshot(diffSnapshots),
+	}
+}
+
+// compared is what diff compares of an entry.
+type compared struct {
+	content, owner, group string
+	mode                  uint32
+}
+
+// contentOf is equal for entries of one type with the same bytes or target. Of an object's version only length and ETag count, not its id.
+// It is empty for a file that no source has.
+func contentOf(i client.Info) string {
+	switch {
+	case i.Dir:
+		return "directory"
+	case i.Symlink != "":
+		return "link " + i.Symlink
+	case i.Length == 0 && i.Completed:
+		return "empty"
+	}
+	_, version, _ := strings.Cut(i.Fingerprint, " CONTENT_HASH|")
+	return frozen.WithoutVersionID(strings.TrimSuffix(version, " "))
+}
+
+func diffSnapshots(ctx context.Context, s *session, c clientCluster, first snapshot) error {
+	second, err := completeSnapshot(ctx, c, s.arg(1))
+	if err != nil {
+		return err
+	}
+	each := func(one snapshot, do func(string, compared)) error {
+		return visit(ctx, c, one.At, client.StatOptions{}, func(i client.Info) {
+			do(i.Path[len(one.At)+1:], compared{contentOf(i), i.Owner, i.Group, i.Mode})
+		})
+	}
+	before, changes := map[string]compared{}, map[string]string{}
+	if err := each(first, func(p string, was compared) { before[p] = was }); err != nil {
+		return err
+	}
+	err = each(second, func(p string, is compared) {
+		if was, had := before[p]; !had {
+			changes[p] = "added"
+		} else if was != is {
+			changes[p] = "modified"
+		}
+		delete(before, p)
+	})
+	for p := range before {
+		changes[p] = "removed"
+	}
+	signs := map[string]string{"added": "+", "removed": "-", "modified": "M"}
+	for _, p := range slices.Sorted(maps.Keys(changes)) {
+		switch {
+		case err != nil:
+			return err
+		case s.wantsJSON():
+			err = s.json(map[string]string{"change": changes[p], "path": p})
+		default:
+			err = s.printf("%s %s\n", signs[changes[p]], s.name(p))
+		}
+	}
+	return err
+}
+
+// snapshotPath is the path that a snapshot command is about. Without a cluster, the command uses the private one of the mount that the
+// path is in, or a temporary one for a URI. The snapshot then is its stored list, and that cluster has it only while the command runs.
+type snapshotPath struct {
+	path   string
+	source string // the root of such a private cluster; empty in a real one
+}
+
+func (p snapshotPath) shown(inner string) string {
+	if p.source == "" {
+		return inner
+	}
+	return strings.TrimSuffix(strings.TrimSuffix(p.source, "/")+inner, "/")
+}
+
+// atSnapshotPath runs do in the cluster of the argument with an index. The command's other argument is a snapshot's name.
+func (s *session) atSnapshotPath(ctx context.Context, command string, index int, do func(cluster, snapshotPath) error) (err error) {
+	at, err := frozen.SnapshotPath(s.arg(1 - index))
+	if err != nil {
+		return usagef("%v", err)
+	}
+	if err := s.redirect(ctx, command); err != nil {
+		return err
+	}
+	p := snapshotPath{source: s.mount.Source}
+	p.path, err = cleanPath(s.arg(index))
+	byURI := err != nil && strings.Contains(s.arg(index), "://") && command != "import" && s.env.mounts.Serve != nil
+	switch {
+	case (byURI || p.source != "") && (s.flags.Bool("pin") || s.flags.Bool("image")):
+		return usagef("--pin and --image need a cluster")
+	case byURI && s.flags.IsSet("to"):
+		return usagef("--to needs a cluster or a mount")
+	case byURI:
+		folder, stop, failed := s.env.mounts.Serve(ctx, s.arg(index))
+		if failed != nil {
+			return failed
+		}
+		defer func() { err = cmp.Or(err, stop()) }()
+		s.env, s.loaded, p = s.env.inFolder(folder), nil, snapshotPath{"/", secrets.MaskURI(s.arg(index))}
+	case err != nil:
+		return err
+	}
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	if s.mount.Point == "" {
+		return do(c, p)
+	}
+	return s.inMount(ctx, c, command, at, func() error { return do(c, p) })
+}
+
+// inMount runs a command in the cluster of a mount, and leaves that as it was. at is where the command's snapshot appears.
+func (s *session) inMount(ctx context.Context, c cluster, command, at string, do func() error) (err error) {
+	tidying := context.WithoutCancel(ctx)
+	if s.mount.ReadOnly {
+		shown, failed := snapshotsOf(ctx, c)
+		switch {
+		case failed != nil:
+			return failed
+		case len(shown) > 0:
+			return faultf(command, s.mount.Point, syscall.EINVAL, "%s shows a snapshot: name the source, or a mount of it", s.mount.Point)
+		case command == "restore":
+			return faultf(command, s.mount.Point, syscall.EROFS, "%s is read-only: name the source, or mount it with -o rw", s.mount.Point)
+		}
+		// The list has to be written. The kernel goes on refusing the writes of programs.
+		if err := c.UpdateMount(ctx, "/", client.MountOptions{}); err != nil {
+			return err
+		}
+		defer func() { err = cmp.Or(err, c.UpdateMount(tidying, "/", client.MountOptions{ReadOnly: true})) }()
+	}
+	if err := dropSnapshot(ctx, c, at); err != nil { // of a command that was killed
+		return err
+	}
+	return cmp.Or(do(), dropSnapshot(tidying, c, at))
+}
+
+// dropSnapshot removes a snapshot if it is there, and their directory if it was the last.
+func dropSnapshot(ctx context.Context, c cluster, at string) error {
+	for _, p := range []string{at, frozen.SnapshotDir} {
+		_, found, err := stateAt(ctx, c, p)
+		if found {
+			err = c.Unmount(ctx, p)
+		}
+		if err != nil && !errors.Is(err, syscall.EBUSY) {
+			return err
+		}
+	}
+	return nil
+}
+
+// importNearest imports the list of a name from the nearest directory, at or above a path, that has one.
+func importNearest(ctx context.Context, c clientCluster, p, name string) error {
+	for ; ; p = path.Dir(p) {
+		_, err := c.CreateSnapshot(ctx, p, name, client.SnapshotOptions{Stored: true})
+		if p == "/" || !isNotExist(err) && !errors.Is(err, syscall.ENOTDIR) {
+			return err
+		}
+	}
+}

@@ -5,10 +5,15 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strings"
+	"syscall"
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/client/activity"
+	"goosefs/internal/proc"
 	"goosefs/internal/secrets"
 
 	"github.com/urfave/cli/v2"
@@ -228,4 +233,158 @@ func (s *session) printPicture(now, last picture) error {
 	}
 	s.printf("\n")
 	return s.printColumns(table, make([]int, 2))
+}
+
+// topOfMount is goosefs top for a mount point.
+func (s *session) topOfMount(ctx context.Context, every time.Duration, live bool) error {
+	return s.watchMount(ctx, every, live, func(l activity.Line) error {
+		switch {
+		case l.Summary == nil:
+			return nil
+		case s.wantsJSON():
+			return s.json(l.Summary)
+		case live:
+			s.printf("\x1b[H\x1b[2J")
+		}
+		s.printSummary(*l.Summary)
+		return nil
+	})
+}
+
+func (s *session) printSummary(sum activity.Summary) {
+	line := func(label, format string, args ...any) { s.printf("%-12s %s\n", label, fmt.Sprintf(format, args...)) }
+	rate := func(n int64) int64 { return int64(float64(n)/sum.Period.Seconds() + 0.5) }
+	read := func(o activity.Origin) string { return humanSize(rate(sum.Bytes[o])) }
+	waited := func(d time.Duration) string { return fmt.Sprintf("%.2f s/s", d.Seconds()/sum.Period.Seconds()) }
+
+	line("bottleneck", "%s: %s\n", shown(sum.Bottleneck), shown(sum.Advice))
+	line("operations", "%s", byValue(sum.Ops, func(n int64) string { return commas(rate(n)) + "/s" }))
+	line("read", "%s/s from the cache, %s/s from workers, %s/s from the source", read(activity.Cache), read(activity.Worker), read(activity.Source))
+	line("passthrough", "%s opens/s, whose reads only the kernel sees", commas(rate(sum.Passed)))
+	line("waiting", "%s", byValue(sum.Waited, waited))
+	line("in flight", "%d operations", sum.InFlight)
+	if sum.Problem != "" {
+		line("cluster", "%s", sum.Problem)
+	} else {
+		line("fetching", "%s/s in %d requests at once, with readahead; %d blocks evicted", humanSize(rate(sum.Fetched)), sum.Fetches, sum.Evicted)
+		line("pending", "%s", amount(sum.Pending, sum.PendingBytes))
+	}
+	waiters := func(title string, list []activity.Waiter) {
+		for i, w := range list {
+			if i == 0 {
+				s.printf("\n%-12s %s\n", "Waiting", title)
+			}
+			line(waited(w.Waited), "%s", w.Name)
+		}
+	}
+	waiters("Process", sum.Processes)
+	waiters("Directory", sum.Directories)
+}
+
+// byValue lists a map, the largest value first.
+func byValue[V cmp.Ordered](values map[string]V, format func(V) string) string {
+	keys := slices.SortedFunc(maps.Keys(values), func(a, b string) int { return cmp.Or(cmp.Compare(values[b], values[a]), cmp.Compare(a, b)) })
+	for i, key := range keys {
+		keys[i] = shown(key) + " " + format(values[key])
+	}
+	return cmp.Or(strings.Join(keys, ", "), "none")
+}
+
+// mostBusy is how many directories a report names.
+const mostBusy = 3
+
+// busyDirectory is the requests that a directory, with all below it, has caused at its source.
+type busyDirectory struct {
+	Path     string  `json:"path"`
+	Requests int64   `json:"requests"`
+	Listings int64   `json:"listings"`
+	Share    float64 `json:"share"` // of the requests about all directories, from 0 to 1
+	Rest     bool    `json:"rest"`  // busy directories below it are counted apart
+}
+
+// busiest returns the directories of some sources that have caused most requests. Their paths are below point.
+func busiest(sources []client.MountPoint, r client.SourceReport, point string) (all []busyDirectory) {
+	var total int64
+	for _, source := range sources {
+		for _, d := range r.Busiest(source.ID) {
+			all, total = append(all, busyDirectory{Path: path.Join(point, source.Path, d.Path), Requests: d.Requests, Listings: d.Listings}), total+d.Requests
+		}
+	}
+	slices.SortStableFunc(all, func(a, b busyDirectory) int { return cmp.Compare(b.Requests, a.Requests) })
+	for i := range all {
+		below := strings.TrimSuffix(all[i].Path, "/") + "/"
+		all[i].Share = float64(all[i].Requests) / float64(total)
+		all[i].Rest = slices.ContainsFunc(all, func(d busyDirectory) bool { return len(d.Path) > len(below) && strings.HasPrefix(d.Path, below) })
+	}
+	return all[:min(len(all), mostBusy)]
+}
+
+// askBusiest is [busiest] of a whole cluster; nothing if that does not answer.
+func askBusiest(ctx context.Context, c cluster, point string) []busyDirectory {
+	sources, _ := c.Mounts(ctx)
+	report, _ := c.SourceReport(ctx)
+	return busiest(sources, report, point)
+}
+
+func (s *session) busyLine(d busyDirectory) string {
+	where := "in"
+	if d.Rest {
+		where = "elsewhere in"
+	}
+	return fmt.Sprintf("%.0f%% %s %s: %d, of which %d listings", 100*d.Share, where, s.name(d.Path), d.Requests, d.Listings)
+}
+
+func traceVerb() verb {
+	return verb{
+		name: "trace", args: "[--json] <mount point>",
+		summary: "print each operation of a mount, with process, path, range, time and origin",
+		about: "It runs until it is interrupted. Only root and the user who runs the mount may use it. What the kernel answers from its own cache, or by " +
+			"passthrough, does not appear. If the output is not taken in time, lines are lost, and a line says how many.",
+		examples: []string{"goosefs trace /mnt/data", "goosefs trace --json /mnt/data"},
+		flags:    onlyJSON,
+		min:      1, max: 1,
+		run: func(ctx context.Context, s *session) error {
+			return s.watchMount(ctx, 0, true, func(l activity.Line) error {
+				switch {
+				case s.wantsJSON():
+					return s.json(l)
+				case l.Event == nil:
+					return s.printf("lost %d operations: the output was not taken in time\n", l.Lost)
+				}
+				extent := "-"
+				if l.Length > 0 {
+					extent = fmt.Sprintf("%d+%d", l.Offset, l.Length)
+				}
+				return s.printf("%s %s[%d] %-8s %9.3fms %-6s %s %s\n", l.Time.Format("15:04:05.000000"), l.Process, l.PID, l.Op,
+					l.Took.Seconds()*1000, cmp.Or(l.Origin, "-"), extent, l.Path)
+			})
+		},
+	}
+}
+
+// watchMount prints the activity of the mount that the first argument is in: one line of it, or all.
+func (s *session) watchMount(ctx context.Context, period time.Duration, all bool, show func(activity.Line) error) error {
+	mounts, err := proc.Mounts()
+	if err != nil {
+		return err
+	}
+	var found proc.Mount
+	at := proc.ResolvePoint(s.arg(0))
+	for _, m := range mounts {
+		if len(m.Point) >= len(found.Point) && strings.HasPrefix(at+"/", m.Point+"/") {
+			found = m
+		}
+	}
+	if !strings.HasPrefix(found.Type, "fuse.goosefs") {
+		return faultf("watch", s.arg(0), syscall.ENOENT, "%s is in no FUSE mount of goosefs; goosefs status lists them", s.arg(0))
+	}
+	var unwritten error
+	err = activity.Watch(ctx, found.Dev, found.Owner, period, func(l activity.Line) bool {
+		unwritten = cmp.Or(show(l), s.out.Flush())
+		return all && unwritten == nil
+	})
+	if err != nil {
+		return fmt.Errorf("cannot watch %s: %w", found.Point, err)
+	}
+	return unwritten
 }

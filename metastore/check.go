@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -382,4 +383,161 @@ func (c *checker) counters(st state) {
 	if st != want {
 		c.bad("state %+v, its records make %+v", st, want)
 	}
+}
+
+func (c *checker) numberedInode(n *Inode) {
+	if n.Number != 0 {
+		if c.numbered++; c.get(nameKey(n)) == nil {
+			c.bad("number %d does not lead to %q in %d", n.Number, n.Name, n.ParentID)
+		}
+	}
+	if n.Patched {
+		c.patched[patchedVersion{n.Number, n.ID}] = n.Length
+	}
+	if (n.Patched || n.Linked) && n.Number == 0 || n.Patched && n.Persistence == Persisted {
+		c.bad("file %d has number %d, is patched: %t, is linked: %t, and is %s", n.ID, n.Number, n.Patched, n.Linked, n.Persistence)
+	}
+}
+
+func (c *checker) numbers() {
+	var count int64
+	c.each(numbers, func(string, []byte) { count++ })
+	if count != c.numbered {
+		c.bad("%d numbers, %d inodes with one", count, c.numbered)
+	}
+}
+
+// lists checks that the versions which need a list have one, and no others; and the same of lists and their sources.
+func (c *checker) lists() {
+	known, used := map[int64]*metapb.SourceRecord{}, map[int64]bool{}
+	c.each(sources, func(key string, raw []byte) {
+		id, _ := splitNumber(key)
+		s := new(metapb.SourceRecord)
+		unmarshal(raw, s)
+		if known[int64(id)] = s; s.Inline {
+			c.inline[int64(id)] = s.Length
+			c.state.patchBytes += s.Length
+		}
+		if s.Inline != (c.get(contentKey(int64(id))) != nil) {
+			c.bad("source %d is inline: %t, but its content says otherwise", id, s.Inline)
+		}
+	})
+	count := 0
+	c.each(lists, func(key string, raw []byte) {
+		number, _ := splitNumber(key)
+		id, _ := splitNumber(key[8:])
+		length, needed := c.patched[patchedVersion{int64(number), int64(id)}]
+		if count++; !needed {
+			c.bad("nothing needs the list of version %d", id)
+		}
+		l := decodeList(raw)
+		for _, e := range l.extents {
+			s := known[e.Source]
+			if used[e.Source] = true; s.GetNumber() != int64(number) || e.End() > length || e.At+e.Length > s.Length || s.Inline == slices.Contains(l.parts, e.Source) {
+				c.bad("version %d has the extent %+v of the source %v", id, e, s)
+			}
+		}
+	})
+	c.multiparts(known, used)
+	if count != len(c.patched) || len(used) != len(known) {
+		c.bad("%d lists, %d are needed; %d sources, %d are used", count, len(c.patched), len(known), len(used))
+	}
+}
+
+// multiparts checks that each part belongs to an upload, and that a cached one is a source of that, which it marks as used.
+func (c *checker) multiparts(known map[int64]*metapb.SourceRecord, used map[int64]bool) {
+	open := map[int64]bool{}
+	c.each(multiparts, func(key string, _ []byte) {
+		_, id := splitMultipartKey(key)
+		open[id], c.maxID = true, max(c.maxID, id)
+	})
+	c.each(uploaded, func(key string, raw []byte) {
+		upload, _ := splitNumber(key)
+		p := decodePart(raw)
+		s := known[p.ID]
+		if !open[int64(upload)] || s != nil && (s.GetNumber() != int64(upload) || s.Length != p.Length) {
+			c.bad("upload %d is open: %t, and has the part %+v with the source %v", upload, open[int64(upload)], p, s)
+		}
+		if s != nil {
+			used[p.ID] = true
+		}
+	})
+}
+
+// StateHash is a hash of the whole state after so many commands. Members that
+// applied the same log have equal hashes, however their batches and flushes fell.
+type StateHash struct {
+	Commands uint64
+	Sum      [16]byte
+}
+
+const (
+	hashEvery  = 1024 // commands between two kept hashes, if Options do not say otherwise
+	hashesKept = 64
+)
+
+// Hash is the hash of the state now.
+func (s *Store) Hash() StateHash {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mu.state.hash()
+}
+
+// Hashes are the hashes taken after every Options.HashEvery-th command, the 64 most recent,
+// oldest first. Those of two members with the same Commands must be equal, if their programs
+// are. It is empty after a restart, until the remembered results of what another program
+// may have applied are forgotten: the texts of errors are among them.
+func (s *Store) Hashes() []StateHash {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return append([]StateHash(nil), s.mu.hashes...)
+}
+
+func (s *Store) keepHashLocked(now int64) {
+	if s.mu.state.commands%uint64(s.options.HashEvery) != 0 || now-s.mu.inherited <= OpWindow.Milliseconds() {
+		return
+	}
+	if len(s.mu.hashes) == hashesKept {
+		s.mu.hashes = append(s.mu.hashes[:0], s.mu.hashes[1:]...)
+	}
+	s.mu.hashes = append(s.mu.hashes, s.mu.state.hash())
+}
+
+// hash covers the records by their sum, and the counters; not the applied
+// index, which empty log entries move.
+func (st *state) hash() StateHash {
+	b := make([]byte, 0, 40)
+	for _, n := range []uint64{
+		st.commands, uint64(st.nextContainer), uint64(st.nextMount), st.sum.low, st.sum.high,
+	} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	full := sha256.Sum256(b)
+	h := StateHash{Commands: st.commands}
+	copy(h.Sum[:], full[:])
+	return h
+}
+
+// sum is the sum of the hashes of all records. It does not depend on their
+// order, so a change costs the record's old and new hash and no more.
+type sum struct{ low, high uint64 }
+
+func (s *sum) add(key string, value []byte) {
+	low, high := recordHash(key, value)
+	s.low += low
+	s.high += high
+}
+
+func (s *sum) subtract(key string, value []byte) {
+	low, high := recordHash(key, value)
+	s.low -= low
+	s.high -= high
+}
+
+func recordHash(key string, value []byte) (low, high uint64) {
+	var stack [512]byte
+	b := binary.BigEndian.AppendUint32(stack[:0], uint32(len(key)))
+	b = append(append(b, key...), value...)
+	h := sha256.Sum256(b)
+	return binary.BigEndian.Uint64(h[:8]), binary.BigEndian.Uint64(h[8:16])
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"goosefs/test/stored"
 )
 
 func openWithFeed(t *testing.T, dir string, kept int) *Store {
@@ -138,4 +140,8 @@ func TestFeedKeepsTheLatest(t *testing.T) {
 		want(positions[1], 0, ErrChangesDropped)
 		want(s.FeedEnd(), 0, nil)
 	}
+}
+
+func TestKeysOfTheSavedFeed(t *testing.T) {
+	stored.CheckKeys[savedFeed](t, "testdata/feed_keys.txt", "")
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"maps"
+	"syscall"
 
 	"goosefs/metastore/metapb"
 )
@@ -126,4 +127,132 @@ func (s *Store) Siblings(parent int64, after string, limit int) (page []Inode, e
 		return nil
 	})
 	return page, err
+}
+
+// A name that vanishes from its UFS may come back: jobs overwrite a table by deleting and rewriting it. It then gets the owner, mode
+// and access control lists that it would have if no refresh had noticed its absence.
+//
+// So an inode with rights of its own leaves a record under its parent's id and its name. The record of a directory has an unused id,
+// under which those of its children are. Records therefore follow renames. One ends when anything takes its name, or when a client
+// removes a directory above it.
+
+func vanishedKey(parent int64, name string) string { return numberKey(vanished, uint64(parent), name) }
+
+// vanishedAt returns the record of a name, or nil.
+func (t *tree) vanishedAt(parent int64, name string) *Inode {
+	if !t.mirroring() {
+		return nil
+	}
+	if raw := t.get(vanishedKey(parent, name)); raw != nil {
+		return decodeInode(parent, name, raw, nil)
+	}
+	return nil
+}
+
+func (t *tree) vanishedIn(dir int64) (all []*Inode) {
+	if !t.mirroring() {
+		return nil
+	}
+	prefix := vanishedKey(dir, "")
+	for key, raw := range t.scan(prefix, prefix) {
+		all = append(all, decodeInode(dir, key[len(prefix):], raw, nil))
+	}
+	return all
+}
+
+func (t *tree) dropVanished(parent int64, name string) {
+	if old := t.vanishedAt(parent, name); old != nil {
+		t.put(vanishedKey(parent, name), nil)
+		t.dropVanishedIn(old.ID)
+	}
+}
+
+func (t *tree) dropVanishedIn(dir int64) {
+	for _, n := range t.vanishedIn(dir) {
+		t.dropVanished(dir, n.Name)
+	}
+}
+
+// moveVanished gives the records in a directory another parent, and reports whether there are any.
+func (t *tree) moveVanished(from, to int64) bool {
+	all := t.vanishedIn(from)
+	for _, n := range all {
+		t.put(vanishedKey(from, n.Name), nil)
+		t.put(vanishedKey(to, n.Name), encodeInode(n))
+	}
+	return len(all) > 0
+}
+
+// changeVanished applies a recursive change of rights to the records in a directory and below them.
+func (t *tree) changeVanished(dir *Inode, change func(*Inode) *Inode) {
+	if !dir.Dir {
+		return
+	}
+	for _, n := range t.vanishedIn(dir.ID) {
+		t.put(vanishedKey(dir.ID, n.Name), encodeInode(rightsOf(change(n), n.ID)))
+		t.changeVanished(n, change)
+	}
+}
+
+func rightsOf(n *Inode, id int64) *Inode {
+	return &Inode{ID: id, Dir: n.Dir, Mode: n.Mode, Owner: n.Owner, Group: n.Group, ACL: n.ACL, DefaultACL: n.DefaultACL}
+}
+
+// hasOwnRights reports whether an inode needs a record. A file that was merely written, and that all may read, needs none.
+func (n *Inode) hasOwnRights(parent *Inode) bool {
+	switch {
+	case len(n.ACL)+len(n.DefaultACL) > 0:
+		return true
+	case n.Symlink != "", n.ChangeTime == 0 && (n.Origin == ListedWithRights || !n.Dir && n.Mode&0o044 == 0o044):
+		return false
+	}
+	return n.Owner != parent.Owner || n.Group != parent.Group || n.Mode != n.defaultMode()
+}
+
+// saveRights leaves the records of a tree that is about to vanish under an id, and reports whether it needs any.
+func (t *tree) saveRights(n, parent *Inode, under int64) bool {
+	needed := n.hasOwnRights(parent)
+	if !t.mirroring() || !needed && !n.Dir {
+		return false
+	}
+	id := t.newID()
+	if n.Dir {
+		needed = t.moveVanished(n.ID, id) || needed
+		for page := t.page(n.ID, "", loadPage); len(page) > 0; page = t.page(n.ID, page[len(page)-1].Name, loadPage) {
+			for _, child := range page {
+				needed = t.saveRights(child, n, id) || needed
+			}
+		}
+	}
+	if needed {
+		t.put(vanishedKey(under, n.Name), encodeInode(rightsOf(n, id)))
+	}
+	return needed
+}
+
+// restoreRights gives a new inode the rights that its name had. What the UFS says of a file counts, as when it is replaced. What it
+// says of a directory only closes that further.
+func (t *tree) restoreRights(n *Inode, e Entry) {
+	old := t.vanishedAt(n.ParentID, n.Name)
+	switch {
+	case old == nil || n.Symlink != "":
+	case old.Dir != n.Dir:
+		if e.Owner == "" {
+			n.Owner, n.Group = old.Owner, old.Group
+			for _, class := range []uint32{0o070, 0o007} {
+				if old.UFSMode()&class&0o444 == 0 {
+					n.Mode &^= class
+				}
+			}
+		}
+	case n.Dir:
+		n.Mode, n.Owner, n.Group, n.ACL, n.DefaultACL = old.Mode, old.Owner, old.Group, old.ACL, old.DefaultACL
+		if e.Mode != 0 && e.Owner != "" {
+			n.Mode = n.Mode&^(0o077&^e.Mode) | e.Mode&syscall.S_ISVTX
+		}
+		t.moveVanished(old.ID, n.ID)
+	default:
+		n.Mode, n.Owner, n.Group = modeOr(e.Mode, old.Mode), cmp.Or(e.Owner, old.Owner), cmp.Or(e.Group, old.Group)
+		n.keepACL(old, e.Mode&modeBits != 0)
+	}
 }

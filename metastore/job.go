@@ -213,3 +213,108 @@ func jobProgressOf(r *metapb.JobProgress) JobProgress {
 	}
 	return p
 }
+
+// StartJob starts a job on what is at and below a path. Its Result has the Job.
+type StartJob struct {
+	Header
+	Kind    JobKind
+	Path    string
+	Options JobOptions
+}
+
+// Encode is the command as the log holds it.
+func (c StartJob) Encode() []byte { return encode(c) }
+
+func (c StartJob) name() string { return "startjob" }
+
+func (c StartJob) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_StartJob{StartJob: &metapb.StartJob{Kind: metapb.JobKind(c.Kind), Path: c.Path, Options: jobOptionsRecord(c.Options)}}
+}
+
+func startJobOf(h Header, m *metapb.StartJob) StartJob {
+	return StartJob{Header: h, Kind: JobKind(m.Kind), Path: m.Path, Options: jobOptionsOf(m.Options)}
+}
+
+func (c StartJob) apply(t *tree) (*Result, error) {
+	f, err := t.existing(c.name(), c.Path)
+	if err != nil {
+		return nil, err
+	}
+	id, unfinished := max(c.Time, 1), 0
+	for _, j := range t.s.mu.jobs {
+		id = max(id, j.ID+1)
+		if j.Status == JobUnfinished {
+			unfinished++
+		}
+	}
+	if unfinished >= jobsMost {
+		return nil, errorf(c.name(), f.path, syscall.EAGAIN, "%d jobs have not ended: wait for some, or cancel them", unfinished)
+	}
+	t.setJob(Job{ID: id, Kind: c.Kind, Path: f.path, Options: c.Options, User: c.User, Created: c.Time})
+	return &Result{Path: f.path, Job: id}, nil
+}
+
+// AdvanceJob says how far a job is.
+type AdvanceJob struct {
+	Header
+	ID       int64
+	Progress JobProgress
+}
+
+// Encode is the command as the log holds it.
+func (c AdvanceJob) Encode() []byte { return encode(c) }
+
+func (c AdvanceJob) name() string { return "advancejob" }
+
+func (c AdvanceJob) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_AdvanceJob{AdvanceJob: &metapb.AdvanceJob{Id: c.ID, Progress: jobProgressRecord(c.Progress)}}
+}
+
+func advanceJobOf(h Header, m *metapb.AdvanceJob) AdvanceJob {
+	return AdvanceJob{Header: h, ID: m.Id, Progress: jobProgressOf(m.Progress)}
+}
+
+func (c AdvanceJob) apply(t *tree) (*Result, error) {
+	j, err := t.unfinishedJob(c.name(), c.ID)
+	if err != nil {
+		return nil, err
+	}
+	j.Progress = c.Progress
+	t.setJob(j)
+	return &Result{Path: j.Path, Job: j.ID}, nil
+}
+
+// EndJob ends a job: it is done, it failed, or somebody canceled it.
+type EndJob struct {
+	Header
+	ID     int64
+	Status JobStatus
+	Reason string
+}
+
+// Encode is the command as the log holds it.
+func (c EndJob) Encode() []byte { return encode(c) }
+
+func (c EndJob) name() string { return "endjob" }
+
+func (c EndJob) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_EndJob{EndJob: &metapb.EndJob{Id: c.ID, Status: metapb.JobStatus(c.Status), Reason: c.Reason}}
+}
+
+func endJobOf(h Header, m *metapb.EndJob) EndJob {
+	return EndJob{Header: h, ID: m.Id, Status: JobStatus(m.Status), Reason: m.Reason}
+}
+
+func (c EndJob) apply(t *tree) (*Result, error) {
+	j, err := t.unfinishedJob(c.name(), c.ID)
+	if err != nil {
+		return nil, err
+	}
+	if c.Status < JobCompleted || c.Status > JobCanceled {
+		return nil, errorf(c.name(), j.Path, syscall.EINVAL, "Status %d is not one that a job ends with.", c.Status)
+	}
+	j.Status, j.Reason = c.Status, c.Reason
+	t.setJob(j)
+	t.forgetJobs()
+	return &Result{Path: j.Path, Job: j.ID}, nil
+}

@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -181,4 +182,115 @@ func (w *LogWatch) note(seq uint64) {
 	case w.Wake <- struct{}{}:
 	default:
 	}
+}
+
+// Twin is an object that a UFS has of a file with several names.
+type Twin struct {
+	Name string // within the mount
+	Stored
+	Described int64 // of its inode, if that still has a name
+}
+
+// StoredTwin finds what the UFS has now of another name of a file, although that name may have been renamed, changed or removed since. The
+// Version is empty if there is none.
+func (s *Store) StoredTwin(n *Inode) (twin Twin) {
+	_ = s.read(func(t *tree) error { // a closed store has none
+		names := slices.DeleteFunc(t.namesOf(n.Number), func(f found) bool { return f.inode.ID == n.ID })
+		for _, f := range append(names, found{inode: &Inode{ID: n.Number}}) { // the first version, which a removal may name
+			if twin = t.storedNow(f); twin.Version != "" {
+				break
+			}
+		}
+		return nil
+	})
+	return twin
+}
+
+// Successor returns the inode that has the name of a record now. ok says that it is a later version of a stored file.
+func (s *Store) Successor(r *Record) (n Inode, ok bool) {
+	_ = s.read(func(t *tree) error { // a closed store has none
+		if now := t.walk(t.pathNow(r, r.Name)).inode; now != nil {
+			n, ok = *now, now.Edit != NoEdit
+		}
+		return nil
+	})
+	return n, ok
+}
+
+// storedNow is what the UFS has of a version before it follows the records about it.
+func (t *tree) storedNow(f found) Twin {
+	n := f.inode
+	for _, seq := range t.log().byFile[n.ID] {
+		switch r := t.log().records[seq]; {
+		case r.Source.File == n.ID || r.File == n.ID && r.Edit != NoEdit && r.From != "":
+			return Twin{r.From, r.Source, n.Described}
+		case r.Over.File == n.ID || r.File == n.ID && r.Edit != NoEdit:
+			return Twin{r.Name, r.Over, n.Described}
+		}
+	}
+	if n.Version == "" {
+		return Twin{}
+	}
+	return Twin{t.recordAt(Put, f.path).Name, Stored{n.ID, n.Version}, n.Described}
+}
+
+// mayBeUnstored reports whether an inode is a link, or has attributes, of which no UFS is known to have a copy.
+func (n *Inode) mayBeUnstored() bool {
+	if n.Symlink != "" && n.Version == "" || n.Described == NamespaceOnly {
+		return true
+	}
+	return n.Described == 0 && len(n.Xattr) > 0 && n.UserXattr() != nil
+}
+
+// lackedByUFS returns the path of an inode if it lies in a UFS that lacks it or some of its attributes, and is not about to get them.
+func (t *tree) lackedByUFS(id int64) (p string, lacked bool) {
+	n := t.inode(id)
+	if n == nil || !n.mayBeUnstored() || t.log().changing(id) {
+		return "", false
+	}
+	p, named := t.pathOf(n)
+	if !named || t.s.mu.mounts.nearest(p).ID == 0 {
+		return "", false
+	}
+	if n.Symlink != "" {
+		n = t.inode(n.ParentID)
+	}
+	return p, n.Persistence != NotPersisted || n.MountID != 0
+}
+
+// Unstored calls visit with the links and attributes that only the namespace has, although their place is in a UFS, until it returns false.
+// Those with pending changes do not count, nor those that were written for the cache alone.
+func (s *Store) Unstored(ctx context.Context, visit func(n *Inode, path string) bool) error {
+	return s.eachUnstored(ctx, func(st *state) bool { return st.unpersisted == 0 && st.log.last == 0 }, visit)
+}
+
+// OldLinks is [Store.Unstored] for the links that [PersistLinks] takes. It costs nothing if all of the namespace is persisted.
+func (s *Store) OldLinks(ctx context.Context, visit func(n *Inode, path string) bool) error {
+	return s.eachUnstored(ctx, func(st *state) bool { return st.unpersisted == 0 }, func(n *Inode, path string) bool {
+		return !n.IsOldLink() || visit(n, path)
+	})
+}
+
+func (s *Store) eachUnstored(ctx context.Context, none func(*state) bool, visit func(*Inode, string) bool) error {
+	if err := s.findUnfinished(ctx, none); err != nil {
+		return err
+	}
+	s.mu.RLock()
+	ids := slices.Sorted(maps.Keys(s.mu.unfinished.unstored))
+	s.mu.RUnlock()
+	for _, id := range ids {
+		var n Inode
+		var path string
+		var lacked bool
+		err := s.read(func(t *tree) error {
+			if path, lacked = t.lackedByUFS(id); lacked {
+				n = *t.inode(id)
+			}
+			return nil
+		})
+		if err != nil || lacked && !visit(&n, path) {
+			return err
+		}
+	}
+	return nil
 }

@@ -158,3 +158,195 @@ func (s *Store) Multiparts(prefix, afterPath string, afterID int64, limit int) (
 	})
 	return list
 }
+
+// StartMultipart begins a [Multipart] upload to a path that a [PutObject] could have now. Its Result has the upload's id as Reserved.
+type StartMultipart struct {
+	Header
+	Path        string
+	Description []byte
+}
+
+// Encode is the command as the log holds it.
+func (c StartMultipart) Encode() []byte { return encode(c) }
+
+func (c StartMultipart) name() string { return "startmultipart" }
+
+func (c StartMultipart) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_StartMultipart{StartMultipart: &metapb.StartMultipart{Path: c.Path, Description: c.Description}}
+}
+
+func (c StartMultipart) apply(t *tree) (*Result, error) {
+	f, err := PutObject{Path: c.Path}.place(t)
+	if err != nil {
+		return nil, err
+	}
+	u := Multipart{Path: f.path, ID: t.newID(), Owner: c.User, Started: c.Time, Touched: c.Time, Description: c.Description}
+	t.setMultipart(u)
+	return &Result{Path: f.path, Reserved: u.ID}, nil
+}
+
+// maxPart keeps the length of a file from overflowing.
+const maxPart = 1 << 40
+
+// AddPart gives a [Multipart] upload a part, in the place of the one with that number. Its Result has the id of that one as removed.
+type AddPart struct {
+	Header
+	Path   string // clean
+	Upload int64
+	Part   UploadedPart // its Time does not count
+}
+
+// Encode is the command as the log holds it.
+func (c AddPart) Encode() []byte { return encode(c) }
+
+func (c AddPart) name() string { return "addpart" }
+
+func (c AddPart) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_AddPart{AddPart: &metapb.AddPart{Path: c.Path, Upload: c.Upload, Part: c.Part.record()}}
+}
+
+func (c AddPart) apply(t *tree) (*Result, error) {
+	p := c.Part
+	u, err := t.multipart(c.name(), c.Path, c.Upload)
+	switch {
+	case err != nil:
+		return nil, err
+	case p.Number < 1 || p.Number > MaxPartNumber || p.Length < 0 || p.Length > maxPart || p.BlockSize <= 0:
+		return nil, errorf(c.name(), c.Path, syscall.EINVAL, "Invalid part %d of %d bytes for %s", p.Number, p.Length, c.Path)
+	case !t.isReserved(p.ID):
+		return nil, errNotReserved(c.name(), c.Path, p.ID)
+	case t.log().partRecord(u.ID, p.ID) != nil && !t.storesPart(c.Path, u.ID, p):
+		return nil, errorf(c.name(), c.Path, syscall.EIO, "The under file system has not got the %d bytes of part %d of %s", p.Length, p.Number, c.Path)
+	}
+	key := partKey(u.ID, p.Number)
+	if old := t.get(key); old != nil {
+		t.freePart(u.ID, decodePart(old))
+	}
+	if t.useReserved(p.ID); p.Length > 0 && !t.storesPart(c.Path, u.ID, p) {
+		t.setSource(p.ID, &metapb.SourceRecord{Number: u.ID, Length: p.Length, BlockSize: p.BlockSize})
+	}
+	p.Time, u.Touched = c.Time, c.Time
+	t.put(key, marshal(p.record()))
+	t.setMultipart(u)
+	return &Result{Path: c.Path}, nil
+}
+
+// AbortMultipart removes a [Multipart] upload. Its Result has the ids of the parts as removed.
+type AbortMultipart struct {
+	Header
+	Path      string // clean
+	Upload    int64
+	IfTouched int64 // if not 0: ESTALE unless the upload was last touched then
+}
+
+// Encode is the command as the log holds it.
+func (c AbortMultipart) Encode() []byte { return encode(c) }
+
+func (c AbortMultipart) name() string { return "abortmultipart" }
+
+func (c AbortMultipart) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_AbortMultipart{AbortMultipart: &metapb.AbortMultipart{Path: c.Path, Upload: c.Upload, IfTouched: c.IfTouched}}
+}
+
+func (c AbortMultipart) apply(t *tree) (*Result, error) {
+	u, err := t.multipart(c.name(), c.Path, c.Upload)
+	if err != nil {
+		return nil, err
+	}
+	if c.IfTouched != 0 && c.IfTouched != u.Touched {
+		return nil, errorf(c.name(), c.Path, syscall.ESTALE, "The upload of %s has got another part", c.Path)
+	}
+	t.endMultipart(u.Path, u.ID, nil)
+	return &Result{Path: c.Path}, nil
+}
+
+// BeginPart notes where the UFS takes a part of a [Multipart] upload, which then needs no room in the cache. It makes an [Upload] record,
+// to which a [BeginUpload] adds the receipt. The record ends with the part or the upload, and the leader then cancels what it names.
+//
+// Nobody can read such a part. So the [PutObject] that chooses it is held, and its file gets its name only when the UFS has all of it.
+type BeginPart struct {
+	Header
+	Path      string // clean
+	Multipart int64
+	// File is a reserved id, or that of a cached part. If it is Multipart, Upload is the UFS's own upload that all parts go to;
+	// EEXIST if there is one.
+	File          int64
+	Token, Upload string
+}
+
+// Encode is the command as the log holds it.
+func (c BeginPart) Encode() []byte { return encode(c) }
+
+func (c BeginPart) name() string { return "beginpart" }
+
+func (c BeginPart) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_BeginPart{BeginPart: &metapb.BeginPart{Path: c.Path, Multipart: c.Multipart, File: c.File, Token: c.Token, Upload: c.Upload}}
+}
+
+func (c BeginPart) apply(t *tree) (*Result, error) {
+	u, err := t.multipart(c.name(), c.Path, c.Multipart)
+	r, old := t.recordAt(Upload, c.Path), t.log().recordOf(c.File, Upload)
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Mount == 0 || !t.logging():
+		return nil, errorf(c.name(), c.Path, syscall.ENOTSUP, "No under file system takes the parts of %s", c.Path)
+	case c.File != u.ID && !t.isReserved(c.File) && t.source(c.File).GetNumber() != u.ID:
+		return nil, errNotReserved(c.name(), c.Path, c.File)
+	case old != nil && (old.Multipart != u.ID || c.File == u.ID):
+		return nil, errorf(c.name(), c.Path, syscall.EEXIST, "File %d has an upload already", c.File)
+	}
+	if err := t.writable(c.name(), c.Path); err != nil {
+		return nil, err
+	}
+	t.givePartUp(old)
+	r.File, r.Multipart, r.Token, r.Upload = c.File, u.ID, c.Token, c.Upload
+	t.appendRecord(r)
+	u.Touched = c.Time
+	t.setMultipart(u)
+	return &Result{Path: c.Path}, nil
+}
+
+// partRecord is the record of a [BeginPart], or nil.
+func (l *logIndex) partRecord(multipart, file int64) *Record {
+	if r := l.recordOf(file, Upload); r != nil && r.Multipart == multipart {
+		return r
+	}
+	return nil
+}
+
+// PartRecord is the record of a [BeginPart], or nil. It has a Receipt if the UFS has the part.
+func (s *Store) PartRecord(multipart, file int64) *Record {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mu.log.partRecord(multipart, file)
+}
+
+// storesPart reports whether the UFS of a path has a part.
+func (t *tree) storesPart(path string, multipart int64, p UploadedPart) bool {
+	r := t.log().partRecord(multipart, p.ID)
+	return r != nil && r.Receipt != "" && r.Length == p.Length && r.Mount == t.s.mu.mounts.nearest(path).ID
+}
+
+// givePartUp leaves the record of a [BeginPart], which may be nil, to the leader to cancel.
+func (t *tree) givePartUp(r *Record) {
+	if r != nil {
+		orphan := *r
+		orphan.File, orphan.Multipart, orphan.Receipt = 0, 0, ""
+		t.setRecord(&orphan)
+	}
+}
+
+// givePartsUp does that with all records of an upload.
+func (t *tree) givePartsUp(multipart int64) {
+	for _, seq := range slices.Clone(t.log().byFile[multipart]) {
+		if r := t.log().records[seq]; r.Kind == Upload && r.Multipart == multipart {
+			t.givePartUp(r)
+		}
+	}
+}
+
+// uncached reports whether one of some parts is not in the cache.
+func (t *tree) uncached(parts []UploadedPart) bool {
+	return slices.ContainsFunc(parts, func(p UploadedPart) bool { return t.source(p.ID) == nil })
+}

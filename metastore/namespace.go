@@ -2,10 +2,12 @@ package metastore
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"syscall"
 
+	"goosefs/internal/secrets"
 	"goosefs/metastore/metapb"
 )
 
@@ -159,4 +161,226 @@ func secretsAmong(options map[string]string, names []string) []string {
 	}
 	slices.SortFunc(secrets, cmp.Compare[string])
 	return slices.Compact(secrets)
+}
+
+// SetNamespace changes what is given of a namespace, and leaves the rest. Its
+// Result has the Mount and the Inode of the mount point.
+type SetNamespace struct {
+	Header
+	Name          string
+	ReadOnly      *bool
+	Shared        *bool
+	SetOptions    map[string]string
+	RemoveOptions []string // names that are not there are no error
+	Secrets       []string // names of options set here whose values are not to be shown
+
+	Write *WritePolicy
+	Read  *ReadPolicy
+	// TTL in ms, 0 for ever. A new TTL or Action is of all files: those that were
+	// freed are freed again.
+	TTL    *int64
+	Action *TTLAction
+
+	Owner *string
+	Group *string
+	Mode  *uint32
+
+	// FreedUntil is refused with ESTALE unless the namespace's Policy was the one
+	// with this TTL and the Action Free: files were freed for that.
+	FreedUntil *int64
+}
+
+// Encode is the command as the log holds it.
+func (c SetNamespace) Encode() []byte { return encode(c) }
+
+func (c SetNamespace) name() string { return "setnamespace" }
+
+func (c SetNamespace) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_SetNamespace{SetNamespace: &metapb.SetNamespace{
+		Name: c.Name, ReadOnly: c.ReadOnly, Shared: c.Shared,
+		SetOptions: optionPairs(c.SetOptions), RemoveOptions: c.RemoveOptions, Secrets: c.Secrets,
+		WritePolicy: convertedTo[metapb.WritePolicy](c.Write), ReadPolicy: convertedTo[metapb.ReadPolicy](c.Read),
+		TtlMs: c.TTL, TtlAction: convertedTo[metapb.TTLAction](c.Action),
+		Owner: c.Owner, Group: c.Group, Mode: c.Mode, FreedUntil: c.FreedUntil,
+	}}
+}
+
+func setNamespaceOf(h Header, m *metapb.SetNamespace) SetNamespace {
+	c := SetNamespace{
+		Header: h, Name: m.Name, ReadOnly: m.ReadOnly, Shared: m.Shared, RemoveOptions: m.RemoveOptions, Secrets: m.Secrets,
+		Write: convertedTo[WritePolicy](m.WritePolicy), Read: convertedTo[ReadPolicy](m.ReadPolicy),
+		TTL: m.TtlMs, Action: convertedTo[TTLAction](m.TtlAction),
+		Owner: m.Owner, Group: m.Group, Mode: m.Mode, FreedUntil: m.FreedUntil,
+	}
+	if len(m.SetOptions) > 0 {
+		c.SetOptions = optionsOf(m.SetOptions)
+	}
+	return c
+}
+
+// convertedTo is an optional enumerated value in the other of its two types. What
+// does not fit becomes a value that is refused.
+func convertedTo[To, From ~uint8 | ~int32](p *From) *To {
+	if p == nil {
+		return nil
+	}
+	v := int64(*p)
+	if v < 0 || v > 255 {
+		v = 255
+	}
+	to := To(v)
+	return &to
+}
+
+func (c SetNamespace) apply(t *tree) (*Result, error) {
+	f, m, err := t.existingNamespace(c.name(), c.Name)
+	if err != nil {
+		return nil, err
+	}
+	if c.FreedUntil != nil && (m.Policy.TTL == 0 || m.Policy.Action != ActionFree || c.TTL != nil && *c.TTL != m.Policy.TTL) {
+		return nil, errorf(c.name(), m.Path, syscall.ESTALE, "The TTL of namespace %s was changed while its files were freed", c.Name)
+	}
+	changed := c.Changed(m)
+	if err := policyAllowed(c.name(), changed); err != nil {
+		return nil, err
+	}
+	t.setMount(changed)
+	n := SetAttribute{Owner: c.Owner, Group: c.Group, Mode: c.Mode}.changed(f.inode)
+	t.update(t.stampIfShown(f.inode, n))
+	return &Result{Inode: *n, Path: f.path, Mount: changed}, nil
+}
+
+// Changed is the mount with the changes made, whether they are allowed or not.
+func (c SetNamespace) Changed(m Mount) Mount {
+	setIf(&m.ReadOnly, c.ReadOnly)
+	setIf(&m.Shared, c.Shared)
+	if len(c.SetOptions) > 0 || len(c.RemoveOptions) > 0 {
+		options := make(map[string]string, len(m.Options)+len(c.SetOptions))
+		maps.Copy(options, m.Options)
+		maps.Copy(options, c.SetOptions)
+		for _, name := range c.RemoveOptions {
+			delete(options, name)
+		}
+		// What was secret stays so: a new value may be as secret as the old one.
+		m.Options, m.Secrets = options, secretsAmong(options, slices.Concat(m.Secrets, c.Secrets))
+	}
+	setIf(&m.Policy.Write, c.Write)
+	setIf(&m.Policy.Read, c.Read)
+	before := m.Policy
+	setIf(&m.Policy.TTL, c.TTL)
+	setIf(&m.Policy.Action, c.Action)
+	if m.Policy.TTL != before.TTL || m.Policy.Action != before.Action {
+		m.Policy.FreedUntil = 0
+	}
+	setIf(&m.Policy.FreedUntil, c.FreedUntil)
+	return m
+}
+
+// The leader seals the secrets of mounts before a command enters the log. To the store they are texts like others, so members need no
+// key to apply the log.
+
+// ReplaceSecrets gives mounts and access keys their secrets in another form: sealed, sealed with another key, or given again. It is refused with ESTALE
+// if any of them has changed since [Store.SecretsState] returned Seen.
+type ReplaceSecrets struct {
+	Header
+	Seen   uint64
+	Mounts []Mount     // Path, UFS, Options and Secrets count. UFS may differ only in its password
+	Keys   []AccessKey // ID and Secret count
+	// Purge says that earlier forms of all secrets must leave the disks. See [SecretsState].
+	Purge bool
+}
+
+// Encode is the command as the log holds it.
+func (c ReplaceSecrets) Encode() []byte { return encode(c) }
+
+func (c ReplaceSecrets) name() string { return "replacesecrets" }
+
+func (c ReplaceSecrets) fill(m *metapb.Command) {
+	body := &metapb.ReplaceSecrets{Seen: c.Seen, Purge: c.Purge}
+	for _, mount := range c.Mounts {
+		body.Mounts = append(body.Mounts, &metapb.MountSecrets{Path: mount.Path, Ufs: mount.UFS, Options: optionPairs(mount.Options), Secrets: mount.Secrets})
+	}
+	for _, k := range c.Keys {
+		body.Keys = append(body.Keys, k.record())
+	}
+	m.Body = &metapb.Command_ReplaceSecrets{ReplaceSecrets: body}
+}
+
+func replaceSecretsOf(h Header, m *metapb.ReplaceSecrets) ReplaceSecrets {
+	c := ReplaceSecrets{Header: h, Seen: m.Seen, Purge: m.Purge}
+	for _, mount := range m.Mounts {
+		c.Mounts = append(c.Mounts, Mount{Path: mount.Path, UFS: mount.Ufs, Options: optionsOf(mount.Options), Secrets: mount.Secrets})
+	}
+	for _, k := range m.Keys {
+		c.Keys = append(c.Keys, accessKeyOf(k))
+	}
+	return c
+}
+
+func (c ReplaceSecrets) apply(t *tree) (*Result, error) {
+	st := &t.s.mu.state
+	if c.Seen != st.secrets.MountChanges {
+		return nil, errorf(c.name(), "/", syscall.ESTALE, "A mount has changed meanwhile; try again")
+	}
+	for _, given := range c.Mounts {
+		if m, ok := t.s.mu.mounts[given.Path]; !ok || secrets.MaskURI(m.UFS) != secrets.MaskURI(given.UFS) {
+			return nil, errorf(c.name(), given.Path, syscall.EINVAL, "%s is not a mount point of %s", given.Path, secrets.MaskURI(given.UFS))
+		}
+	}
+	for _, given := range c.Mounts {
+		m := t.s.mu.mounts[given.Path]
+		m.UFS, m.Options, m.Secrets = given.UFS, given.Options, secretsAmong(given.Options, slices.Concat(m.Secrets, given.Secrets))
+		t.setMount(m)
+	}
+	for _, given := range c.Keys {
+		if k, known := t.accessKey(given.ID); known {
+			k.Secret = given.Secret
+			t.setAccessKey(k)
+		}
+	}
+	if c.Purge {
+		st.secrets.Sealed = true
+		if st.nextMount > 1 || len(c.Keys) > 0 { // else there has never been a secret
+			t.forgetSecretsOfOps()
+			st.secrets.Purges++
+		}
+	}
+	return &Result{}, nil
+}
+
+// forgetSecretsOfOps takes options and passwords out of the remembered results of commands about mounts.
+func (t *tree) forgetSecretsOfOps() {
+	for key, raw := range t.scan(string(rune(ops)), "") {
+		var r metapb.OpRecord
+		unmarshal(raw, &r)
+		if m := r.GetResult().GetMount(); m != nil {
+			m.Ufs, m.Options, m.Secrets = secrets.MaskURI(m.Ufs), nil, nil
+			t.put(key, marshal(&r))
+		}
+	}
+}
+
+// SecretsState says how far the secrets of a namespace are sealed.
+type SecretsState struct {
+	MountChanges uint64 // counts them, and those of access keys
+	Sealed       bool   // a ReplaceSecrets with Purge was applied
+	// Purges counts the commands after which each member has to rewrite its log and its database, see [Store.Rewrite].
+	Purges uint64
+}
+
+// SecretsState returns the state, and the mounts that belong to it, by path.
+func (s *Store) SecretsState() (SecretsState, []Mount) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	var all []Mount
+	for _, at := range slices.Sorted(maps.Keys(s.mu.mounts)) {
+		all = append(all, s.mu.mounts[at])
+	}
+	return s.mu.state.secrets, all
+}
+
+func (t *tree) countMountChange() {
+	if st := &t.s.mu.state; st.format >= sealedFormat {
+		st.secrets.MountChanges++
+	}
 }

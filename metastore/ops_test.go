@@ -1,6 +1,10 @@
 package metastore
 
-import "testing"
+import (
+	"slices"
+	"testing"
+	"time"
+)
 
 // TestForgetting: old operations are forgotten a few at a time, and one that is
 // still waiting for it can be used again meanwhile.
@@ -56,4 +60,23 @@ func TestForgetting(t *testing.T) {
 	if got := count(); got != 1 {
 		t.Errorf("%d operations are remembered after a step back", got)
 	}
+}
+
+func TestRecentKeysAreKeptForAWhile(t *testing.T) {
+	s, began := newLogScene(t), time.UnixMilli(1e12)
+	remember := func(after time.Duration, keys ...RecentKey) {
+		s.must(Advance{Header: Header{Time: began.Add(after).UnixMilli()}, Recent: keys})
+	}
+	want := func(after time.Duration, names ...string) {
+		t.Helper()
+		if got, err := s.RecentKeys(1, began.Add(after)); err != nil || !slices.Equal(got, names) {
+			t.Errorf("after %v: %q, want %q: %v", after, got, names, err)
+		}
+	}
+	remember(0, RecentKey{1, "old"}, RecentKey{2, "of another mount"})
+	remember(time.Minute, RecentKey{1, "d/"})
+	want(time.Minute, "old", "d/")
+	want(recentFor+time.Second, "d/")
+	remember(recentFor+time.Second, RecentKey{1, "new"})
+	want(0, "d/", "new")
 }

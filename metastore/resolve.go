@@ -1,6 +1,10 @@
 package metastore
 
-import "strings"
+import (
+	"path"
+	"strings"
+	"syscall"
+)
 
 // Resolution is what is known of a path.
 type Resolution struct {
@@ -132,4 +136,88 @@ func (t *tree) writable(op, path string) error {
 		return errReadOnly(op, path, m)
 	}
 	return nil
+}
+
+// Missing are the path and those above it that are not known: what a recursive creation makes.
+func (r Resolution) Missing() (paths []string) {
+	for p := r.Path; p != r.DeepestPath; p = path.Dir(p) {
+		paths = append(paths, p)
+	}
+	return paths
+}
+
+// Chain is the inodes along a path, from the root to the path itself or as far as it is known, of one state. whole says
+// whether the last is the path's own. It fails for what cannot be a path, as [Store.Resolve] does.
+func (s *Store) Chain(path string) (chain []Inode, clean string, whole bool, err error) {
+	clean, err = CleanPath("resolve", path)
+	if err != nil {
+		return nil, "", false, err
+	}
+	err = s.read(func(t *tree) error {
+		chain = append(make([]Inode, 0, 1+strings.Count(clean, "/")), *t.root())
+		for name := range strings.FieldsFuncSeq(clean, func(r rune) bool { return r == '/' }) {
+			n := t.child(chain[len(chain)-1].ID, name) // a file has none
+			if n == nil {
+				return nil
+			}
+			chain = append(chain, *n)
+		}
+		whole = true
+		return nil
+	})
+	return chain, clean, whole, err
+}
+
+// A folder shows a symbolic link as the file or directory that it leads to, so that every client can read through it. The inode of such
+// a followed link, and all below it, are second names of what lies elsewhere. No recursive change may reach them.
+
+// FollowedLinkAt returns the path of the deepest followed link at or above a path, and its target. Both are empty if there is none.
+// Links above the path's mount do not count.
+func (s *Store) FollowedLinkAt(p string) (link, target string) {
+	if p, err := CleanPath("resolve", p); err == nil {
+		_ = s.read(func(t *tree) error { // a closed store has none
+			link, target = t.followedLinkAt(t.walk(p).deepest)
+			return nil
+		})
+	}
+	return link, target
+}
+
+func (t *tree) followedLinkAt(n *Inode) (link, target string) {
+	for ; n.MountID == 0 && n.ID != RootID; n = t.inode(n.ParentID) {
+		if n.FollowedLink != "" {
+			link, _ = t.pathOf(n)
+			return link, n.FollowedLink
+		}
+	}
+	return "", ""
+}
+
+// checkPassedLink refuses a change at or below an inode if a followed link has become known since the leader has allowed it.
+func (h Header) checkPassedLink(t *tree, op string, id int64) error {
+	if t.s.mu.state.format < followedLinkFormat || t.settling || nameless(id) {
+		return nil
+	}
+	if link, _ := t.followedLinkAt(t.inode(id)); link != "" && link != h.PassedLink {
+		return errorf(op, link, syscall.EPERM, "%s is a symbolic link, and this change does not follow links", link)
+	}
+	return nil
+}
+
+// retargets reports whether an entry is a followed link that leads elsewhere than the known one.
+func (e Entry) retargets(n *Inode) bool {
+	return e.FollowedLink != "" && n.FollowedLink != "" && e.FollowedLink != n.FollowedLink
+}
+
+// markLink records that a known inode is a followed link, or is none. It keeps its id, and so what is cached of it.
+func (l *loading) markLink(old *Inode, e Entry) {
+	n := *old
+	n.FollowedLink = e.FollowedLink
+	l.update(&n)
+	l.changed++
+}
+
+// eachOwnBelow is [tree.eachBelow] without followed links and what is behind them.
+func (t *tree) eachOwnBelow(dir *Inode, fn func(*Inode) error) error {
+	return t.eachBelowExcept(dir, func(n *Inode) bool { return n.FollowedLink != "" }, fn)
 }

@@ -4,11 +4,15 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
+	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -336,3 +340,193 @@ func TestHashes(t *testing.T) {
 		t.Error("different states have one hash")
 	}
 }
+
+// TestReadersSeeWholeCommands: while a directory is filled, renamed to and fro,
+// and flushed, readers see it at one of its two names and never a part of a
+// command.
+func TestReadersSeeWholeCommands(t *testing.T) {
+	s, err := Open(t.TempDir(), Options{FlushChanges: 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	s.Apply(1, [][]byte{
+		AddMount{Path: "/", UFS: "mem://root"}.Encode(),
+		CreateFile{Path: "/a/f", Recursive: true}.Encode(),
+	})
+	done := make(chan struct{})
+	var readers sync.WaitGroup
+	for range 3 {
+		readers.Go(func() {
+			random := rand.New(rand.NewPCG(1, rand.Uint64()))
+			for {
+				select {
+				case <-done:
+					return
+				default:
+				}
+				if err := lookAround(s, random); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	at, other := "/a", "/b"
+	for i := range 600 {
+		cmds := [][]byte{
+			Rename{Src: at, Dst: other}.Encode(),
+			CreateFile{Path: fmt.Sprintf("%s/%d", other, i)}.Encode(),
+		}
+		for _, r := range s.Apply(uint64(i+2), cmds) {
+			if err, ok := r.(error); ok {
+				t.Fatal(err)
+			}
+		}
+		at, other = other, at
+	}
+	close(done)
+	readers.Wait()
+	if err := s.Check(); err != nil {
+		t.Error(err)
+	}
+}
+
+func lookAround(s *Store, random *rand.Rand) error {
+	list, err := s.List(RootID, "", 0)
+	if err != nil || len(list) != 1 {
+		return fmt.Errorf("the root has %d entries, %w", len(list), err)
+	}
+	dir := list[0]
+	children, err := s.List(dir.ID, "", 0)
+	if err != nil || int64(len(children)) < dir.Children {
+		return fmt.Errorf("%d children where there were %d before, %w", len(children), dir.Children, err)
+	}
+	pick := children[random.IntN(len(children))]
+	n, path, err := s.Get(pick.ID)
+	if err != nil || n.Name != pick.Name || path != "/a/"+n.Name && path != "/b/"+n.Name {
+		return fmt.Errorf("id %d is %q at %q, %w", pick.ID, n.Name, path, err)
+	}
+	if r, err := s.Resolve("/c"); err != nil || r.Inode != nil {
+		return fmt.Errorf("/c is %v, %w", r.Inode, err)
+	}
+	_, _, _, err = s.Count("/")
+	s.Stats()
+	s.Mounts()
+	s.Hash()
+	return err
+}
+
+// TestFullDisk: while there is no space what was applied stays in memory, in
+// order; when there is, it is written, and nothing of it is lost or done twice.
+func TestFullDisk(t *testing.T) {
+	var told bytes.Buffer
+	dir, full := t.TempDir(), true
+	o := Options{FlushInterval: time.Hour, Log: slog.New(slog.NewTextHandler(&told, nil))}
+	s, err := Open(dir, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.options.disk.commit = func(tx *bbolt.Tx) error {
+		if full {
+			return syscall.ENOSPC
+		}
+		return tx.Commit()
+	}
+	for i, name := range []string{"/first", "/second", "/third"} {
+		s.Apply(uint64(i+1), [][]byte{CreateFile{Path: name}.Encode()})
+		if err := s.Checkpoint(); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("Checkpoint() = %v", err)
+		}
+		if !s.Full() || s.Err() != nil || s.Applied() != 0 {
+			t.Errorf("Full() = %v, Err() = %v, Applied() = %d", s.Full(), s.Err(), s.Applied())
+		}
+	}
+	if _, err := s.Snapshot(); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("Snapshot() = %v", err)
+	}
+	s.Apply(4, [][]byte{Rename{Src: "/first", Dst: "/fourth"}.Encode()})
+	full = false
+	checkpoint(t, s)
+	if s.Full() || s.Applied() != 4 {
+		t.Errorf("with space again: Full() = %v, Applied() = %d", s.Full(), s.Applied())
+	}
+	want := s.Hash()
+	if err := errors.Join(s.Check(), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	again := open(t, dir)
+	if again.Hash() != want || again.Check() != nil {
+		t.Errorf("after a restart: hash %v, want %v; Check() = %v", again.Hash(), want, again.Check())
+	}
+	if n := strings.Count(told.String(), "level=ERROR"); n != 1 {
+		t.Errorf("it is told %d times: %s", n, &told)
+	}
+}
+
+// TestFullTmpfs: the same on a disk that really is full, in the midst of what
+// bbolt does.
+func TestFullTmpfs(t *testing.T) {
+	dir := t.TempDir()
+	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=4m", "tmpfs", dir).CombinedOutput(); err != nil {
+		if os.Getenv("GOOSEFS_TEST_ALL") == "1" {
+			t.Fatalf("no tmpfs can be mounted: %v %s", err, out)
+		}
+		t.Skipf("no tmpfs can be mounted: %v %s", err, out)
+	}
+	t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() })
+	s := open(t, dir)
+	control := open(t, t.TempDir())
+	n := 0
+	apply := func(files int) {
+		for range files {
+			n++
+			c := CreateFile{Path: fmt.Sprintf("/%s%d", strings.Repeat("x", 100), n)}.Encode()
+			s.Apply(uint64(n), [][]byte{c})
+			control.Apply(uint64(n), [][]byte{c})
+		}
+	}
+	for round := range 3 {
+		apply(500)
+		checkpoint(t, s)
+		durable := s.Applied()
+		hog, err := os.Create(filepath.Join(dir, "hog"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.Copy(hog, zeros{}); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatal(err)
+		}
+		hog.Close()
+		apply(2000)
+		for range 2 {
+			if err := s.Checkpoint(); !errors.Is(err, syscall.ENOSPC) || s.Applied() != durable {
+				t.Fatalf("round %d: Checkpoint() = %v, Applied() = %d", round, err, s.Applied())
+			}
+		}
+		if s.Hash() != control.Hash() {
+			t.Fatal("the state is another one")
+		}
+		if err := os.Remove(hog.Name()); err != nil {
+			t.Fatal(err)
+		}
+		checkpoint(t, s)
+		if err := s.Check(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s = open(t, dir)
+	if s.Hash() != control.Hash() || s.Check() != nil {
+		t.Errorf("after a restart the state is another one; Check() = %v", s.Check())
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+type zeros struct{}
+
+func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }

@@ -1,10 +1,13 @@
 package raftlog
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"slices"
@@ -271,4 +274,130 @@ func syncDir(dir string) error {
 // prepare makes dir/next, the journal that will replace this one.
 func (j *journal) prepare(h header, state *raftpb.HardState, mark *walpb.Snapshot) error {
 	return createJournal(j.log, filepath.Join(j.dir, nextName), h.encode(), state, mark)
+}
+
+// The book of members (ids and addresses) is in the head of each segment as it was when the journal began, in the
+// entries behind the mark, and, for what lay between, in the file MEMBERS: one line of JSON behind its checksum,
+// written before the mark that lets the entries go. A crash in between leaves a book that is newer than the mark,
+// which does no harm: the entries that are read again say the same.
+
+// writtenBook is what the file holds.
+type writtenBook struct {
+	Version int      `json:"version"`
+	Cluster uint64   `json:"cluster"`
+	Member  uint64   `json:"member"`
+	Journal string   `json:"journal"` // the folder that it belongs to
+	Book    []Member `json:"book"`
+}
+
+const bookVersion = 1
+
+// saveBook writes the file anew, whole or not at all.
+func (j *journal) saveBook(book []Member) error {
+	text, err := json.Marshal(writtenBook{bookVersion, j.head.Cluster, j.head.Member, filepath.Base(j.path), book})
+	if err != nil {
+		panic(err) // numbers and strings only
+	}
+	path := filepath.Join(j.dir, bookName)
+	return replaceFile(path, sealed(text))
+}
+
+// sealed is a line that readBook takes.
+func sealed(text []byte) []byte {
+	return fmt.Appendf(nil, "%08x %s\n", crc32.Checksum(text, castagnoli()), text)
+}
+
+// replaceFile gives a file other contents. After a crash it has the old ones or the new ones.
+func replaceFile(path string, contents []byte) error {
+	f, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write(contents); err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(path+".tmp", path); err != nil {
+		return err
+	}
+	return syncDir(filepath.Dir(path))
+}
+
+// readBook returns what the file has, nothing if there is none yet for this journal.
+func readBook(journal string, h header) ([]Member, error) {
+	path := filepath.Join(filepath.Dir(journal), bookName)
+	line, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	_, text, _ := bytes.Cut(bytes.TrimSuffix(line, []byte("\n")), []byte(" "))
+	if !bytes.Equal(sealed(text), line) {
+		return nil, damaged(path, 0, "wrong checksum")
+	}
+	var b writtenBook
+	if err := json.Unmarshal(text, &b); err != nil || b.Version != bookVersion {
+		return nil, refuse(path, syscall.EPROTONOSUPPORT, "version %d (%v): this program reads version %d", b.Version, err, bookVersion)
+	}
+	if b.Cluster != h.Cluster || b.Member != h.Member || b.Journal != filepath.Base(journal) {
+		return nil, nil
+	}
+	return b.Book, nil
+}
+
+// joined is the book of the journal's head, brought up to that of the file.
+func joined(head, later []Member) []Member {
+	m := membership{book: head}
+	for _, p := range later {
+		m = m.with(memberChange{readdress, p})
+	}
+	return m.book
+}
+
+// syncedName is the file in a journal's folder that holds [synced]. etcd warns of every other suffix.
+const syncedName = "synced.tmp"
+
+// synced says how far a journal has been on the disk. The segments alone cannot prove that of their last batch: a lost sector or
+// a changed bit there can look like a torn write, and a lost end like no write at all.
+//
+// It is written after each fdatasync of the journal, and is not synced itself. So it never says too much. After the end of a process it
+// is exact, and after a power failure it may be some seconds old, or absent.
+type synced struct {
+	Term, Vote uint64   // of the hard state
+	Last       Position // the last entry that was written
+}
+
+// within reports whether the journal has everything that was synced.
+func (y synced) within(s *survey) bool {
+	term := s.state.GetTerm()
+	return y.Last.Compare(s.highest) <= 0 && (y.Term < term || y.Term == term && (y.Vote == 0 || y.Vote == s.state.GetVote()))
+}
+
+func (y synced) encode() []byte {
+	var b []byte
+	for _, n := range []uint64{y.Term, y.Vote, y.Last.Term, y.Last.Index} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli()))
+}
+
+// readSynced returns the zero value, which every journal satisfies, unless the file is whole.
+func readSynced(journal string) (y synced) {
+	b, _ := os.ReadFile(filepath.Join(journal, syncedName))
+	if _, err := binary.Decode(b, binary.BigEndian, &y); err != nil || string(b) != string(y.encode()) {
+		return synced{}
+	}
+	return y
+}
+
+// noteSynced records that the hard state j.saved and the entries up to j.last are on the disk. If that fails, as on a full disk,
+// the file says less, which is still true.
+func (j *journal) noteSynced() {
+	if j.note != nil {
+		_, _ = j.note.WriteAt(synced{j.saved.GetTerm(), j.saved.GetVote(), j.last}.encode(), 0)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -177,4 +178,47 @@ func TestPartLength(t *testing.T) {
 			t.Errorf("of %d: %d, want %d", len(test.batch), got, test.want)
 		}
 	}
+}
+
+func TestBackgroundWorkWaitsOnlyBesideForegroundWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var q PiggybackQueue[string]
+		hurry, taken := make(chan struct{}), make(chan bool, 1)
+		background := AllowPiggyback(t.Context(), time.Second, hurry)
+		waits := func(item string) bool {
+			go func() { taken <- q.Wait(background, item) }()
+			synctest.Wait()
+			return len(taken) == 0
+		}
+		if waits("alone") || <-taken {
+			t.Fatal("an item waits though there is no foreground work")
+		}
+		if q.Wait(t.Context(), "foreground") || !waits("rider") || !slices.Equal(q.Take(), []string{"rider"}) || !<-taken {
+			t.Fatal("the next write does not take the item")
+		}
+		if !waits("hurried") {
+			t.Fatal("the item does not wait")
+		}
+		if hurry <- (struct{}{}); <-taken {
+			t.Error("a hurried item counts as taken")
+		}
+		if !waits("late") || <-taken || len(q.Take()) > 0 {
+			t.Error("an item is not given back after its allowance")
+		}
+	})
+}
+
+func TestReplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		defer c.close()
+		leader := c.leader()
+		want := numbered("c", 20)
+		for i, cmd := range want {
+			if got := c.propose(leader, cmd); got != i+1 {
+				t.Fatalf("result of command %d: %v", i, got)
+			}
+		}
+		c.converged(want...)
+	})
 }

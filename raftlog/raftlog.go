@@ -2,8 +2,11 @@ package raftlog
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
+	"syscall"
 	"time"
 
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -188,4 +191,83 @@ func (c Config) validateMembers() error {
 		return invalid(c.Dir, "member %d is not among the first members", c.ID)
 	}
 	return nil
+}
+
+// What Propose, ReadIndex and TransferLeadership answer when they fail for reasons of the log. Each also
+// unwraps to an errno. A context's own error is returned as it is, and means the same as ErrUnknown.
+var (
+	// ErrNotLeader: another member leads, or none. The command did not and will not happen.
+	ErrNotLeader error = &reason{"this member is not the leader", syscall.EAGAIN}
+	// ErrBusy: too much is waiting, or leadership is being handed over. It did not happen; try again.
+	ErrBusy error = &reason{"the log is busy, try again", syscall.EAGAIN}
+	// ErrUnknown: leadership was lost with the command on its way. It may have happened, or may yet.
+	ErrUnknown error = &reason{"the outcome is unknown: leadership was lost on the way", syscall.ETIMEDOUT}
+	// ErrClosed: the log is closed. The command did not happen.
+	ErrClosed error = &reason{"the log is closed", syscall.ESHUTDOWN}
+	// ErrFull: the disk of this member is full, or nearly. The command did not happen.
+	ErrFull error = &reason{"the disk of the masters' journal is full", syscall.ENOSPC}
+	// ErrRemoved: what a member that was removed from the cluster is told.
+	ErrRemoved error = &reason{"this member was removed from the cluster", syscall.EPERM}
+	// ErrTooLarge: longer than Config.MaxCommandBytes. It did not happen.
+	ErrTooLarge error = &reason{"the command is too long", syscall.EMSGSIZE}
+)
+
+// ErrDamaged is in the error of a journal whose files have changed since they were synced. From [Open] it names no remedy: that depends on whether
+// there are other members.
+var ErrDamaged error = &reason{"damaged", syscall.EIO}
+
+// reason is an errno with words for a person.
+type reason struct {
+	text  string
+	errno error // or a reason that has one
+}
+
+func (r *reason) Error() string { return r.text }
+func (r *reason) Unwrap() error { return r.errno }
+
+func because(errno syscall.Errno, format string, args ...any) *reason {
+	return &reason{fmt.Sprintf(format, args...), errno}
+}
+
+// refuse is the error of a folder or file that cannot be used as it is.
+func refuse(path string, errno syscall.Errno, format string, args ...any) error {
+	return &fs.PathError{Op: "open journal", Path: path, Err: because(errno, format, args...)}
+}
+
+func invalid(dir, format string, args ...any) error {
+	return refuse(dir, syscall.EINVAL, format, args...)
+}
+
+// fault names the operation and the path of an error of the disk, keeping its errno reachable.
+func fault(op, path string, err error) error {
+	return &fs.PathError{Op: op, Path: path, Err: err}
+}
+
+// Faults are places where a simulation stands in for a disk that fails, a machine that stops, or a clock that does not
+// run. Each may be nil; a master sets none.
+type Faults struct {
+	// Write is called on the journal goroutine for each batch. It calls write, which writes and syncs the batch, or
+	// does not. An error, write's or its own, is taken as the disk's.
+	Write func(write func() error) error
+	// At is called between two steps of which the second may never happen, on the goroutine that does them. On the
+	// journal goroutine (everywhere but at "checkpointed") a panic ends the log without another write.
+	At func(point string)
+	// Tick is called on the raft goroutine when its clock ticks, and keeps it until it returns. It says whether the tick
+	// counts: a clock of which some do not is slow. An error ends the log.
+	Tick func() (counts bool, err error)
+	// Free is how many bytes are free on the disk, instead of what the disk says.
+	Free func() int64
+}
+
+// Inject puts f into the way of the log that will be opened with c.
+func (c *Config) Inject(f Faults) {
+	c.hooks.write, c.hooks.crash, c.hooks.tick, c.hooks.free = f.Write, f.At, f.Tick, f.Free
+}
+
+// around does a write that a fault may prevent.
+func (h hooks) around(write func() error) error {
+	if h.write == nil {
+		return write()
+	}
+	return h.write(write)
 }

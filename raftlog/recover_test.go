@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/test/need"
 
@@ -360,4 +361,109 @@ func TestTornInTheHead(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestSalvage(t *testing.T) {
+	cmds := numbered(strings.Repeat("x", 600)+"command-", 10)
+	for name, c := range map[string]struct {
+		damage func(b []byte, at int)
+		in     string // the command
+		kept   int
+		says   string
+	}{
+		"a bit that the state machine has":    {func(b []byte, at int) { b[at] ^= 1 }, "command-2", 10, "no change that is lost"},
+		"a sector that the state machine has": {func(b []byte, at int) { clear(b[at&^511:][:512]) }, "command-1", 10, "no change that is lost"},
+		"a bit behind it":                     {func(b []byte, at int) { b[at] ^= 1 }, "command-7", 7, "first=10 last=12"},
+		"the end":                             {func(b []byte, at int) { clear(b[at:]) }, "command-7", 7, "first=10 last=12"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := newCluster(t, 1, nil)
+				defer cluster.close()
+				for i, cmd := range cmds {
+					if cluster.propose(cluster.leader(), cmd); i == 4 {
+						must(t, cluster.lists[1].Checkpoint())
+					}
+				}
+				cluster.kill(1)
+				cfg := cluster.config(1)
+				segment := filepath.Join(journalName(genesisIndex), firstSegment)
+				b, err := os.ReadFile(filepath.Join(cfg.Dir, segment))
+				must(t, err)
+				c.damage(b, bytes.Index(b, []byte(c.in)))
+				must(t, os.WriteFile(filepath.Join(cfg.Dir, segment), b, 0o600))
+				f := forced(100)
+				refusal(t, Force(cfg, f), syscall.EIO, cfg.Dir, "damaged at byte")
+
+				var lines bytes.Buffer
+				f.Salvage, cfg.Log = true, testLines(&lines)
+				must(t, Force(cfg, f))
+				if !strings.Contains(lines.String(), c.says) {
+					t.Errorf("the log does not say %q: %s", c.says, &lines)
+				}
+				if kept, err := os.ReadFile(filepath.Join(cfg.Dir, "damaged-100", segment)); err != nil || !bytes.Equal(kept, b) {
+					t.Errorf("the damaged segment is not kept: %v", err)
+				}
+				cluster.openForced(1)
+				cluster.propose(cluster.leader(), "more")
+				cluster.converged(append(slices.Clone(cmds[:c.kept]), "more")...)
+			})
+		})
+	}
+}
+
+func TestSalvageNeedsAMemberThatIsAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		defer c.close()
+		c.add(guest(2))
+		f := forced(100)
+		f.Salvage = true
+		for _, id := range []uint64{1, 2} {
+			c.kill(id)
+			refusal(t, Force(c.config(id), f), syscall.EINVAL, c.dir, "not alone", wayOut)
+		}
+	})
+}
+
+func TestReadWhole(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "segment")
+	for _, want := range []string{"", "x", strings.Repeat("journal", 10_000)} {
+		if err := os.WriteFile(path, []byte(want), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		err := readWhole(path, func(_ *os.File, got []byte) error {
+			if string(got) != want {
+				t.Errorf("read %d bytes, want %d", len(got), len(want))
+			}
+			return syscall.EBADMSG
+		})
+		if err != syscall.EBADMSG {
+			t.Errorf("%d bytes: %v", len(want), err)
+		}
+	}
+	if err := readWhole(dir, func(*os.File, []byte) error { return nil }); !errors.Is(err, syscall.EISDIR) {
+		t.Errorf("a folder: %v", err)
+	}
+}
+
+// The oldest segment that is left may begin with a mark that is older than its entries: those between were in a
+// segment that is deleted since. That is no gap.
+func TestSegmentThatBeginsWithAnOldMark(t *testing.T) {
+	const segment = 64 << 10
+	j := newJournal(t)
+	must(t, j.save(stateOf(1, 20), entriesOf(1, 2, 20, make([]byte, segment/16)))) // fills the first segment: the next begins
+	must(t, j.mark(stateOf(1, 20), markAt(1, 10)))
+	must(t, j.save(stateOf(1, 30), entriesOf(1, 21, 30, make([]byte, 8))))
+	must(t, j.mark(stateOf(1, 30), markAt(1, 25)))
+	must(t, j.drop(25))
+	must(t, j.release())
+	s, err := surveyJournal(j.path, false)
+	if err != nil || s.mark.GetIndex() != 25 || len(s.entries) != 5 {
+		t.Fatalf("%d entries behind the mark at %d, %v", len(s.entries), s.mark.GetIndex(), err)
+	}
+	again, err := openJournal(j.log, s, hooks{})
+	must(t, err)
+	must(t, again.release())
 }

@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/fstest"
 	"testing/synctest"
 	"time"
 
@@ -285,5 +288,141 @@ func TestTakeSpare(t *testing.T) {
 				t.Errorf("%d members: a third of a segment fits: %t; another: %t", members, first, second)
 			}
 		})
+	}
+}
+
+// A write that finds no space waits for it, whether the disk has kept its bytes or not. Reads go on, and the log can be closed.
+func TestWriteWaitsForSpace(t *testing.T) {
+	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT} {
+		synctest.Test(t, func(t *testing.T) {
+			var full atomic.Bool
+			c := newCluster(t, 1, func(cfg *Config) {
+				cfg.Inject(Faults{Write: func(write func() error) error {
+					switch {
+					case !full.Load():
+						return write()
+					case errno == syscall.EDQUOT:
+						return errors.Join(write(), errno)
+					}
+					return errno
+				}})
+			})
+			l := c.leader()
+			c.propose(l, "before")
+			result := make(chan error, 1)
+			pause := func(cmd string) {
+				full.Store(true)
+				go func() {
+					_, err := l.Propose(t.Context(), []byte(cmd))
+					result <- err
+				}()
+				if time.Sleep(5 * spaceCheck); len(result) > 0 || !l.Full() {
+					t.Fatalf("%v: %d answers; full: %v", errno, len(result), l.Full())
+				}
+			}
+			pause("paused")
+			if err := l.ReadIndex(t.Context()); err != nil {
+				t.Errorf("a read: %v", err)
+			}
+			if full.Store(false); <-result != nil {
+				t.Errorf("%v: the command has failed", errno)
+			}
+			wait.Until(t, "space", func() bool { return !l.Full() })
+			c.kill(1)
+			c.open(1)
+			l = c.leader()
+			c.converged("before", "paused")
+			pause("never")
+			if err := l.Close(); !errors.Is(err, errno) || !errors.Is(<-result, ErrUnknown) {
+				t.Errorf("closed with %v", err)
+			}
+		})
+	}
+}
+
+// The last batch of a segment reaches beyond what is allocated, on a real disk that has just been filled.
+func TestSegmentEndsOnFullTmpfs(t *testing.T) {
+	dir := t.TempDir()
+	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", dir).CombinedOutput(); err != nil {
+		missing(t, "no tmpfs can be mounted: %v %s", err, out)
+	}
+	t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() })
+	c := newCluster(t, 1, func(cfg *Config) { cfg.Dir, cfg.Tick = filepath.Join(dir, "journal"), 10*time.Millisecond })
+	defer c.close()
+	l := c.leader()
+	want := []string{strings.Repeat("x", int(wal.SegmentSizeBytes*3/4)), strings.Repeat("y", int(wal.SegmentSizeBytes/2)), "after"}
+	c.propose(l, want[0])
+	hog, err := os.Create(filepath.Join(dir, "hog"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hog.Close()
+	if _, err := io.Copy(hog, endless{}); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatal(err)
+	}
+	result := make(chan error, 1)
+	go func() {
+		_, err := l.ProposeReserved(t.Context(), []byte(want[1]))
+		result <- err
+	}()
+	wait.Until(t, "to be full", l.Full)
+	if err := errors.Join(hog.Truncate(0), <-result); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "space", func() bool { return !l.Full() })
+	c.propose(l, want[2])
+	c.kill(1)
+	c.open(1)
+	c.leader()
+	c.converged(want...)
+}
+
+// atOneMoment reads the folder of a running member until it finds the same twice. A single pass could pair an old journal with a newer
+// state, which no crash leaves.
+func atOneMoment(disk fs.FS) (fstest.MapFS, error) {
+	var before fstest.MapFS
+	for {
+		now, err := readFolder(disk)
+		switch {
+		case errors.Is(err, fs.ErrNotExist) && len(now) > 0: // a preallocated segment or a temporary file has vanished
+			now = nil
+		case err != nil, reflect.DeepEqual(now, before):
+			return now, err
+		}
+		before = now
+	}
+}
+
+func readFolder(disk fs.FS) (fstest.MapFS, error) {
+	files := fstest.MapFS{}
+	return files, fs.WalkDir(disk, ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		files[name] = &fstest.MapFile{Mode: d.Type()}
+		if !d.IsDir() {
+			files[name].Data, err = fs.ReadFile(disk, name)
+		}
+		return err
+	})
+}
+
+// overtaking is a disk whose member writes both of its files just before the second one is read.
+type overtaking struct{ fstest.MapFS }
+
+func (o overtaking) ReadFile(name string) ([]byte, error) {
+	if name == "list" {
+		o.MapFS["journal"].Data, o.MapFS["list"].Data = []byte("new"), []byte("new")
+	}
+	return o.MapFS.ReadFile(name)
+}
+
+func TestFrozenDiskIsOfOneMoment(t *testing.T) {
+	got, err := atOneMoment(overtaking{fstest.MapFS{"journal": {}, "list": {}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if journal, list := string(got["journal"].Data), string(got["list"].Data); journal != list {
+		t.Errorf("the journal is %q, the state %q", journal, list)
 	}
 }

@@ -3,8 +3,12 @@ package certs
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
 	"time"
 
 	"goosefs/internal/pki"
@@ -12,6 +16,8 @@ import (
 	"goosefs/internal/wire/clusterpb"
 
 	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // How often a process asks what is revoked, and looks at its certificate. Mounts are many, and serve nobody over the network.
@@ -98,4 +104,150 @@ func askRenewal(ctx context.Context, m masters) (renewed *x509.Certificate, err 
 		return err
 	})
 	return renewed, err
+}
+
+// masters are asked on a new connection each time, which shows the certificate that is in the folder now.
+type masters struct {
+	network   wire.Network
+	addresses []string
+}
+
+const (
+	answerWithin = 3 * time.Second
+	maxAsked     = 32 // addresses in one round, whatever the masters say
+)
+
+// errNoAnswer says that asking again may help.
+var errNoAnswer = errors.New("no master answers")
+
+// ask tries the masters in turn, from any one on, until one does what is asked or refuses it for all. The leader that one names is next,
+// also if it is not in the list.
+func (m masters) ask(ctx context.Context, call func(context.Context, clusterpb.CertificatesClient) error) error {
+	var reasons []string
+	first, asked := rand.IntN(max(1, len(m.addresses))), map[string]bool{"": true}
+	for next := slices.Concat(m.addresses[first:], m.addresses[:first]); len(next) > 0 && len(asked) <= maxAsked; {
+		addr := next[0]
+		if next = next[1:]; asked[addr] {
+			continue
+		}
+		asked[addr] = true
+		err := m.askOne(ctx, addr, call)
+		if err == nil {
+			return nil
+		}
+		if leader, standby := wire.LeaderHint(err); standby {
+			next = slices.Insert(next, 0, leader)
+		} else if !wire.Unreached(err) {
+			switch status.Code(err) {
+			case codes.DeadlineExceeded, codes.Unimplemented, codes.FailedPrecondition: // silent, no master, founding, or without TLS or the key
+			default:
+				return errors.New(wire.Reason(err))
+			}
+		}
+		reasons = append(reasons, addr+": "+wire.Reason(err))
+	}
+	return fmt.Errorf("%w: %s", errNoAnswer, strings.Join(reasons, "; "))
+}
+
+func (m masters) askOne(ctx context.Context, addr string, call func(context.Context, clusterpb.CertificatesClient) error) error {
+	conn, err := wire.Dial(wire.ToMasters(m.network), addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	defer cancel()
+	return call(ctx, clusterpb.NewCertificatesClient(conn))
+}
+
+// insist asks for as long as an election may take.
+func (m masters) insist(ctx context.Context, call func(context.Context, clusterpb.CertificatesClient) error) error {
+	for end := time.Now().Add(answerWithin); ; {
+		if err := m.ask(ctx, call); !errors.Is(err, errNoAnswer) || time.Now().After(end) || !pause(ctx, answerWithin/10) {
+			return err
+		}
+	}
+}
+
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// witness follows what the masters revoke, and keeps their signed statement of it. Masters that know less than that have started from a
+// backup or lost their journal, and get the statement back.
+type witness struct {
+	network   *wire.TLS
+	addresses []string
+	log       *slog.Logger
+	kept      []byte // the statement; nil: none
+}
+
+func newWitness(n *wire.TLS, addresses []string, log *slog.Logger) *witness {
+	w := &witness{network: n, addresses: addresses, log: log}
+	if n.Folder.Dir() != "" {
+		files, _ := pki.Read(n.Folder.Dir()) // the folder logs why it cannot be read
+		w.kept = files[pki.StatementFile]
+	}
+	return w
+}
+
+// learn puts into force what the masters have revoked.
+func (w *witness) learn(ctx context.Context) error {
+	var revoked pki.Revoked
+	defer func() { w.network.Revoke(revoked) }() // with none, too: another process may have written some to the folder
+	if w.network.Folder.Load().Own == nil {
+		return nil
+	}
+	return masters{network: strict(w.network), addresses: w.addresses}.ask(ctx, func(ctx context.Context, c clusterpb.CertificatesClient) error {
+		reply, err := c.ListRevoked(ctx, &clusterpb.ListRevokedRequest{})
+		if err != nil {
+			return err
+		}
+		if revoked, err = pki.ParseRevoked(reply.GetList()); err != nil {
+			return err
+		}
+		return w.compare(ctx, c, reply.GetStatement())
+	})
+}
+
+// compare keeps a master's statement if it has more than the one before, and returns that one if it has less.
+func (w *witness) compare(ctx context.Context, c clusterpb.CertificatesClient, signed []byte) error {
+	own := w.network.Folder.Load()
+	told, err := own.ReadStatement(signed)
+	if err != nil {
+		return nil // a statement that this host cannot verify is not kept
+	}
+	known, _ := own.ReadStatement(w.kept) // one of a former authority or of a revoked master counts as none
+	if told.Includes(known) {
+		if !known.Includes(told) {
+			w.keep(signed)
+		}
+		return nil
+	}
+	switch reply, err := c.ListRevoked(ctx, &clusterpb.ListRevokedRequest{Statement: w.kept}); {
+	case status.Code(err) == codes.InvalidArgument:
+		w.log.Warn("the masters refuse the revocations that this host knows", "err", wire.Reason(err))
+		w.keep(signed)
+	case err != nil:
+		return err
+	default:
+		w.keep(reply.GetStatement())
+	}
+	return nil
+}
+
+func (w *witness) keep(signed []byte) {
+	w.kept = signed
+	dir := w.network.Folder.Dir()
+	if dir == "" {
+		return
+	}
+	if err := (pki.Files{pki.StatementFile: signed}).Write(dir); err != nil {
+		w.log.Debug("the statement of revocations is kept in memory only", "err", err)
+	}
 }

@@ -1,14 +1,20 @@
 package certs
 
 import (
+	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"sync"
 	"time"
 
 	"goosefs/internal/conf"
 	"goosefs/internal/pki"
 	"goosefs/internal/secrets"
+	"goosefs/internal/wire"
+	"goosefs/roles/daemon"
 
 	"github.com/urfave/cli/v2"
 )
@@ -92,4 +98,72 @@ func printSecret(w io.Writer, secret string) error {
 	secrets.Protect(w)
 	_, err := fmt.Fprintln(w, secret)
 	return err
+}
+
+// Vouch hands a [pki.Voucher] to each user of this host who asks, until ctx ends. nameOf names the user that the kernel says is asking;
+// empty: that one gets none. A process with a user's own certificate vouches for nobody.
+func Vouch(ctx context.Context, network wire.Network, nameOf func(uid int) string, log *slog.Logger) {
+	n, ok := network.(*wire.TLS)
+	if !ok || !n.Folder.Load().Name.Vouches() {
+		return
+	}
+	stop, err := daemon.Vouchers.Serve(func(uid int) []byte {
+		user := nameOf(uid)
+		if user == "" {
+			return nil
+		}
+		text, err := n.Folder.Load().Vouch(user, time.Now())
+		if err != nil {
+			log.Warn("cannot vouch for a user", "user", user, "err", err)
+		}
+		return text
+	})
+	if err != nil {
+		log.Warn("this process cannot vouch for the users of this host, so their commands may need sudo", "err", err)
+		return
+	}
+	context.AfterFunc(ctx, stop)
+}
+
+// UseVouchers has a client without a certificate show the voucher of its host. It takes one only from a process of a trusted user.
+func UseVouchers(network wire.Network, trusted func(uid int) bool) {
+	if n, ok := network.(*wire.TLS); ok {
+		n.Voucher = (&voucher{folder: n.Folder, trusted: trusted}).get
+	}
+}
+
+// voucherKept is how long a voucher is used before the host is asked again. It is valid for much longer.
+const voucherKept = 5 * time.Minute
+
+// voucher is that of the user of this process.
+type voucher struct {
+	folder  *pki.Folder
+	trusted func(uid int) bool
+
+	mu struct {
+		sync.Mutex
+		held *tls.Certificate
+		got  time.Time
+	}
+}
+
+// get returns nil if no process vouches. While the host's processes restart, the last voucher serves.
+func (v *voucher) get() *tls.Certificate {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	now := time.Now().Round(0) // by the wall clock, which goes on while the host is suspended
+	if v.mu.held != nil && now.After(v.mu.held.Leaf.NotAfter) {
+		v.mu.held = nil
+	}
+	if v.mu.held != nil && now.Sub(v.mu.got).Abs() < voucherKept {
+		return v.mu.held
+	}
+	own := v.folder.Load()
+	for text := range daemon.Vouchers.Ask(v.trusted) { // several clusters may run here
+		if given, err := own.ParseVoucher(text, now); err == nil {
+			v.mu.held, v.mu.got = given, now
+			break
+		}
+	}
+	return v.mu.held
 }

@@ -1,3 +1,9 @@
+// Package csi is the node driver of Kubernetes: it mounts datasets, keeps the connections of these mounts to the kernel, and shows them
+// to pods. A pod of its own serves each mount and needs no rights: it gets the connection from the driver, and gives it back to a driver
+// that has started anew. So programs notice neither that the driver is replaced, nor that the pod is.
+//
+// How does a pod get a snapshot's image? The driver mounts it over the volume, by loop devices on two files of the dataset's mount
+// (image.go).
 package csi
 
 import (
@@ -7,15 +13,21 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/signal"
 	"path/filepath"
+	"syscall"
 
 	"goosefs/fuse"
 	"goosefs/internal/wire"
 	"goosefs/roles/csi/kubeletpb"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"github.com/urfave/cli/v2"
 	"google.golang.org/grpc"
 )
+
+// Name is that of the driver in Kubernetes.
+const Name = "csi.goosefs.io"
 
 // Options say where the driver works.
 type Options struct {
@@ -131,4 +143,59 @@ func (d *Driver) NodeGetCapabilities(context.Context, *spec.NodeGetCapabilitiesR
 		all = append(all, &spec.NodeServiceCapability{Type: &spec.NodeServiceCapability_Rpc{Rpc: &spec.NodeServiceCapability_RPC{Type: call}}})
 	}
 	return &spec.NodeGetCapabilitiesResponse{Capabilities: all}, nil
+}
+
+// Command is goosefs csi. release is the version of this program.
+func Command(release string) *cli.Command {
+	folder := &cli.StringFlag{Name: "mounts", Value: "/run/goosefs", Usage: "the `FOLDER` for mounts; one that a restart of the node empties"}
+	return &cli.Command{
+		Name:      "csi",
+		Usage:     "show datasets to the pods of a Kubernetes node",
+		UsageText: "goosefs csi [--kubelet FOLDER] [--mounts FOLDER] [--node NAME] [--namespace NAME] [--grants FILE] [--no-images]",
+		Description: "The driver " + Name + " mounts, and keeps the mounts while the processes that serve them are replaced: goosefs fuse --driver.\n" +
+			"It needs root, and sees the kubelet's folder and that for mounts with their mounts.\n\n" +
+			"Examples:\n  goosefs csi --node worker-7\n  goosefs csi end default/hbase",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "kubelet", Value: "/var/lib/kubelet", Usage: "the `FOLDER` of the kubelet"},
+			folder,
+			&cli.StringFlag{Name: "node", EnvVars: []string{"NODE_NAME"}, Usage: "the `NAME` of the node"},
+			&cli.StringFlag{Name: "namespace", Value: "goosefs-system", Usage: "the `NAME` of the operator's namespace"},
+			&cli.StringFlag{Name: "grants", Usage: "the `FILE` with the annotations of the driver's pod, by which the operator accepts volumes that name a bucket"},
+			&cli.BoolFlag{Name: "no-images", DisableDefaultText: true, Usage: "show snapshots through FUSE, so that the kernel reads no image that a dataset's owner has made"},
+		},
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() {
+				return cli.Exit("goosefs csi: unexpected "+c.Args().First(), 2)
+			}
+			if c.String("node") == "" {
+				return cli.Exit("goosefs csi: name the node by --node, or by the variable NODE_NAME", 2)
+			}
+			ctx, stop := signal.NotifyContext(c.Context, syscall.SIGINT, syscall.SIGTERM)
+			defer stop()
+			return failed(Serve(ctx, Options{
+				Kubelet: c.String("kubelet"), Mounts: c.String("mounts"), Node: c.String("node"), Release: release, NoImages: c.Bool("no-images"),
+				Namespace: c.String("namespace"), Grants: c.String("grants"), Log: slog.New(slog.NewTextHandler(c.App.ErrWriter, nil)),
+			}))
+		},
+		Subcommands: []*cli.Command{{
+			Name:        "end",
+			Usage:       "have the driver of this node end a mount, whether or not programs use it",
+			UsageText:   "goosefs csi end [--mounts FOLDER] NAMESPACE/NAME",
+			Description: "The process that serves the mount has to end first. While the mount is there, this waits up to a minute for a driver.\n\nExamples:\n  goosefs csi end default/hbase",
+			Flags:       []cli.Flag{folder},
+			Action: func(c *cli.Context) error {
+				if c.NArg() != 1 {
+					return cli.Exit("usage: "+c.Command.UsageText, 2)
+				}
+				return failed(endMount(c.Context, c.String("mounts"), c.Args().First()))
+			},
+		}},
+	}
+}
+
+func failed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return cli.Exit("goosefs csi: "+err.Error(), 1)
 }

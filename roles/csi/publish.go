@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"strconv"
 	"time"
 
 	"goosefs/fuse"
@@ -155,4 +156,177 @@ func ready(point, target string) (bool, error) {
 		return err == nil, err
 	}
 	return false, hide(target)
+}
+
+// NodeUnpublishVolume takes a mount from a pod that has ended.
+func (d *Driver) NodeUnpublishVolume(ctx context.Context, r *spec.NodeUnpublishVolumeRequest) (*spec.NodeUnpublishVolumeResponse, error) {
+	if r.VolumeId == "" || r.TargetPath == "" {
+		return nil, status.Error(codes.InvalidArgument, "a volume id and a target path are needed")
+	}
+	if err := d.syncChanges(ctx, r.TargetPath); err != nil {
+		d.log.Warn("a pod ends before the masters have its changes", "at", r.TargetPath, "err", err)
+	}
+	err := errors.Join(hide(r.TargetPath), unstage(r.TargetPath))
+	if err == nil {
+		err = forgetGroup(d.Mounts, r.TargetPath)
+	}
+	if err == nil {
+		err = os.Remove(r.TargetPath) // and not what is in it
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, status.Errorf(codes.Internal, "take the volume away: %v", err)
+	}
+	d.mounts.released()
+	return &spec.NodeUnpublishVolumeResponse{}, nil
+}
+
+// syncWithin bounds how long the end of a pod waits for masters that are away. The mount goes on trying afterwards.
+const syncWithin = 30 * time.Second
+
+// syncChanges waits for the queue of the writable mount at a path, if that has a server.
+func (d *Driver) syncChanges(ctx context.Context, target string) error {
+	shown, there, err := proc.MountAt(target)
+	if err != nil || !there || shown.ReadOnly || !d.mounts.servesDevice(shown.Dev) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, syncWithin)
+	defer cancel()
+	synced := make(chan error, 1)
+	go func() { // stays behind if the server leaves, until the next one comes
+		dir, err := os.Open(target)
+		if err == nil {
+			err = errors.Join(dir.Sync(), dir.Close())
+		}
+		synced <- err
+	}()
+	select {
+	case err := <-synced:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// hide unmounts all that is mounted at a path, without asking what is there: it may have no server.
+func hide(target string) error {
+	for {
+		_, there, err := proc.MountAt(target)
+		if err != nil || !there {
+			return err
+		}
+		if err := unix.Unmount(target, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil && err != unix.EINVAL {
+			return err
+		}
+	}
+}
+
+// statsWithin is how long a mount may take to tell how full it is.
+const statsWithin = 3 * time.Second
+
+// NodeGetVolumeStats tells how full a volume is, as df does.
+func (d *Driver) NodeGetVolumeStats(ctx context.Context, r *spec.NodeGetVolumeStatsRequest) (*spec.NodeGetVolumeStatsResponse, error) {
+	if r.VolumeId == "" || r.VolumePath == "" {
+		return nil, status.Error(codes.InvalidArgument, "a volume id and a path are needed")
+	}
+	at, there, err := volumeAt(r.VolumePath)
+	switch {
+	case err != nil:
+		return nil, status.Error(codes.Internal, err.Error())
+	case !there:
+		return nil, status.Errorf(codes.NotFound, "no dataset is mounted at %s", r.VolumePath)
+	case !d.mounts.answers(at.Dev): // whoever asked would stay behind until there is a server
+		return nil, status.Error(codes.Unavailable, "the mount has no server now")
+	}
+	told := make(chan error, 1)
+	var fs unix.Statfs_t
+	go func() { told <- unix.Statfs(r.VolumePath, &fs) }()
+	select {
+	case err = <-told:
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-time.After(statsWithin):
+		err = context.DeadlineExceeded
+	}
+	if err != nil {
+		return nil, status.Errorf(codes.Unavailable, "the mount does not tell how full it is: %v", err)
+	}
+	size := fs.Bsize
+	return &spec.NodeGetVolumeStatsResponse{Usage: []*spec.VolumeUsage{
+		{Unit: spec.VolumeUsage_BYTES, Total: int64(fs.Blocks) * size, Available: int64(fs.Bavail) * size, Used: int64(fs.Blocks-fs.Bfree) * size},
+		{Unit: spec.VolumeUsage_INODES, Total: int64(fs.Files), Available: int64(fs.Ffree), Used: int64(fs.Files - fs.Ffree)},
+	}}, nil
+}
+
+// answers says whether the mount with a device number has a server.
+func (t *mounts) answers(dev string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range t.all {
+		if at, ok, err := proc.MountAt(m.point); m.serves && err == nil && ok && at.Dev == dev {
+			return true
+		}
+	}
+	return false
+}
+
+// stagingSuffix makes the path beside a target at which a read-only volume is prepared.
+const stagingSuffix = ".staging"
+
+// bindSource is a file or directory of a mount, with all that has to be asked of the mount before it can be bound.
+type bindSource struct {
+	path  string
+	dir   bool
+	flags uintptr // of its mount; a remount clears those that it does not repeat
+}
+
+func sourceOf(fd int) (bindSource, error) {
+	var file unix.Stat_t
+	var mount unix.Statfs_t
+	err := errors.Join(unix.Fstat(fd, &file), unix.Fstatfs(fd, &mount))
+	return bindSource{
+		path: "/proc/self/fd/" + strconv.Itoa(fd), dir: file.Mode&unix.S_IFMT == unix.S_IFDIR,
+		flags: uintptr(mount.Flags) & (unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC), // statfs has the same bits
+	}, err
+}
+
+// bind makes a target, and mounts the source on it.
+func (s bindSource) bind(target string) error {
+	var err error
+	if s.dir {
+		err = os.Mkdir(target, 0o755)
+	} else {
+		err = unix.Mknod(target, unix.S_IFREG|0o644, 0)
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return unix.Mount(s.path, target, "", unix.MS_BIND, "")
+}
+
+// bindReadOnly takes two steps. A new mount propagates from the driver's container to the node, but a later change of its flags does not.
+// So the target is bound from a mount that is read-only already.
+func (s bindSource) bindReadOnly(target string) (err error) {
+	staged := bindSource{path: target + stagingSuffix, dir: s.dir}
+	if err := unstage(target); err != nil { // of a driver that was killed
+		return err
+	}
+	defer func() { err = errors.Join(err, unstage(target)) }()
+	if err := s.bind(staged.path); err != nil {
+		return err
+	}
+	if err := unix.Mount("", staged.path, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|s.flags, ""); err != nil {
+		return err
+	}
+	return staged.bind(target)
+}
+
+// unstage removes the staging mount of a target, if there is one.
+func unstage(target string) error {
+	if err := hide(target + stagingSuffix); err != nil {
+		return err
+	}
+	if err := os.Remove(target + stagingSuffix); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }

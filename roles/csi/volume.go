@@ -1,16 +1,26 @@
 package csi
 
 import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
+	"goosefs/internal/host"
 	"goosefs/internal/manifest"
 	"goosefs/ufs/frozen"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 // A volume is what a pod gets to see.
@@ -88,4 +98,76 @@ func volumeOf(r *spec.NodePublishVolumeRequest, operator string) (v volume, err 
 		v.group = group
 	}
 	return v, nil
+}
+
+// grantEvery is how often a request that waits for its grant reads the file.
+const grantEvery = 100 * time.Millisecond
+
+// awaitGrant returns the mount that the operator has accepted for the pod and the volume of a request. See [manifest.VolumeGrant].
+func (d *Driver) awaitGrant(ctx context.Context, r *spec.NodePublishVolumeRequest) (mount string, err error) {
+	volume := filepath.Base(filepath.Dir(r.TargetPath)) // the kubelet's targets end in NAME/mount
+	for {
+		text, err := os.ReadFile(d.Grants)
+		if err != nil {
+			return "", status.Error(codes.Internal, err.Error())
+		}
+		if dataset := manifest.VolumeGranted(string(text), volume, r.VolumeContext["csi.storage.k8s.io/pod.uid"]); dataset != "" {
+			return d.Namespace + "/" + dataset, nil
+		}
+		select {
+		case <-ctx.Done():
+			return "", status.Errorf(codes.Unavailable, "the operator has not accepted the volume %s for this pod yet: if it runs, the events of the pod and its claim say why", volume)
+		case <-time.After(grantEvery):
+		}
+	}
+}
+
+// withoutSourceOptions drops the mount options of a request. The operator judges them, and a granted mount has them, also ro. The kubelet would go
+// on sending a mistyped one long after it is corrected.
+func withoutSourceOptions(r *spec.NodePublishVolumeRequest) *spec.NodePublishVolumeRequest {
+	r = proto.CloneOf(r)
+	delete(r.VolumeContext, "mountOptions")
+	if mount := r.GetVolumeCapability().GetMount(); mount != nil {
+		mount.MountFlags = nil
+	}
+	return r
+}
+
+// isShown reports whether a target has a mount that is served. The kubelet asks again after its restart, and a pod keeps what it has.
+func (d *Driver) isShown(target string) bool {
+	at, there, err := volumeAt(target)
+	return err == nil && there && d.mounts.servesDevice(at.Dev)
+}
+
+// groupFolder lies beside a mount point. It has an empty file GROUP.TARGET for each volume, with a hash for the target path.
+const groupFolder = "groups"
+
+func noteSuffix(target string) string { return fmt.Sprintf(".%x", sha256.Sum256([]byte(target))) }
+
+func noteGroup(point, target, group string) error {
+	folder := filepath.Join(filepath.Dir(point), groupFolder)
+	if err := os.MkdirAll(folder, 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(folder, group+noteSuffix(target)), nil, 0o644)
+}
+
+func forgetGroup(mounts, target string) error {
+	notes, err := host.FindIn(mounts, "*/*/"+groupFolder+"/*"+noteSuffix(target))
+	for _, note := range notes {
+		err = errors.Join(err, os.Remove(note))
+	}
+	return err
+}
+
+// WriterGroups are the fsGroups of the pods that may write to the mount at a point, each once.
+func WriterGroups(point string) (groups []uint32) {
+	notes, _ := os.ReadDir(filepath.Join(filepath.Dir(point), groupFolder)) // it is made for the first one
+	for _, note := range notes {
+		text, _, _ := strings.Cut(note.Name(), ".")
+		if group, err := strconv.ParseUint(text, 10, 32); err == nil && !slices.Contains(groups, uint32(group)) {
+			groups = append(groups, uint32(group))
+		}
+	}
+	return groups
 }

@@ -1,10 +1,16 @@
 package csi
 
 import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"goosefs/fuse"
+	"goosefs/internal/manifest"
 	"goosefs/internal/proc"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -76,5 +82,74 @@ func TestUsersOf(t *testing.T) {
 	}
 	if got := usersOf("/run/goosefs/default/none/goosefs-fuse", all); len(got) > 0 {
 		t.Errorf("what is not mounted has users: %q", got)
+	}
+}
+
+// A grant is for one volume and some pods, whatever handle another volume has.
+func TestGrants(t *testing.T) {
+	d := &Driver{Options: Options{Namespace: "system", Grants: filepath.Join(t.TempDir(), "annotations")}}
+	grant := manifest.VolumeGrant{Dataset: "bucket-lake", Pods: []string{"two", "one"}}
+	if err := os.WriteFile(d.Grants, fmt.Appendf(nil, "other=%q\n%s=%q", "x one", manifest.VolumeGrantKey("lake"), grant), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, c := range []struct{ volume, pod, want string }{
+		{"lake", "one", "system/bucket-lake"}, {"lake", "two", "system/bucket-lake"}, {"lake", "three", ""}, {"lake", "", ""}, {"lake", "bucket-lake", ""}, {"copy", "one", ""},
+	} {
+		mount, err := d.awaitGrant(ended, &spec.NodePublishVolumeRequest{
+			VolumeId: "lake", TargetPath: "/pods/x/volumes/kubernetes.io~csi/" + c.volume + "/mount", VolumeContext: map[string]string{"csi.storage.k8s.io/pod.uid": c.pod},
+		})
+		if mount != c.want || c.want == "" && !strings.Contains(fmt.Sprint(err), "has not accepted the volume "+c.volume) {
+			t.Errorf("%+v: %q, %v", c, mount, err)
+		}
+	}
+}
+
+// The kubelet keeps the options that a volume had when its pod came.
+func TestStaleOptionWaitsForTheGrant(t *testing.T) {
+	d := &Driver{Options: Options{Namespace: "system", Grants: os.DevNull}}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err := d.NodePublishVolume(ended, &spec.NodePublishVolumeRequest{
+		VolumeId: "lake", TargetPath: "/lake/mount", VolumeContext: map[string]string{"bucketName": "lake"},
+		VolumeCapability: &spec.VolumeCapability{AccessType: &spec.VolumeCapability_Mount{Mount: &spec.VolumeCapability_MountVolume{MountFlags: []string{"uidd=1"}}}},
+	})
+	if !strings.Contains(fmt.Sprint(err), "has not accepted the volume lake") {
+		t.Error(err)
+	}
+}
+
+// A group may write for as long as one of its pods has the volume.
+func TestGroupsComeAndGo(t *testing.T) {
+	mounts := filepath.Join(t.TempDir(), "mounts[1]")
+	point, other := filepath.Join(mounts, "ns/d", mountFolder), filepath.Join(mounts, "ns/e", mountFolder)
+	for target, group := range map[string]string{"/a": "2000", "/b": "2000", "/c": "3000"} {
+		if err := noteGroup(point, target, group); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, step := range []struct {
+		ends string
+		left []uint32
+	}{{"/unknown", []uint32{2000, 3000}}, {"/a", []uint32{2000, 3000}}, {"/c", []uint32{2000}}, {"/b", nil}} {
+		if err := forgetGroup(mounts, step.ends); err != nil || !slices.Equal(WriterGroups(point), step.left) || WriterGroups(other) != nil {
+			t.Errorf("after %s: %v, %v", step.ends, WriterGroups(point), err)
+		}
+	}
+}
+
+func TestGroupOfVolume(t *testing.T) {
+	for _, c := range []struct {
+		group, want       string
+		readOnly, refused bool
+	}{{group: "2000", want: "2000"}, {group: "2000", readOnly: true}, {group: "../x", refused: true}} {
+		v, err := volumeOf(&spec.NodePublishVolumeRequest{
+			VolumeId: "v", TargetPath: "/t", Readonly: c.readOnly, VolumeContext: map[string]string{"dataset": "d", "namespace": "ns"},
+			VolumeCapability: &spec.VolumeCapability{AccessType: &spec.VolumeCapability_Mount{Mount: &spec.VolumeCapability_MountVolume{VolumeMountGroup: c.group}}},
+		}, "")
+		if v.group != c.want || (err != nil) != c.refused {
+			t.Errorf("%+v: %+v, %v", c, v, err)
+		}
 	}
 }

@@ -1,17 +1,23 @@
 package daemon
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
+	"iter"
+	"net"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"goosefs/internal/host"
@@ -141,4 +147,148 @@ func fetch(name string, trusted func(uid int) bool) (r Record, err error) {
 	}
 	r.PID = pid
 	return r, err
+}
+
+// Serve sends each process that connects the answer for its user, until stop is called. It reads nothing from that process. The
+// socket's name is random, so nobody can take it first.
+func (reg Registry) Serve(answer func(uid int) []byte) (stop func(), err error) {
+	return serve(string(reg)+"/"+rand.Text(), answer)
+}
+
+func serve(name string, answer func(uid int) []byte) (stop func(), err error) {
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: name})
+	if err != nil {
+		return nil, err
+	}
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		for {
+			conn, err := l.AcceptUnix()
+			if errors.Is(err, net.ErrClosed) {
+				return
+			}
+			if err != nil { // out of descriptors
+				time.Sleep(100 * time.Millisecond)
+				continue
+			}
+			if peer, err := peerOf(conn); err == nil {
+				data := answer(int(peer.Uid))
+				conn.SetDeadline(time.Now().Add(timeout))
+				conn.Write(data)
+			}
+			conn.Close()
+		}
+	})
+	return func() {
+		l.Close()
+		serving.Wait()
+	}, nil
+}
+
+// Ask yields the answers of the trusted users' processes as they come, so one that hangs delays no other.
+func (reg Registry) Ask(trusted func(uid int) bool) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		names := reg.sockets()
+		answers := make(chan []byte, len(names))
+		for _, name := range names {
+			go func() {
+				data, _, _ := read(name, trusted)
+				answers <- data
+			}()
+		}
+		for range names {
+			if data := <-answers; len(data) > 0 && !yield(data) {
+				return
+			}
+		}
+	}
+}
+
+// read returns what a socket sends, unless its process is not a trusted user's.
+func read(name string, trusted func(uid int) bool) (data []byte, pid int, err error) {
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: name})
+	if err != nil {
+		return nil, 0, err
+	}
+	defer conn.Close()
+	peer, err := peerOf(conn)
+	if err != nil || !trusted(int(peer.Uid)) {
+		return nil, 0, os.ErrPermission
+	}
+	conn.SetDeadline(time.Now().Add(timeout))
+	if data, err = io.ReadAll(io.LimitReader(conn, maxRecord)); err != nil {
+		data = nil
+	}
+	return data, int(peer.Pid), err
+}
+
+func peerOf(conn *net.UnixConn) (peer *syscall.Ucred, err error) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	failed := raw.Control(func(fd uintptr) {
+		peer, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
+	})
+	return peer, errors.Join(failed, err)
+}
+
+// Clusters returns one record for each cluster that a command in the folder cwd may mean. A goosefs up counts only in its own folder, and its
+// child processes never do. Records with a master in common are of one cluster. lookup is called only if names do not show that.
+func Clusters(records []Record, cwd string, lookup func(host string) []string) []Record {
+	records = slices.DeleteFunc(slices.Clone(records), func(r Record) bool {
+		if r.StateDir != "" {
+			return cwd != r.WorkDir && filepath.Join(cwd, ".goosefs") != r.StateDir && !within(cwd, r.StateDir)
+		}
+		return slices.ContainsFunc(records, func(up Record) bool { return up.StateDir != "" && within(r.File, up.StateDir) })
+	})
+	slices.SortStableFunc(records, func(a, b Record) int { return cmp.Or(len(b.Masters)-len(a.Masters), cmp.Compare(a.rank(), b.rank())) })
+	if records = distinct(records, func(string) []string { return nil }); len(records) > 1 {
+		records = distinct(records, lookup)
+	}
+	return records
+}
+
+func within(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
+
+// rank orders equally complete records: a master's comes first.
+func (r Record) rank() string {
+	if r.Role == "master" {
+		return ""
+	}
+	return r.Role
+}
+
+// SameCluster reports whether two records have a master in common. lookup is called only if names do not show that.
+func SameCluster(a, b Record, lookup func(host string) []string) bool {
+	return len(distinct([]Record{a, b}, func(string) []string { return nil })) == 1 || len(distinct([]Record{a, b}, lookup)) == 1
+}
+
+// distinct drops each record that has a master in common with an earlier one.
+func distinct(records []Record, lookup func(string) []string) (kept []Record) {
+	seen := map[string]bool{}
+	for _, r := range records {
+		var endpoints []string
+		for _, master := range r.Masters {
+			host, port, _ := net.SplitHostPort(master)
+			host = strings.ToLower(cmp.Or(r.Hosts[host], host))
+			for _, name := range append(lookup(host), host) {
+				endpoints = append(endpoints, net.JoinHostPort(name, port))
+			}
+		}
+		if !slices.ContainsFunc(endpoints, func(e string) bool { return seen[e] }) {
+			kept = append(kept, r)
+		}
+		for _, e := range endpoints {
+			seen[e] = true
+		}
+	}
+	return kept
+}
+
+// RealPath returns a path as records hold it: absolute and, if it exists, without symbolic links.
+func RealPath(path string) string {
+	path, _ = filepath.Abs(path)
+	resolved, _ := filepath.EvalSymlinks(path)
+	return cmp.Or(resolved, path)
 }

@@ -6,15 +6,22 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"os/user"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"goosefs/fuse"
 	"goosefs/internal/conf"
+	"goosefs/internal/host"
+	"goosefs/internal/proc"
 	"goosefs/internal/secrets"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -173,4 +180,163 @@ func (r Request) Cluster() (masters, path string, ok bool) {
 	rest, ok := strings.CutPrefix(r.Source, "goosefs://")
 	masters, path, _ = strings.Cut(rest, "/")
 	return masters, "/" + path, ok
+}
+
+// Names of links to the program, by which mount(8) and umount(8) call it.
+const (
+	MountHelper   = "mount.goosefs"
+	UnmountHelper = "umount.fuse.goosefs-fuse" // after the type in /proc/mounts
+)
+
+// HelperArguments turns the arguments of a helper into those of goosefs mount or goosefs umount. mount(8) and umount(8) write:
+//
+//	mount.goosefs SOURCE DIR [-sfnv] [-N namespace] [-o options] [-t type]
+//	umount.fuse.goosefs-fuse DIR [-flnrv] [-N namespace] [-t type]
+func HelperArguments(helper string, args []string) ([]string, error) {
+	command, long := "mount", map[rune]string{'s': "--sloppy", 'f': "--fake", 'n': "", 'v': "", 'h': "--help"}
+	if helper == UnmountHelper {
+		command, long = "umount", map[rune]string{'l': "--lazy", 'f': "--force", 'n': "", 'r': "", 'v': "", 'h': "--help"}
+	}
+	flags, words := []string{command}, []string{"--"}
+	for i := 0; i < len(args); i++ {
+		switch arg := args[i]; {
+		case arg == "-o" && i+1 < len(args):
+			i++
+			flags = append(flags, "-o", args[i])
+		case arg == "-t" && i+1 < len(args):
+			i++
+		case strings.HasPrefix(arg, "--"):
+			flags = append(flags, arg)
+		case strings.HasPrefix(arg, "-"):
+			for _, letter := range arg[1:] {
+				flag, known := long[letter]
+				if !known {
+					return nil, fmt.Errorf("%s: -%c is not supported; see goosefs %s --help", helper, letter, command)
+				}
+				if flag != "" {
+					flags = append(flags, flag)
+				}
+			}
+		default:
+			words = append(words, arg)
+		}
+	}
+	return append(flags, words...), nil
+}
+
+// Absolute is the request with paths that mean the same in any working directory. It also makes those of the environment absolute that
+// name files with credentials, and sets HOME, which systemd does not.
+func (r Request) Absolute() (Request, error) {
+	if me, err := user.Current(); err == nil && os.Getenv("HOME") == "" {
+		os.Setenv("HOME", me.HomeDir)
+	}
+	var failed error
+	abs := func(path string) string {
+		full, err := expandHome(path)
+		if err == nil {
+			full, err = filepath.Abs(full)
+		}
+		if err != nil {
+			failed = fmt.Errorf("%s: %w", path, err)
+		}
+		return full
+	}
+	if r.Cache == "" {
+		if r.Cache, failed = defaultCache(); failed != nil {
+			return r, failed
+		}
+		r.Temporary = isTemporary(r.Cache)
+	}
+	r.Cache = abs(r.Cache)
+	point, err := ResolvePoint(abs(r.Point))
+	if err != nil {
+		return r, err
+	}
+	r.Point = point
+	if !strings.Contains(r.Source, "://") {
+		folder := abs(r.Source)
+		_, err := os.Stat(folder)
+		switch {
+		case err != nil && strings.Contains(r.Source, ":"):
+			return r, fmt.Errorf("%s is neither a folder nor a URI, such as s3://bucket/prefix or http://host/path", r.Shown())
+		case os.IsNotExist(err) && !strings.ContainsAny(r.Source[:1], "/.~"):
+			return r, &NoFolderError{Name: r.Source}
+		}
+		r.Source = folder
+	}
+	for name, value := range r.Options {
+		if strings.HasSuffix(name, ".file") && value != "" {
+			r.Options[name] = abs(value)
+		}
+	}
+	for _, name := range []string{"AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+		"AWS_CA_BUNDLE", "SSL_CERT_FILE", "GOOGLE_APPLICATION_CREDENTIALS", "TKE_WEB_IDENTITY_TOKEN_FILE",
+		"AZURE_FEDERATED_TOKEN_FILE", "AZURE_CLIENT_CERTIFICATE_PATH", "AZURE_CONFIG_DIR",
+		"HF_HOME", "HF_TOKEN_PATH", "HADOOP_CONF_DIR", "GOOSEFS_CONF_DIR", "GOOSEFS_CONFIG_FILE", "GOOSEFS_HOME"} {
+		if value := os.Getenv(name); value != "" {
+			os.Setenv(name, abs(value))
+		}
+	}
+	return r, failed
+}
+
+// ResolvePoint returns a mount point as the table of mounts has it. A descriptor stays as it is, and is checked.
+func ResolvePoint(point string) (string, error) {
+	if fd, handed := fuse.Descriptor(point); handed {
+		return point, fuse.CheckDescriptor(fd)
+	}
+	point, err := filepath.Abs(point)
+	return proc.ResolvePoint(point), err
+}
+
+// NoFolderError is about a source without a scheme that is no folder. Other programs take such a name for a bucket.
+type NoFolderError struct{ Name string }
+
+func (e *NoFolderError) Error() string {
+	return fmt.Sprintf("cannot mount %s: no such file or directory; for a bucket, write s3://%[1]s or cosn://%[1]s", e.Name)
+}
+
+// expandHome replaces a leading ~ or ~user. Shells leave it as it is in --cache=~/dir, in -o and in /etc/fstab.
+func expandHome(path string) (string, error) {
+	first, rest, _ := strings.Cut(path, "/")
+	name, ok := strings.CutPrefix(first, "~")
+	if !ok {
+		return path, nil
+	}
+	if name == "" {
+		home, err := os.UserHomeDir()
+		return filepath.Join(home, rest), err
+	}
+	owner, err := user.Lookup(name)
+	if err != nil {
+		return "", fmt.Errorf("%w; for a folder of that name, write ./%s", err, path)
+	}
+	return filepath.Join(owner.HomeDir, rest), nil
+}
+
+// defaultCache is the same for root at a terminal and at boot.
+func defaultCache() (string, error) {
+	if os.Geteuid() == 0 {
+		return "/var/cache/goosefs", nil
+	}
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return "", fmt.Errorf("%w; name a folder by --cache", err)
+	}
+	return filepath.Join(dir, "goosefs"), nil
+}
+
+// isTemporary reports whether a folder, which need not exist, is among the temporary files, in memory, or in the top layer of a container.
+func isTemporary(dir string) bool {
+	dir = proc.ResolvePoint(dir)
+	for _, temporary := range []string{"/tmp", os.TempDir(), os.Getenv("SLURM_TMPDIR")} {
+		if temporary != "" && strings.HasPrefix(dir, proc.ResolvePoint(temporary)+"/") {
+			return true
+		}
+	}
+	var s unix.Statfs_t
+	for unix.Statfs(dir, &s) != nil && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+	}
+	return s.Type == unix.OVERLAYFS_SUPER_MAGIC || host.InMemory(dir)
 }

@@ -8,11 +8,99 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 
+	"goosefs/internal/proc"
+	"goosefs/internal/wire/auth"
 	"goosefs/roles/apply"
+
+	"github.com/gofrs/flock"
 )
+
+// layout names every file of a cluster. Both paths are absolute, and Mount has no symbolic links.
+type layout struct {
+	Dir   string
+	Mount string
+}
+
+// newLayout resolves what the user typed. An empty mount is DIR/mnt.
+func newLayout(dir, mount string) (layout, error) {
+	abs, err := filepath.Abs(dir)
+	if err != nil {
+		return layout{}, fmt.Errorf("--dir %s: %w", dir, err)
+	}
+	// These paths become items of lists in properties, where a comma separates and ${ begins a reference.
+	if i := strings.IndexAny(abs, ",\n"); i >= 0 || strings.Contains(abs, "${") {
+		return layout{}, usageError(fmt.Sprintf("--dir %q: this path must not contain a comma, a line end or ${; choose another folder", abs))
+	}
+	if mount == "" {
+		mount = filepath.Join(abs, "mnt")
+	}
+	at, err := filepath.Abs(mount)
+	if err != nil {
+		return layout{}, fmt.Errorf("--mount %s: %w", mount, err)
+	}
+	return layout{Dir: abs, Mount: proc.ResolvePoint(at)}, nil
+}
+
+func (l layout) conf() string              { return filepath.Join(l.Dir, "conf") }
+func (l layout) run() string               { return filepath.Join(l.Dir, "run") }
+func (l layout) podConf(pod string) string { return filepath.Join(l.Dir, "run", pod) }
+func (l layout) pid(pod string) string     { return filepath.Join(l.Dir, "run", pod+".pid") }
+func (l layout) record() string            { return filepath.Join(l.Dir, "run", "cluster.json") }
+func (l layout) lock() string              { return filepath.Join(l.Dir, "run", "lock") }
+func (l layout) logs() string              { return filepath.Join(l.Dir, "logs") }
+func (l layout) log(pod string) string     { return filepath.Join(l.Dir, "logs", pod+".log") }
+func (l layout) state(name string) string  { return filepath.Join(l.Dir, "state", name) }
+func (l layout) key() string               { return filepath.Join(l.Dir, "secrets.key") }
+func (l layout) tiers() string             { return filepath.Join(l.Dir, "tiers") }
+func (l layout) sample() string            { return filepath.Join(l.Dir, "sample") }
+
+// folder names all that is directly in Dir.
+func (l layout) folder() auth.OwnerFolder {
+	return auth.OwnerFolder{Dir: l.Dir, Readable: []string{"conf", "run", "logs", "state"}, Rest: []string{"secrets.key", "tiers", "sample", "mnt"}}
+}
+
+// short is a path as a user in the working directory would type it.
+func short(path string) string {
+	wd, err := os.Getwd()
+	if err != nil {
+		return path
+	}
+	rel, err := filepath.Rel(wd, path)
+	if err != nil || strings.HasPrefix(rel, "..") {
+		return path
+	}
+	return rel
+}
+
+// acquire takes the folder for this process. The lock goes with the process; a second `up` is told who has it.
+func acquire(l layout) (*flock.Flock, error) {
+	if err := os.MkdirAll(l.run(), 0o755); err != nil {
+		return nil, fmt.Errorf("--dir %s: %w", short(l.Dir), err)
+	}
+	lock := flock.New(l.lock())
+	ok, err := lock.TryLock()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", l.lock(), err)
+	}
+	if !ok {
+		holder, _ := os.ReadFile(l.lock())
+		pid := strings.TrimSpace(string(holder))
+		if pid == "" {
+			pid = "unknown"
+		}
+		return nil, fmt.Errorf("a cluster already runs in %s (pid %s); stop it with `goosefs down --dir %s`, or choose another --dir", short(l.Dir), pid, short(l.Dir))
+	}
+	if err := os.WriteFile(l.lock(), []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644); err != nil {
+		return nil, err
+	}
+	return lock, nil
+}
 
 // Record is what `up` writes down for `get`, for `down` and for the next `up`: run/cluster.json. It holds no secrets.
 type Record struct {
@@ -171,4 +259,69 @@ func writeFile(path string, data []byte, mode os.FileMode) error {
 		os.Remove(tmp.Name())
 	}
 	return err
+}
+
+// ProcessID names one process for all time: a pid alone may be somebody else's by now.
+type ProcessID struct {
+	PID   int    `json:"pid"`
+	Start uint64 `json:"start"` // in clock ticks since the machine started
+	Boot  string `json:"boot"`  // which start of the machine
+}
+
+// identify returns the process with that pid.
+func identify(pid int) (ProcessID, error) {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return ProcessID{}, err
+	}
+	start, _, err := proc.ProcessStat(pid)
+	if err != nil {
+		return ProcessID{}, err
+	}
+	return ProcessID{PID: pid, Start: start, Boot: strings.TrimSpace(string(boot))}, nil
+}
+
+// alive says if it still runs. A zombie does not, once all its threads are gone: until then they hold files and sockets.
+func (p *ProcessID) alive() bool {
+	if p == nil {
+		return false
+	}
+	now, err := identify(p.PID)
+	if err != nil || now != *p {
+		return false
+	}
+	_, state, err := proc.ProcessStat(p.PID)
+	if err != nil || state == 'X' {
+		return false
+	}
+	if state != 'Z' {
+		return true
+	}
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", p.PID))
+	return err == nil && len(threads) > 1
+}
+
+// signal sends s, to the whole group of a pod. A process that is gone already is no error.
+func (p *ProcessID) signal(s syscall.Signal, group bool) error {
+	if !p.alive() {
+		return nil
+	}
+	pid := p.PID
+	if group {
+		pid = -pid
+	}
+	if err := syscall.Kill(pid, s); err != nil && !errors.Is(err, syscall.ESRCH) {
+		return fmt.Errorf("signal %s to pid %d: %w", s, p.PID, err)
+	}
+	return nil
+}
+
+// awaitEnd waits until the process is gone, for at most that long, and says if it is.
+func (p *ProcessID) awaitEnd(limit time.Duration) bool {
+	for end := time.Now().Add(limit); p.alive(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			return false
+		}
+	}
+	return true
 }

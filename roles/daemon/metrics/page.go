@@ -3,12 +3,18 @@
 package metrics
 
 import (
+	"iter"
 	"log/slog"
+	"maps"
 	"net/http"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"goosefs/internal/meter"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/ufs/link"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -92,4 +98,55 @@ func Truth(is bool) float64 {
 		return 1
 	}
 	return 0
+}
+
+// Refusals tells how many calls each limit has refused.
+func (p *Page) Refusals(byLimit iter.Seq2[string, int64]) {
+	for limit, n := range byLimit {
+		p.Counter("goosefs_limit_refusals_total", "Calls that were refused because their user had reached a limit, or their message was too large.", float64(n), "limit", limit)
+	}
+}
+
+// Requests tells what a process asked of under file systems, by the number of the mount. The leading master tells which path each
+// number is: see goosefs_mount_info.
+func (p *Page) Requests(byMount map[int64]link.RequestCounts) {
+	for _, id := range slices.Sorted(maps.Keys(byMount)) {
+		mount, c := strconv.FormatInt(id, 10), byMount[id]
+		for _, m := range []struct {
+			name  string
+			count int64
+		}{{"get", c.Get}, {"head", c.Head}, {"list", c.List}, {"put", c.Put}, {"other", c.Other}} {
+			p.Counter("goosefs_ufs_requests_total", "Requests to an under file system, repeated ones among them.", float64(m.count), "mount", mount, "method", m.name)
+		}
+		p.Counter("goosefs_ufs_received_bytes_total", "Bytes that an under file system sent.", float64(c.Received), "mount", mount)
+		p.Counter("goosefs_ufs_sent_bytes_total", "Bytes that were sent to an under file system.", float64(c.Sent), "mount", mount)
+		p.Counter("goosefs_ufs_errors_total", "Requests without an answer, or with one that says nothing of an object.", float64(c.Errors), "mount", mount)
+		p.Counter("goosefs_ufs_throttled_total", "Answers of an under file system that asked for fewer requests.", float64(c.Throttled), "mount", mount)
+	}
+}
+
+// FORMERLY Package usage puts into messages what masters and workers count of their requests to under file systems.
+
+// UsageRequests are the counts of all mounts, by the number of the mount.
+func UsageRequests(byMount map[int64]link.RequestCounts) (all []*clusterpb.SourceRequests) {
+	for _, mount := range slices.Sorted(maps.Keys(byMount)) {
+		c := byMount[mount]
+		all = append(all, &clusterpb.SourceRequests{
+			MountId: mount, Get: c.Get, List: c.List, Head: c.Head, Put: c.Put, Other: c.Other,
+			Received: c.Received, Sent: c.Sent, Errors: c.Errors, Throttled: c.Throttled,
+		})
+	}
+	return all
+}
+
+// UsageReport is [UsageRequests] of a process, with the busiest directories of each mount, and the time at which it began to count.
+func UsageReport(meters *link.Meters) (all []*clusterpb.SourceRequests, sinceMs int64) {
+	since, byMount := meters.Counts()
+	all = UsageRequests(byMount)
+	for _, mount := range all {
+		for _, d := range meters.Busiest(mount.MountId) {
+			mount.Directories = append(mount.Directories, &clusterpb.DirectoryRequests{Path: []byte(d.Path), Requests: d.Requests, Listings: d.Listings})
+		}
+	}
+	return all, since.UnixMilli()
 }

@@ -2,10 +2,89 @@ package run
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 )
+
+// FORMERLY Package launcher reads from the variables of a launcher, such as srun, torchrun or mpirun, which job a task belongs to.
+
+// maxHosts bounds what is allocated for the lists in a launcher's variables, and maxSlots the size of a job.
+const (
+	maxHosts = 1 << 16
+	maxSlots = 1 << 20
+)
+
+// Placement is the position of a task in its job.
+//
+// A job has Size slots, which are hosts or ranks, whichever its launcher counts. The job is complete when each slot has a task. The host of
+// slot 0 is its first.
+type Placement struct {
+	Launcher string // empty: none has started the task
+	// Job is the same in all tasks, and in no other job that runs now. Processes that a job leaves behind may be killed when it ends.
+	Job        string
+	Size, Slot int
+	Hosts      []string // by slot; nil: the launcher does not name them
+	ByRank     bool     // the slots are ranks
+	First      string   // an address of the first host; may be empty
+	Rank       string   // tells a task's next run from that of another task on the host; may be empty
+
+	Apart    string // why the hosts cannot find each other, although there may be several
+	Unique   bool   // no later job has the same Job
+	Optional bool   // the hosts often have no folder in common, so the job goes on without one
+	FailFast bool   // the launcher ends or restarts all tasks when one fails
+}
+
+// Alone is the placement of a task that no launcher has started.
+func Alone() Placement { return Placement{Size: 1} }
+
+// OnOneHost returns the placement of a task that does not look for its job's other hosts.
+func (p Placement) OnOneHost() Placement {
+	p.Size, p.Slot, p.Hosts = 1, 0, nil
+	return p
+}
+
+// Name returns what messages call a slot.
+func (p Placement) Name(slot int) string {
+	switch {
+	case p.Hosts != nil:
+		return p.Hosts[slot]
+	case p.ByRank:
+		return "rank " + strconv.Itoa(slot)
+	}
+	return "node " + strconv.Itoa(slot)
+}
+
+// DetectLauncher reads a placement from an environment.
+func DetectLauncher(getenv func(string) string) (Placement, error) {
+	v := &variables{getenv: getenv}
+	for _, l := range table() {
+		if !l.started(v) {
+			continue
+		}
+		p := l.read(v)
+		if v.err == nil && (p.Slot >= p.Size || p.Size > maxSlots) {
+			v.err = fmt.Errorf("the variables of %s contradict each other: this is number %d of %d, counted from 0", l.name, p.Slot, p.Size)
+		}
+		if v.err != nil {
+			return Placement{}, fmt.Errorf("%w; --standalone ignores the launcher", v.err)
+		}
+		if p.Launcher, p.Job = l.name, l.name+" "+p.Job; p.Size == 1 {
+			p.Apart = ""
+		} else if p.Apart != "" {
+			p = p.OnOneHost()
+		}
+		return p, nil
+	}
+	p := Alone()
+	if id := slurmJob(v); id != "" { // a batch script, or the shell of salloc
+		p.Job = "Slurm " + id
+	}
+	return p, nil
+}
 
 // launcher is a row of the table.
 type launcher struct {
@@ -166,4 +245,99 @@ func fromTFJob(v *variables) Placement {
 // pod is the placement of a pod of Kubeflow.
 func pod(job, first string, size, slot int) Placement {
 	return Placement{Job: job, First: first, Size: size, Slot: slot, Optional: true, FailFast: true}
+}
+
+// variables reads an environment, and keeps the first error.
+type variables struct {
+	getenv func(string) string
+	err    error
+}
+
+// find returns the first of the variables that is set, or else the first name.
+func (v *variables) find(names ...string) (name, value string) {
+	for _, name := range names {
+		if value := strings.TrimSpace(v.getenv(name)); value != "" {
+			return name, value
+		}
+	}
+	return names[0], ""
+}
+
+// text returns the value of the first of the variables that is set.
+func (v *variables) text(names ...string) string {
+	_, value := v.find(names...)
+	return value
+}
+
+// has reports whether all of the variables are set.
+func (v *variables) has(names ...string) bool {
+	for _, name := range names {
+		if v.text(name) == "" {
+			return false
+		}
+	}
+	return true
+}
+
+func (v *variables) number(name string, least, unset int) int {
+	text := v.text(name)
+	n, err := strconv.Atoi(text)
+	if err == nil && n >= least {
+		return n
+	}
+	if text != "" {
+		v.fail(name, fmt.Errorf("want a number of at least %d", least))
+	}
+	return unset
+}
+
+func (v *variables) fail(name string, err error) {
+	if v.err == nil && err != nil {
+		v.err = fmt.Errorf("%s=%q: %w", name, v.getenv(name), err)
+	}
+}
+
+var errHostList = errors.New("want a list of hosts such as gpu[01-03,07],cpu1")
+
+// expandHostList expands a list in Slurm's notation, in order. The result is not empty.
+func expandHostList(list string) (hosts []string, err error) {
+	patterns := regexp.MustCompile(`(?:[^,\[\]]|\[[^\[\]]*\])+`).FindAllString(list, -1)
+	if len(patterns) == 0 || strings.Join(patterns, ",") != list {
+		return nil, errHostList
+	}
+	for _, pattern := range patterns {
+		if hosts, err = appendHosts(hosts, pattern); err != nil {
+			return nil, err
+		}
+	}
+	return hosts, nil
+}
+
+// appendHosts expands the first brackets of a pattern, and then the others. Numbers are as wide as the first of their range.
+func appendHosts(hosts []string, pattern string) ([]string, error) {
+	prefix, rest, found := strings.Cut(pattern, "[")
+	if len(hosts) == maxHosts {
+		return nil, fmt.Errorf("it has more than %d hosts", maxHosts)
+	}
+	if !found {
+		return append(hosts, pattern), nil
+	}
+	ranges, suffix, _ := strings.Cut(rest, "]")
+	for r := range strings.SplitSeq(ranges, ",") {
+		low, high, isRange := strings.Cut(r, "-")
+		if !isRange {
+			high = low
+		}
+		from, err := strconv.ParseUint(low, 10, 63)
+		to, errTo := strconv.ParseUint(high, 10, 63)
+		if err != nil || errTo != nil || to < from {
+			return nil, errHostList
+		}
+		for n := from; n <= to; n++ {
+			if hosts, err = appendHosts(hosts, fmt.Sprintf("%s%0*d%s", prefix, len(low), n, suffix)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return hosts, nil
 }

@@ -159,3 +159,77 @@ type Sequential interface {
 type Sweeper interface {
 	Sweep(ctx context.Context, age time.Duration) (int, error)
 }
+
+// A process that was paused learns only some time later that another one has taken over its work. Its context has not ended yet, and
+// it would go on with a change that is long done and may have been undone since. A guard finds that out in time.
+
+type guardKey struct{}
+
+// WithGuard returns a context whose guard is called right before each step of a [Changer] that cannot be taken back. The guard ends
+// the context if the step must not be made. It is called from many goroutines.
+func WithGuard(ctx context.Context, guard func()) context.Context {
+	return context.WithValue(ctx, guardKey{}, guard)
+}
+
+// Proceed is ctx.Err, after the guard of the context has been called.
+func Proceed(ctx context.Context) error {
+	if guard, found := ctx.Value(guardKey{}).(func()); found && ctx.Err() == nil {
+		guard()
+	}
+	return ctx.Err()
+}
+
+// Pinner is an ability of a UFS whose URI does not say all that a mount shows: it may name a branch that moves, or a file as well as a directory.
+type Pinner interface {
+	// Pin returns the options with which any process opens what the URI means now. They are stored with the mount
+	// when it is made, and never change.
+	Pin(ctx context.Context) (options map[string]string, err error)
+}
+
+// Sought is a version of a file that is looked for, and what was found of it.
+type Sought struct {
+	Object
+
+	Readable bool    // Open yields it
+	Lasting  Version // names the same bytes, also after the file has been replaced or removed; "": nothing does
+}
+
+// Versioner is an ability of a UFS that may keep the old versions of its files.
+type Versioner interface {
+	// CopyVersion has the store copy a version of a file, in place of the version that to names. The names may be the same. It follows
+	// the rules of [Changer].
+	CopyVersion(ctx context.Context, from, to Object) (Info, error)
+}
+
+// KeyReader is an ability of a bucket, whose Stat takes a listing: it looks at one key, which is cheaper.
+type KeyReader interface {
+	// StatKey describes the object of a name, or the marker of a directory if the name ends in a slash. It does not find out whether a directory
+	// hides the object. attributed reports that [AttributeKeeper.Describe] may have something to add.
+	//
+	// EINVAL means that listings do not show such a key, and ENOTSUP that only Stat can tell.
+	StatKey(ctx context.Context, name string) (info Info, attributed bool, err error)
+}
+
+// EventQueue delivers the notifications of a bucket. A message comes again until it is deleted.
+type EventQueue interface {
+	// Receive waits a while for messages. It may return none.
+	Receive(ctx context.Context) ([]EventMessage, error)
+	// Delete removes messages that one Receive has returned.
+	Delete(ctx context.Context, messages []EventMessage) error
+	Close()
+}
+
+// EventMessage is one delivery of a message.
+type EventMessage struct{ Body, Receipt string }
+
+// Trees is an ability of a bucket. It serves the pending removals of directories that journal formats up to 7 have stored, which name a
+// time in place of versions.
+//
+// next is called at the beginning and then about every thousand objects, with the number of those that are done. Its error ends the call.
+type Trees interface {
+	Flat
+
+	// RemoveTree removes a directory with all that is in it, but for what is newer than a time, if that is not zero, and,
+	// unless hidden, what no listing shows. That nothing is there is fine.
+	RemoveTree(ctx context.Context, name string, newest time.Time, hidden bool, next func(done int) error) error
+}

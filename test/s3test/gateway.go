@@ -25,6 +25,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/notification"
 )
 
 // Gateway is a running server with its owner's keys.
@@ -226,4 +227,27 @@ func Hands(owner *minio.Client, bucket, prefix string) ufstest.Fixture {
 			}
 		},
 	}
+}
+
+// StartOn is [Start] for buckets that a folder has already, with a given address and keys.
+func StartOn(t testing.TB, root, endpoint, key, secret string) *Gateway {
+	t.Helper()
+	g := &Gateway{Endpoint: endpoint, Key: key, Secret: secret}
+	server := exec.Command(find(t, "versitygw", "make prepare"), "--port", endpoint, "--quiet", "posix", root)
+	server.Env = append(os.Environ(), "ROOT_ACCESS_KEY="+key, "ROOT_SECRET_KEY="+secret)
+	g.serve(t, server)
+	return g
+}
+
+// NotifyQueue has a bucket send an event to an SQS queue for each object that is created or removed.
+func (g *Gateway) NotifyQueue(ctx context.Context, bucket, queueARN string) error {
+	return g.Owner.SetBucketNotification(ctx, bucket, notification.Configuration{QueueConfigs: []notification.QueueConfig{{
+		Config: notification.Config{ID: "all", Events: []notification.EventType{notification.ObjectCreatedAll, notification.ObjectRemovedAll}},
+		Queue:  queueARN,
+	}}})
+}
+
+// Remove removes an object as the server's owner.
+func (g *Gateway) Remove(ctx context.Context, bucket, key string) error {
+	return g.Owner.RemoveObject(ctx, bucket, key, minio.RemoveObjectOptions{})
 }

@@ -2,6 +2,7 @@ package file
 
 import (
 	"context"
+	"io/fs"
 	"os"
 	"syscall"
 
@@ -136,3 +137,235 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 
 // RemoveMoved implements [ufs.Changer].
 func (u *UFS) RemoveMoved(context.Context, string, string, ufs.Step) (int, error) { return 0, nil }
+
+// RemoveFiles implements [ufs.Changer].
+func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
+	names := make([]string, len(files))
+	for i, o := range files {
+		names[i] = o.Name
+	}
+	removed := make([]bool, len(files))
+	errs := u.removeAll(ctx, names, func(root *tree, i int, name string, found fs.FileInfo) error {
+		if !u.is(root, name, found, files[i].Version) {
+			return syscall.ESTALE
+		}
+		err := unlink(root, name, 0)
+		removed[i] = err == nil
+		return err
+	})
+	for i, o := range files {
+		if o.Strict && !removed[i] && errs[i] == nil {
+			errs[i] = u.explain("remove", o.Name, syscall.ENOENT)
+		}
+	}
+	return errs
+}
+
+// RemoveDirs implements [ufs.Changer]. A link to a folder is removed as a link.
+func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
+	return u.removeAll(ctx, names, func(root *tree, _ int, name string, found fs.FileInfo) error {
+		if _, target := u.follow(root, name, found); !target.IsDir() {
+			return nil
+		}
+		if isLink(found) {
+			return unlink(root, name, 0)
+		}
+		if err := unlink(root, name, unix.AT_REMOVEDIR); err != syscall.EEXIST {
+			return err
+		}
+		return syscall.ENOTEMPTY
+	})
+}
+
+// removeAll calls remove for each name that is there, and then flushes each of their folders once.
+func (u *UFS) removeAll(ctx context.Context, names []string, remove func(root *tree, i int, name string, found fs.FileInfo) error) []error {
+	errs := make([]error, len(names))
+	for i, name := range names {
+		errs[i] = u.change(ctx, "remove", name, func(root *tree, name string) error {
+			found, err := look(root, name)
+			if found != nil {
+				err = remove(root, i, name, found)
+			}
+			if missing(err) {
+				return nil
+			}
+			return err
+		})
+	}
+	flushed := map[string]error{}
+	for i, name := range names {
+		if errs[i] != nil {
+			continue
+		}
+		if _, done := flushed[ufs.Parent(name)]; !done {
+			flushed[ufs.Parent(name)] = u.change(context.WithoutCancel(ctx), "remove", name, func(root *tree, name string) error {
+				if err := syncParent(root, name); !missing(err) {
+					return err
+				}
+				return nil
+			})
+		}
+		errs[i] = flushed[ufs.Parent(name)]
+	}
+	return errs
+}
+
+// unlink removes a file or, with AT_REMOVEDIR, a folder, but never the one in place of the other.
+func unlink(root *tree, name string, flags int) error {
+	dir, err := root.Open(localParent(name))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return unix.Unlinkat(int(dir.Fd()), ufs.Base(name), flags)
+}
+
+// Create implements [ufs.UFS].
+func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
+	return ufs.CreateSource{Changer: u, Stat: u.Stat, Path: u.path}.Create(ctx, name, mode)
+}
+
+// Mkdir makes a folder.
+func (u *UFS) Mkdir(ctx context.Context, name string, mode fs.FileMode) error {
+	const op = "mkdir"
+	name, err := u.cleanTarget(op, name)
+	if err != nil {
+		return err
+	}
+	return u.within(ctx, op, name, func(root *tree, local string) error {
+		if err := root.Mkdir(local, mode.Perm()); err != nil {
+			return err
+		}
+		if err := setPermissions(root, local, mode); err != nil { // whatever the umask
+			return err
+		}
+		return syncParent(root, name)
+	})
+}
+
+// Remove removes a file, a link, or an empty folder. Remains of unfinished objects
+// do not keep a folder from being empty: nobody can see them.
+func (u *UFS) Remove(ctx context.Context, name string) error {
+	const op = "remove"
+	name, err := u.cleanTarget(op, name)
+	if err != nil {
+		return err
+	}
+	return u.within(ctx, op, name, func(root *tree, local string) error {
+		err := root.Remove(local)
+		if ufs.Errno(err) == syscall.ENOTEMPTY && removeTemps(root, local) {
+			err = root.Remove(local)
+		}
+		if err != nil {
+			return err
+		}
+		return syncParent(root, name)
+	})
+}
+
+// removeTemps empties a folder that holds nothing but unfinished objects; false if it holds more.
+func removeTemps(root *tree, local string) bool {
+	dir, err := root.Open(local)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	names, err := dir.Readdirnames(-1)
+	if err != nil {
+		return false
+	}
+	for _, name := range names {
+		if !unfinished(name) {
+			return false
+		}
+	}
+	for _, name := range names {
+		if root.Remove(local+"/"+name) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// Rename moves a file, a link or a folder to a name that is free.
+func (u *UFS) Rename(ctx context.Context, from, to string) error {
+	return u.rename(ctx, from, to, unix.RENAME_NOREPLACE)
+}
+
+func (u *UFS) rename(ctx context.Context, from, to string, flags uint) error {
+	const op = "rename"
+	from, err := u.cleanTarget(op, from)
+	if err != nil {
+		return err
+	}
+	to, err = u.cleanTarget(op, to)
+	if err != nil {
+		return err
+	}
+	return u.within(ctx, op, from, func(root *tree, _ string) error { return renameIn(root, from, to, flags) })
+}
+
+// renameIn renames with the flags of renameat2, and flushes the folders.
+func renameIn(root *tree, from, to string, flags uint) error {
+	if err := renameUnsynced(root, from, to, flags); err != nil {
+		return err
+	}
+	return syncRename(root, from, to)
+}
+
+func syncRename(root *tree, from, to string) error {
+	if err := syncParent(root, to); err != nil || ufs.Parent(from) == ufs.Parent(to) {
+		return err
+	}
+	return syncParent(root, from)
+}
+
+func renameUnsynced(root *tree, from, to string, flags uint) error {
+	err := root.Rename(from, to, flags)
+	if flags == unix.RENAME_NOREPLACE && (err == unix.EINVAL || err == unix.ENOSYS) {
+		err = renameSlowly(root, from, to, err)
+	}
+	return err
+}
+
+// renameSlowly is for file systems without RENAME_NOREPLACE, which say EINVAL to it
+// as they do to moving a folder into itself.
+func renameSlowly(root *tree, from, to string, why error) error {
+	if len(to) > len(from) && to[:len(from)] == from && to[len(from)] == '/' {
+		return why
+	}
+	if _, err := root.Lstat(from); err != nil {
+		return err
+	}
+	if _, err := root.Lstat(to); err == nil {
+		return syscall.EEXIST
+	} else if ufs.Errno(err) != syscall.ENOENT {
+		return err
+	}
+	return root.Rename(from, to, 0)
+}
+
+// cleanTarget is clean for a name that is to be changed: the base is not.
+func (u *UFS) cleanTarget(op, name string) (string, error) {
+	name, err := u.clean(op, name)
+	if err == nil && name == "" {
+		err = &fs.PathError{Op: op, Path: u.base, Err: syscall.EBUSY}
+	}
+	return name, err
+}
+
+func localParent(name string) string {
+	if parent := ufs.Parent(name); parent != "" {
+		return parent
+	}
+	return "."
+}
+
+func syncParent(root *tree, name string) error {
+	dir, err := root.Open(localParent(name))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return dir.Sync()
+}

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
 
+	"goosefs/internal/secrets"
 	"goosefs/ufs"
 )
 
@@ -93,4 +96,82 @@ func (h *health) refusal() error {
 	}
 	text := errDown.Error() + ": " + cause.Error()
 	return &ufs.Reason{Errno: errno, Text: strings.TrimSuffix(text, ": "+errno.Error()), Temporary: true, Cause: errDown}
+}
+
+// FORMERLY Package outage decides when the failures of a source are worth reporting, and logs when that begins and ends.
+
+// reportAfter is longer than the retries of a single stall or error take.
+const reportAfter = 3 * time.Second
+
+// OutageCause returns why all requests over a link have failed for some seconds, or "".
+func OutageCause(s Status) string {
+	if s.Outage < reportAfter {
+		return ""
+	}
+	return DescribeOutage(s.Err)
+}
+
+// DescribeOutage returns the text of a source's error without the path or URL, which may be another user's or carry a signature.
+func DescribeOutage(err error) string {
+	request := regexp.MustCompile(`\w+ "https?://(\\.|[^"\\])*": `) // as url.Error prints it; sources may keep only its text
+	return request.ReplaceAllString(ufs.WithoutPath(err).Error(), "")
+}
+
+// OutageLog writes two lines for each outage of one source. It is not safe for concurrent use.
+type OutageLog struct{ began time.Time }
+
+// Observe takes the present status of the source at uri.
+func (l *OutageLog) Observe(log *slog.Logger, uri string, s Status) {
+	switch cause := OutageCause(s); {
+	case cause != "" && l.began.IsZero():
+		l.began = time.Now().Add(-s.Outage)
+		log.Warn("requests to a source keep failing", "source", secrets.MaskURI(uri), "err", cause)
+	case cause == "" && !l.began.IsZero():
+		log.Info("requests to a source no longer fail", "source", secrets.MaskURI(uri), "after", time.Since(l.began).Round(time.Second))
+		l.began = time.Time{}
+	}
+}
+
+// FORMERLY Package ping tells a source that is down from one that lists slowly. A bucket shows its top only by a listing, and a page of that may take
+// half a minute. It answers a request for one key at once.
+
+const (
+	// patience is how long the top may take before a key is asked for.
+	patience = 3 * time.Second
+	// absent is a name that no file has.
+	absent = ".goosefs-ping"
+)
+
+// whenAlive calls f if a bucket answers a request for a key, which is sent after some patience. stop prevents that request.
+func whenAlive(ctx context.Context, u ufs.UFS, f func()) (stop func() bool) {
+	return time.AfterFunc(patience, func() {
+		if bucket, is := u.(ufs.KeyReader); is {
+			if _, _, err := bucket.StatKey(ctx, absent); err == nil || ufs.Errno(err) == syscall.ENOENT {
+				f()
+			}
+		}
+	}).Stop
+}
+
+// Ping returns nil if a source answers.
+func Ping(ctx context.Context, u ufs.UFS) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	alive := make(chan struct{})
+	defer whenAlive(ctx, u, func() { close(alive); cancel() })()
+	_, err := u.Stat(ctx, "")
+	select {
+	case <-alive:
+		return nil
+	default:
+		return err
+	}
+}
+
+// PingTop describes the top of a source. If that is alive, a [WithPagedTimeout] of the context leaves it the time for a page.
+func PingTop(ctx context.Context, u ufs.UFS) (ufs.Info, error) {
+	asking, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer whenAlive(asking, u, func() { Prolong(ctx) })()
+	return u.Stat(ctx, "")
 }

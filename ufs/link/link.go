@@ -15,11 +15,14 @@ package link
 
 import (
 	"cmp"
+	"context"
+	"math"
 	"sync"
 	"time"
 
 	"goosefs/ufs"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 )
 
@@ -103,3 +106,126 @@ func (l *Link) Status() Status {
 	}
 	return s
 }
+
+// Group returns a group for many independent calls, and their context. They yield to all other requests. The group runs as many
+// goroutines as the link can keep busy, and the window decides how many of those have a request in flight.
+func (l *Link) Group(ctx context.Context) (*errgroup.Group, context.Context) {
+	n := min(MaxRequests, positiveOr(l.options.Connections, MaxRequests), positiveOr(int(math.Ceil(min(l.options.Requests, MaxRequests))), MaxRequests))
+	group, ctx := errgroup.WithContext(WithPriority(ctx, Bulk))
+	group.SetLimit(n)
+	return group, ctx
+}
+
+// Priority says who waits for a request.
+type Priority int
+
+// The priorities, highest first.
+const (
+	Demand    Priority = iota // a program waits
+	Readahead                 // a sequential reader is about to
+	Prefetch                  // a program is expected to want the answer at some time
+	Bulk                      // a job has many such requests
+)
+
+// Class is the rank of a request in the queues. It follows the priority, but small requests of demand go before large ones.
+type Class int
+
+const (
+	smallDemand Class = iota
+	largeDemand
+	readahead
+	prefetch
+	bulk
+
+	// Classes is the number of classes.
+	Classes
+)
+
+// smallRequest is the largest read that a kernel passes on in one piece.
+const smallRequest = 1 << 20
+
+// ClassOf returns the class of a request for size bytes.
+func ClassOf(p Priority, size int64) Class {
+	if p == Demand && size <= smallRequest {
+		return smallDemand
+	}
+	return Class(p + 1)
+}
+
+func (c Class) demand() bool { return c <= largeDemand }
+
+// Kind says what a request does, and so which window it takes and when it counts as stalled.
+type Kind int
+
+// The kinds of requests.
+const (
+	Read     Kind = iota // gets bytes that another request can continue
+	Lookup               // gets metadata, which the source may have to search for
+	Page                 // is a lookup in a listing, on which the source may work for long
+	Stream               // gets something that is costly to ask for again, or has no other way to take
+	Change               // may take effect even after it was given up
+	Assemble             // is a change for which the source copies many bytes before it answers
+	kinds
+)
+
+type direction int
+
+const (
+	down direction = iota
+	up
+	directions
+)
+
+func (k Kind) direction() direction {
+	if k >= Change {
+		return up
+	}
+	return down
+}
+
+// caller is what a context says of the requests that are made with it.
+type caller struct {
+	Patience
+	priority Priority
+	ticket   *Ticket // its priority goes before
+	call     *call   // whose attempt this is
+}
+
+type callerKey struct{}
+
+func callerOf(ctx context.Context) caller {
+	c, _ := ctx.Value(callerKey{}).(caller)
+	return c
+}
+
+func (c caller) into(ctx context.Context) context.Context {
+	return context.WithValue(ctx, callerKey{}, c)
+}
+
+// WithPatience returns a context whose calls wait as p says.
+func WithPatience(ctx context.Context, p Patience) context.Context {
+	c := callerOf(ctx)
+	c.Patience, c.call = p, nil
+	return c.into(ctx)
+}
+
+// PatienceOf returns what [WithPatience] has set.
+func PatienceOf(ctx context.Context) Patience { return callerOf(ctx).Patience }
+
+// WithPriority returns a context whose requests have a priority. The default is [Demand].
+func WithPriority(ctx context.Context, p Priority) context.Context {
+	c := callerOf(ctx)
+	c.priority = p
+	return c.into(ctx)
+}
+
+// WithDefaultTimeout is [WithPagedTimeout], unless the caller's [Patience] has a deadline, or its requests wait behind all others.
+func WithDefaultTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	if c := callerOf(ctx); c.Deadline > 0 || c.priority == Bulk {
+		return context.WithCancel(ctx)
+	}
+	return WithPagedTimeout(ctx, d)
+}
+
+// PriorityOf returns what [WithPriority] has set.
+func PriorityOf(ctx context.Context) Priority { return callerOf(ctx).priority }

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
+	"slices"
+	"syscall"
 	"time"
 
 	"goosefs/ufs"
@@ -300,4 +303,115 @@ func (t *Transfer) finish() {
 	t.state = ended
 	l.vacateLocked(t)
 	l.dispatchLocked(now)
+}
+
+const (
+	defaultSilence = 20 * time.Second
+
+	readSilence    = time.Second     // the least after which a read has stalled
+	lookupSilence  = 5 * time.Second // the same for a lookup, and for a read that cannot be compared with others
+	unusualGaps    = 3               // times the longest recent silence
+	pageFactor     = 2               // times the longest silence, for a page of a listing
+	assembleFactor = 30              // times the longest silence, while the source copies
+	maxDoublings   = 8               // of the limit, which is then beyond any longest silence
+	trickle        = 1 << 10         // fewer bytes are no sign of life
+	trickleStalls  = 2               // of a call, after which it takes whatever comes
+)
+
+// gaps remembers how long a source has lately kept requests of one kind waiting.
+type gaps struct {
+	longest time.Duration
+	known   bool
+}
+
+func (g *gaps) observe(wait time.Duration) { g.longest, g.known = max(g.longest, wait), true }
+
+// age follows each request that has ended well.
+func (g *gaps) age() { g.longest -= g.longest / 16 }
+
+func (g gaps) unusual(silence time.Duration) bool { return g.known && silence > unusualGaps*g.longest }
+
+// limit returns the silence after which a request has stalled. What is cheap to repeat is given up as soon as its silence is unusual.
+// Each stall of a call doubles that, up to longest, so a source that has become slow is still heard. A silence that many requests share is not
+// isolated: the source or the line has paused, and new connections would only add to its load.
+func (g gaps) limit(k Kind, stalls int, isolated bool, longest time.Duration) time.Duration {
+	least := lookupSilence
+	switch {
+	case k == Assemble:
+		return assembleFactor * longest
+	case k >= Stream, k == Page && stalls > 0: // the source would begin each attempt at a page anew, so the second gets all the time
+		return longest
+	case k == Read && g.known && isolated:
+		least = readSilence
+	}
+	return min(longest, max(least, unusualGaps*g.longest)<<min(stalls, maxDoublings))
+}
+
+// idleAfter is how long a transfer keeps its place while its caller does not read. The caller may be waiting for another request.
+const idleAfter = time.Second
+
+func (l *Link) sweepEvery() time.Duration { return min(tick, l.options.Silence/4) }
+
+func (l *Link) ensureSweepLocked() {
+	if !l.sweeping {
+		l.sweeping = true
+		time.AfterFunc(l.sweepEvery(), l.sweep)
+	}
+}
+
+// sweep does what time alone brings about. Silence is counted in sweeps, so a pause of this process is not blamed on the source.
+func (l *Link) sweep() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	l.windows[down].yielding, l.windows[down].silent = false, [Classes]int{}
+	for t := range l.running {
+		l.inspectLocked(now, t)
+	}
+	waiting := l.expireQueuedLocked(now)
+	l.dispatchLocked(now)
+	l.sweeping = false
+	if len(l.running) > 0 || waiting || slices.ContainsFunc(l.declined[:], func(retry func()) bool { return retry != nil }) {
+		l.ensureSweepLocked()
+	}
+}
+
+// inspectLocked ends a transfer that has stalled, and takes the place from one that is idle.
+func (l *Link) inspectLocked(now time.Time, t *Transfer) {
+	switch t.state {
+	case idle:
+		if t.idle += l.sweepEvery(); t.idle > idleAfter {
+			l.vacateLocked(t)
+		}
+	case listening:
+		isolated := len(l.running) <= minRequests || now.Sub(l.served) < t.silence-2*tick || l.health.down(now)
+		if limit := l.gaps[t.kind].limit(t.kind, t.stalls, isolated, t.longest); t.silence >= limit {
+			t.stallLocked(&ufs.Reason{Errno: syscall.ETIMEDOUT, Text: fmt.Sprintf("the source fell silent: no data for %v", limit.Round(time.Millisecond)), Temporary: true})
+			return
+		}
+		if t.direction == down && l.gaps[t.kind].unusual(t.silence) {
+			l.windows[down].silent[t.class]++
+		} else if t.kind == Read && t.class == smallDemand && t.accepted && l.windows[down].late(t.size, now.Sub(t.began)) {
+			l.windows[down].yielding = true
+		}
+		t.silence += l.sweepEvery()
+	}
+}
+
+// expireQueuedLocked fails the queued transfers whose deadline an outage has passed, and reports whether any are left. A first attempt
+// needs a failure after its arrival, so none fails for an outage that is over.
+func (l *Link) expireQueuedLocked(now time.Time) (waiting bool) {
+	outage := l.health.outage(now)
+	for d := range directions {
+		for class, q := range l.queues[d] {
+			l.queues[d][class] = slices.DeleteFunc(q, func(t *Transfer) bool {
+				expired := t.patient && outage >= t.who.Deadline && (t.repeated || l.health.last.After(t.queued))
+				if waiting = waiting || !expired; expired {
+					t.turn <- l.health.refusal()
+				}
+				return expired
+			})
+		}
+	}
+	return waiting
 }

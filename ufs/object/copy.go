@@ -1,12 +1,20 @@
 package object
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
+	"errors"
+	"io"
 	"slices"
 	"strings"
+	"syscall"
+	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 // wasKey is the metadata of an object that was moved: the versions it had before, the newest first, with a bar between two.
@@ -31,4 +39,309 @@ func (u *UFS) copyWhole(ctx context.Context, from, versionID, to string, o store
 	}
 	made.Size = o.Size
 	return made, err
+}
+
+// CopyFile is [UFS.PutFile] with the bytes of another file, which the store copies. Of that file's metadata the copy gets only the tags,
+// unless it is an edit.
+// ESTALE and ENOENT are about that file. proceed is called once it has been found: after an earlier error the name is sure to be unchanged.
+func (u *UFS) CopyFile(ctx context.Context, from ufs.Object, d ufs.Draft, proceed func() error) (info ufs.Info, err error) {
+	const op = "copy"
+	if from.Name, d.Name, err = u.enterBoth(ctx, op, from.Name, d.Name); err != nil {
+		return info, err
+	}
+	source, err := u.head(ctx, op, from.Name)
+	if err != nil {
+		return info, err
+	}
+	if !u.is(source, from.Version) {
+		return info, u.failed(op, from.Name, syscall.ESTALE, "the object changed")
+	}
+	old, err := u.replaced(ctx, op, d.Name, d.Over)
+	var p store.Properties
+	if err == nil {
+		p, err = u.describeDraft(ctx, op, old, d.Name, d, nil)
+	}
+	if err == nil && d.Attributes != nil {
+		err = u.markParent(ctx, d.Name, u.clock.now(), false)
+	}
+	if err == nil {
+		err = proceed()
+	}
+	if err != nil {
+		return info, err
+	}
+	if source.Tags, source.ACL = p.Tags, p.ACL; d.Edit && p.Tags == nil {
+		source.Tags = map[string]string{}
+	}
+	source.Content, source.Encryption, source.StorageClass, source.Metadata = p.Content, p.Encryption, p.StorageClass, p.Metadata
+	o, err := u.copyUnless(ctx, op, from.Name, ufs.Object{Name: d.Name, Version: d.Over}, source, func(o store.Object) bool {
+		return hasToken(o, d.Token) || p.Metadata[tokenKey] == "" && !u.is(o, d.Over) && u.twins(source, o)
+	})
+	if err != nil {
+		return info, err
+	}
+	return u.written(d.Name, o, d), nil
+}
+
+// A store copies about as slowly in one request as it sends on one connection. So a large object is copied in parts, all at once. If it
+// would fit into one request, the parts are only for speed, and that request remains for whatever they cannot do.
+//
+// Some stores refuse a condition on the copy of a part, and some ignore it, so a HEAD must show the source unchanged before the upload is
+// completed. An object that was replaced and put back has its old ETag, but a later time.
+
+const (
+	usualCopyPart   = 32 << 20
+	longestCopyPart = 1 << 30
+	worthParts      = 4 // more than so many save more time than their round trips take
+)
+
+// shortestCopyPart returns the usual size, or less if the mount's parts are short.
+func (o Options) shortestCopyPart() int64 { return min(usualCopyPart, 4*o.PartSize) }
+
+// copyPartSize returns the size of the parts in which an object is copied: enough of them to fill a window. The last one is shorter,
+// unless MostCopy decides.
+func (o Options) copyPartSize(size int64) int64 {
+	const unit = 1 << 20
+	length := max(o.shortestCopyPart(), min(size/link.MaxRequests, longestCopyPart), size/mostParts+1)
+	length = (length + unit - 1) / unit * unit
+	for size > 0 && size%length == 0 {
+		length += unit
+	}
+	return min(length, o.MostCopy)
+}
+
+// fasterInParts reports whether an object that one request could copy should be copied in parts. One that was not uploaded in parts keeps
+// its ETag, which other programs take for its MD5.
+func (u *UFS) fasterInParts(o store.Object) bool {
+	return o.Size > worthParts*u.opt.shortestCopyPart() && strings.Contains(o.ETag, "-") && !u.opt.WholeCopies && !u.opt.PlainPartCopies
+}
+
+// copyParts copies an object, which a HEAD has described, into an upload, which complete ends.
+func (u *UFS) copyParts(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
+	o, err := u.withTags(ctx, op, from, o)
+	if err != nil {
+		return err
+	}
+	var id string
+	err = u.do(ctx, op, from, func(ctx context.Context) (err error) {
+		id, _, err = u.store.Begin(ctx, u.key(to), u.copyOf(o, to), false)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	end := uploads.Observe(ctx, to, encode(handle{Name: to, Upload: id}))
+	pinned := !u.opt.PlainPartCopies
+	parts, err := u.copyEachPart(ctx, op, from, to, id, o, pinned)
+	if pinned && ufs.Errno(err) == syscall.EOPNOTSUPP {
+		parts, err = u.copyEachPart(ctx, op, from, to, id, o, false)
+	}
+	if err == nil {
+		err = u.wantUnchanged(ctx, op, from, o)
+	}
+	if err == nil {
+		err = complete(id, parts)
+	}
+	if err != nil {
+		_ = u.forget(context.WithoutCancel(ctx), to, id) // else Sweep does
+	}
+	end(err == nil)
+	return err
+}
+
+// copyEachPart copies an object into equal parts. pinned says that each request has the object's ETag as its condition.
+func (u *UFS) copyEachPart(ctx context.Context, op, from, to, id string, o store.Object, pinned bool) ([]store.Part, error) {
+	if !pinned {
+		o.ETag = ""
+		ufs.Sleep(ctx, time.Second) // times are in seconds: whatever is written from now on has another one
+	}
+	source := store.Ref{Key: u.key(from), ETag: o.ETag}
+	length := u.opt.copyPartSize(o.Size)
+	parts := make([]store.Part, (o.Size+length-1)/length)
+	group, inner := u.Link().Group(ctx)
+	for i := range parts {
+		select {
+		case u.partCopies <- struct{}{}:
+		case <-inner.Done():
+			return nil, cmp.Or(group.Wait(), ufs.Ended(op, u.path(from), context.Cause(inner)))
+		}
+		group.Go(func() error {
+			defer func() { <-u.partCopies }()
+			off := int64(i) * length
+			return u.doLong(inner, op, from, func(ctx context.Context) (err error) {
+				parts[i], err = u.store.CopyPart(ctx, u.uploadOf(to, id), i+1, source, store.Range{Offset: off, Length: min(length, o.Size-off)})
+				return err
+			})
+		})
+	}
+	err := group.Wait()
+	if err == nil && len(parts) > 1 && o.Size%length != 0 && parts[0].ETag == parts[len(parts)-1].ETag {
+		err = u.failed(op, from, syscall.EOPNOTSUPP, "the store ignores the range of a copy")
+	}
+	return parts, err
+}
+
+// wantUnchanged is nil if an object has not been written since a HEAD described it.
+func (u *UFS) wantUnchanged(ctx context.Context, op, name string, before store.Object) error {
+	now, err := u.head(ctx, op, name)
+	switch {
+	case err != nil:
+		return err
+	case !u.pinOf(now).sameBytes(u.pinOf(before)):
+		return u.failed(op, name, syscall.ESTALE, "the object changed")
+	case !now.LastModified.Equal(before.LastModified):
+		return u.unsettled(change{op: op, name: name})
+	}
+	return nil
+}
+
+// CopyVersion implements [ufs.Versioner]. The copy has the metadata of that version, unless it is too large for one request.
+func (u *UFS) CopyVersion(ctx context.Context, from, to ufs.Object) (info ufs.Info, err error) {
+	const op = "copy"
+	want, _ := parsePin(from.Version)
+	if want.id == "" {
+		return u.MoveFile(ctx, from, to) // which keeps the old name
+	}
+	if from.Name, err = u.enterTarget(ctx, op, from.Name); err != nil {
+		return info, err
+	}
+	if to.Name, err = u.enterNew(ctx, op, to.Name); err != nil {
+		return info, err
+	}
+	if want.size > u.opt.MostCopy {
+		return u.spliceVersion(ctx, from, to, want.size)
+	}
+	var source store.Object
+	look := func(ctx context.Context) error {
+		return u.do(ctx, op, from.Name, func(ctx context.Context) (err error) {
+			acl := source.ACL
+			source, err = u.store.Head(ctx, u.key(from.Name), want.id)
+			if source.ACL = acl; err == nil && !want.sameBytes(u.pinOf(source)) {
+				return &ufs.Reason{Errno: syscall.ESTALE, Text: "the store has another object under the version's id"}
+			}
+			return err
+		})
+	}
+	if err := look(ctx); err != nil {
+		return info, err
+	}
+	if source, err = u.withACL(ctx, op, from.Name, want.id, source); err != nil {
+		return info, err
+	}
+	if u.KeepsAttributes() && store.DecodeAttributes(source.Metadata) != nil {
+		if err := u.markParent(ctx, to.Name, u.clock.now(), false); err != nil {
+			return info, err
+		}
+	}
+	o, err := u.apply(ctx, change{
+		op: op, name: to.Name, over: to.Version, request: copying, possible: look,
+		send: func(ctx context.Context, cond store.Condition, _ *store.Object) (store.Object, error) {
+			return u.copyWhole(ctx, from.Name, want.id, to.Name, source, cond)
+		},
+		ours: func(_ context.Context, o store.Object) (bool, error) { return u.twins(source, o), nil },
+	})
+	if err != nil {
+		return info, err
+	}
+	return u.info(to.Name, o), nil
+}
+
+// spliceVersion copies a version part by part.
+func (u *UFS) spliceVersion(ctx context.Context, from, to ufs.Object, size int64) (info ufs.Info, err error) {
+	d := ufs.Draft{Name: to.Name, Over: to.Version, Token: rand.Text(), Size: size, Edit: true}
+	upload, err := u.Begin(ctx, d)
+	if err != nil {
+		return info, err
+	}
+	end := uploads.Observe(ctx, d.Name, upload)
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, u.Cancel(context.WithoutCancel(ctx), d, upload))
+		}
+		end(err == nil)
+	}()
+	parts, err := u.Fill(ctx, d.Name, upload)
+	if err != nil {
+		return info, err
+	}
+	if err := parts.(ufs.Splicer).Splice(ctx, from, 0, size); err != nil {
+		parts.Abort()
+		return info, err
+	}
+	receipt, err := parts.Finish(ctx)
+	if err != nil {
+		return info, err
+	}
+	return u.Complete(ctx, d, upload, receipt)
+}
+
+// SeaweedFS 4.18 refuses to copy an object that was uploaded in parts on the condition of its own ETag. Without the condition the copy could
+// be of another version. So such an object is read, which is held to its version, and sent again.
+
+// copyOrResend calls copy, which has the store copy an object that a HEAD has described. If the store refuses although the object is
+// unchanged, or cannot copy an object of that size, the object is sent again as an upload, which complete ends.
+func (u *UFS) copyOrResend(ctx context.Context, op, from, to string, o store.Object, copy func() error, complete func(id string, parts []store.Part) error) error {
+	if u.unmatched.Load() && strings.Contains(o.ETag, "-") {
+		return u.resend(ctx, op, from, to, o, complete)
+	}
+	refusal := copy()
+	if ufs.Errno(refusal) == syscall.EOPNOTSUPP && o.Size > u.opt.MostCopy {
+		u.warn("the store does not copy in parts: large objects are read and sent again", "bucket", u.opt.Bucket, "key", u.key(from))
+		return u.resend(ctx, op, from, to, o, complete)
+	}
+	if ufs.Errno(refusal) != syscall.ESTALE {
+		return refusal
+	}
+	if now, err := u.head(ctx, op, from); err != nil {
+		return err
+	} else if !u.pinOf(now).sameBytes(u.pinOf(o)) || !now.LastModified.Equal(o.LastModified) {
+		return refusal
+	}
+	u.unmatched.Store(true)
+	for i := range u.trust[copying] { // the condition of the target has been blamed
+		u.trust[copying][i].learn(untested)
+	}
+	u.warn("the store does not copy an object by its own ETag: such objects are read and sent again", "bucket", u.opt.Bucket, "key", u.key(from))
+	return u.resend(ctx, op, from, to, o, complete)
+}
+
+// resend reads an object and sends it as an upload, which complete ends.
+func (u *UFS) resend(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
+	o, err := u.withTags(ctx, op, from, o)
+	if err != nil {
+		return err
+	}
+	w := u.newUpload(ctx, to)
+	defer w.cancel(nil)
+	w.plan = u.planParts(o.Size)
+	if w.id, w.crc, err = u.beginUpload(ctx, to, u.copyOf(o, to)); err != nil {
+		return err
+	}
+	end := uploads.Observe(ctx, to, encode(handle{Name: to, Upload: w.id}))
+	err = w.readFrom(ctx, op, from, o)
+	if err == nil {
+		err = complete(w.id, w.mu.parts)
+	}
+	if err != nil {
+		_ = w.abort() // else Sweep does
+	}
+	end(err == nil)
+	return err
+}
+
+// readFrom sends all bytes of an object as the parts of the upload.
+func (w *upload) readFrom(ctx context.Context, op, from string, o store.Object) error {
+	defer w.endWith(ctx, op)()
+	body, err := w.u.Open(ctx, from, w.u.pinOf(o).version(), 0, o.Size)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	if _, err := io.Copy(&filler{w: w}, body); err != nil {
+		return err
+	}
+	if err := w.settle(ctx); ufs.Errno(err) != syscall.ENOENT {
+		return err
+	}
+	return w.u.unsettled(change{op: op, name: w.name}) // the upload is gone, not the source
 }

@@ -1,18 +1,25 @@
 package object
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/md5"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash"
+	"hash/crc32"
+	"os"
 	"strings"
 	"syscall"
+	"time"
 
 	"goosefs/ufs"
 	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 // handle is what any process needs to know of an upload in parts. Its receipt is a [note].
@@ -325,4 +332,227 @@ func (n note) parts() []store.Part {
 		}
 	}
 	return parts
+}
+
+const (
+	mostGivenPart = 5 << 30  // bytes of a part whose length the writer chooses
+	partInMemory  = 16 << 20 // a longer one waits in a temporary file
+)
+
+// FillPart implements [ufs.PartTaker].
+func (u *UFS) FillPart(ctx context.Context, name, upload string, number int) (ufs.Filler, error) {
+	const op = "fill"
+	name, err := u.enterTarget(ctx, op, name)
+	if err != nil {
+		return nil, err
+	}
+	f := &partFiller{u: u, number: number, sum: md5.New()}
+	if err := u.decode(op, name, upload, &f.upload); err != nil {
+		return nil, err
+	}
+	if f.upload.Upload == "" || f.upload.Name != name || number < 1 || number > mostParts {
+		return nil, u.failed(op, name, syscall.ENOENT, "not an upload that takes this part")
+	}
+	if f.upload.CRC {
+		f.sum = crc32.New(crc32.MakeTable(crc32.Castagnoli))
+	}
+	return f, nil
+}
+
+// partFiller keeps a part until it is whole: its request begins with its length and checksum, and may have to be repeated. It is for
+// one goroutine.
+type partFiller struct {
+	u      *UFS
+	upload handle
+	number int
+
+	sum    hash.Hash
+	size   int64
+	memory []byte
+	file   *os.File // without a name; it takes the place of memory
+}
+
+// Write implements io.Writer.
+func (f *partFiller) Write(p []byte) (int, error) {
+	if f.size += int64(len(p)); f.size > mostGivenPart {
+		return 0, f.u.failed("write", f.upload.Name, syscall.EFBIG, "a part has at most 5 GiB")
+	}
+	f.sum.Write(p)
+	if f.size <= partInMemory {
+		f.memory = append(f.memory, p...)
+	} else if err := f.spool(p); err != nil {
+		return 0, f.u.failed("write", f.upload.Name, syscall.EIO, "cannot keep a part in TMPDIR: "+err.Error())
+	}
+	return len(p), nil
+}
+
+func (f *partFiller) spool(p []byte) (err error) {
+	if f.file == nil {
+		if f.file, err = os.CreateTemp("", "goosefs-part-"); err != nil {
+			return err
+		}
+		if err := os.Remove(f.file.Name()); err != nil {
+			return err
+		}
+		if _, err := f.file.Write(f.memory); err != nil {
+			return err
+		}
+		f.memory = nil
+	}
+	_, err = f.file.Write(p)
+	return err
+}
+
+// Finish implements [ufs.Filler].
+func (f *partFiller) Finish(ctx context.Context) (string, error) {
+	defer f.Abort()
+	u, h := f.u, f.upload
+	n := note{Name: h.Name, Upload: h.Upload, Token: h.Token, Length: f.size, Numbers: []int{f.number}}
+	payload := store.Payload{Data: bytes.NewReader(f.memory), Size: f.size}
+	if f.file != nil {
+		payload.Data = f.file
+	}
+	if sum := base64.StdEncoding.EncodeToString(f.sum.Sum(nil)); h.CRC {
+		payload.CRC32C, n.Sums = sum, []string{sum}
+	} else {
+		payload.MD5 = sum
+	}
+	part, err := u.putPart(ctx, h.Name, h.Upload, f.number, payload)
+	if err != nil {
+		return "", err
+	}
+	n.Parts = []string{part.ETag}
+	return encode(n), nil
+}
+
+// Abort implements [ufs.Filler].
+func (f *partFiller) Abort() {
+	if f.memory = nil; f.file != nil {
+		f.file.Close()
+	}
+}
+
+// JoinParts implements [ufs.PartTaker].
+func (u *UFS) JoinParts(name, upload string, receipts []string) (string, error) {
+	const op = "join"
+	var h handle
+	if err := u.decode(op, name, upload, &h); err != nil {
+		return "", err
+	}
+	all := note{Name: h.Name, Upload: h.Upload, Token: h.Token}
+	for _, receipt := range receipts {
+		var n note
+		if err := u.decode(op, name, receipt, &n); err != nil {
+			return "", err
+		}
+		if n.Upload != h.Upload || len(n.Numbers) != 1 {
+			return "", u.failed(op, name, syscall.ENOENT, "not a part of the upload")
+		}
+		all.Length += n.Length
+		all.Numbers, all.Parts, all.Sums = append(all.Numbers, n.Numbers...), append(all.Parts, n.Parts...), append(all.Sums, n.Sums...)
+	}
+	return encode(all), nil
+}
+
+var _ uploads.Bucket = (*UFS)(nil)
+
+// sentPart is the receipt of one part. A file has thousands, so it is short.
+type sentPart struct {
+	Size int64  `json:"n"`
+	ETag string `json:"e"`
+	Sum  string `json:"c,omitempty"`
+}
+
+func (u *UFS) openHandle(upload string) (h handle, err error) {
+	const op = "write"
+	if err = u.decode(op, "", upload, &h); err == nil && (h.Upload == "" || h.Part <= 0) {
+		err = u.failed(op, h.Name, syscall.ENOENT, "not an upload that takes parts")
+	}
+	return h, err
+}
+
+// LayoutOf implements [uploads.Bucket].
+func (u *UFS) LayoutOf(upload string) (uploads.Layout, error) {
+	h, err := u.openHandle(upload)
+	layout := h.writtenParts()
+	layout.Parallel = max(u.opt.Parallel, 0)
+	if h.Length > 0 && !h.Equal {
+		bounds := h.layout(0, u.opt.MostCopy)
+		layout.Shortest, layout.LongestCopy = bounds.shortest, bounds.longest
+	}
+	return layout, err
+}
+
+// SendPart implements [uploads.Bucket].
+func (u *UFS) SendPart(ctx context.Context, upload string, index int, size int64, read uploads.Read) (receipt string, err error) {
+	h, err := u.openHandle(upload)
+	if err != nil {
+		return "", err
+	}
+	err = u.outbox.readAndSend(ctx, size, read, h.CRC, func(payload store.Payload) error {
+		part, err := u.putPart(ctx, h.Name, h.Upload, index+1, payload)
+		if err == nil {
+			receipt = encode(sentPart{size, part.ETag, part.CRC32C})
+		}
+		return err
+	})
+	return receipt, err
+}
+
+// Join implements [uploads.Bucket].
+func (u *UFS) Join(upload string, length int64, receipts []string) (string, error) {
+	const op = "join"
+	h, err := u.openHandle(upload)
+	if err != nil {
+		return "", err
+	}
+	all := note{Name: h.Name, Upload: h.Upload, Token: h.Token}
+	var sizes partSizes
+	for i, receipt := range receipts {
+		var part sentPart
+		if u.decode(op, h.Name, receipt, &part) != nil || h.Length == 0 && part.Size != h.writtenParts().SizeIn(length, i) {
+			return "", u.failed(op, h.Name, syscall.ENOENT, fmt.Sprintf("the upload lacks part %d", i+1))
+		}
+		sizes.add(part.Size)
+		all.Length, all.Parts = all.Length+part.Size, append(all.Parts, part.ETag)
+		if h.CRC {
+			all.Sums = append(all.Sums, part.Sum)
+		}
+	}
+	if all.Length != length || len(receipts) > mostParts {
+		return "", u.failed(op, h.Name, syscall.ENOENT, fmt.Sprintf("the upload has %d bytes in %d parts, and the file has %d", all.Length, len(receipts), length))
+	}
+	all.Uneven = sizes.uneven
+	return encode(all), nil
+}
+
+// Sweep gives up the uploads below the mount that were begun longer ago than age, and than the mount's own CleanAge, and never
+// completed. The store keeps and charges their parts until then. It does not tell which program began them, so nothing is
+// given up unless the mount has a CleanAge.
+func (u *UFS) Sweep(ctx context.Context, age time.Duration) (gone int, err error) {
+	const op = "sweep"
+	lister, ok := u.store.(store.UploadLister)
+	if !ok || u.opt.CleanAge <= 0 {
+		return 0, nil
+	}
+	before := time.Now().Add(-max(age, u.opt.CleanAge))
+	var old []store.Object
+	list := func(ctx context.Context, token string) (store.Page, error) {
+		return lister.ListUploads(ctx, u.prefix, token)
+	}
+	for upload, err := range u.entries(ctx, op, "", list) {
+		if err != nil {
+			return 0, err
+		}
+		if upload.LastModified.Before(before) {
+			old = append(old, upload)
+		}
+	}
+	for _, upload := range old {
+		if err := u.forget(ctx, strings.TrimPrefix(upload.Key, u.prefix), upload.UploadID); err != nil {
+			return gone, err
+		}
+		gone++
+	}
+	return gone, nil
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"goosefs/ufs"
 	"goosefs/ufs/object/store"
@@ -185,3 +187,121 @@ func (u *UFS) Unmark(ctx context.Context, dir string) error {
 
 // ETagOf implements [ufs.HeaderKeeper].
 func (u *UFS) ETagOf(v ufs.Version) string { return conditionOf(v).etag }
+
+// Release 0.6 stored the time at which an upload was completed in a tag, and not in a completion note. Every later copy of such an object
+// needs two more rights. The tags are still read, and hidden from users.
+const completedTag = "goosefs-completed" // seconds since 1970, by the store's clock
+
+// userTags returns tags without goosefs's own.
+func userTags(tags map[string]string) map[string]string {
+	delete(tags, completedTag)
+	return tags
+}
+
+// hasOnlyOwnTag reports whether a version is known to have [completedTag], and no other.
+func (u *UFS) hasOnlyOwnTag(ctx context.Context, key, versionID string) bool {
+	tagger, able := u.store.(store.Tagger)
+	if !able || versionID == "" {
+		return false
+	}
+	tags, err := tagger.Tags(ctx, key, versionID)
+	return err == nil && len(tags) == 1 && tags[completedTag] != ""
+}
+
+// taggedCompletion returns the time in the tag of a version; zero if it has none, or the store does not show it.
+func (u *UFS) taggedCompletion(ctx context.Context, name, versionID string) (time.Time, error) {
+	tagger, able := u.store.(store.Tagger)
+	if !able {
+		return time.Time{}, nil
+	}
+	var tags map[string]string
+	err := u.do(ctx, "stat", name, func(ctx context.Context) (err error) {
+		tags, err = tagger.Tags(ctx, u.key(name), versionID)
+		return err
+	})
+	if err != nil && (ufs.Retryable(err) || ctx.Err() != nil) {
+		return time.Time{}, err
+	}
+	if seconds, err := strconv.ParseInt(tags[completedTag], 10, 64); err == nil {
+		return time.Unix(seconds, 0), nil
+	}
+	return time.Time{}, nil
+}
+
+// A HEAD shows neither the ACL of an object nor its tags, so each takes a request of its own. Those have no condition. But the write that
+// follows is held to the version that the HEAD has shown. A store that has none of them is asked once.
+
+// withCarried adds the ACL and the tags to an object that a HEAD has described.
+func (u *UFS) withCarried(ctx context.Context, op, name string, o store.Object) (store.Object, error) {
+	o, err := u.withACL(ctx, op, name, "", o)
+	if err != nil {
+		return o, err
+	}
+	return u.withTags(ctx, op, name, o)
+}
+
+// withACL adds the ACL of a version, or with an empty id of the current one.
+func (u *UFS) withACL(ctx context.Context, op, name, versionID string, o store.Object) (store.Object, error) {
+	reader, able := u.store.(store.ACLReader)
+	if !able || u.acls.lacked.Load() {
+		return o, nil
+	}
+	err := u.do(ctx, op, name, func(ctx context.Context) (err error) {
+		o.ACL, err = reader.ACL(ctx, u.key(name), versionID)
+		return err
+	})
+	if unsupported(err) {
+		u.acls.learn(false)
+	} else if ufs.Errno(err) != syscall.ENOENT { // the write finds out
+		return o, err
+	}
+	return o, nil
+}
+
+// unsupported reports whether a store objects to a kind of request, whoever makes it.
+func unsupported(err error) bool { return ufs.Refused(err) && ufs.Errno(err) != syscall.EACCES }
+
+// withTags adds the tags, unless the object has been given some. It fails if the object has tags that the keys may not read.
+func (u *UFS) withTags(ctx context.Context, op, name string, o store.Object) (store.Object, error) {
+	if o.Tags != nil || !o.Tagged && (!u.opt.HidesTags || u.tagCounts.seen.Load()) {
+		return o, nil
+	}
+	tags, err := u.allTags(ctx, op, name)
+	switch {
+	case err == nil || unsupported(err) && !o.Tagged:
+		if o.Tagged || len(tags) == 0 {
+			u.tagCounts.learn(true)
+		}
+	case ufs.Errno(err) == syscall.ENOENT:
+	case !ufs.Refused(err):
+		return o, err
+	default:
+		if tagged, failed := u.hasUnreadTags(ctx, op, name, o); failed != nil {
+			return o, failed
+		} else if tagged && !u.hasOnlyOwnTag(ctx, u.key(name), o.VersionID) {
+			return o, err
+		}
+	}
+	if tags = userTags(tags); len(tags) > 0 {
+		o.Tags = tags
+	}
+	return o, nil
+}
+
+// hasUnreadTags reports whether an object has tags, for keys that may not read them. Amazon shows those keys no count. But it denies them
+// the copy of an object with tags. So it is asked for one whose condition cannot hold.
+func (u *UFS) hasUnreadTags(ctx context.Context, op, name string, o store.Object) (tagged bool, err error) {
+	if o.Tagged {
+		return true, nil
+	}
+	err = u.do(ctx, op, name, func(ctx context.Context) error {
+		unmet := store.Ref{Key: u.key(name), ETag: strings.Repeat("0", 32)}
+		_, err := u.store.Copy(ctx, unmet, unmet.Key, u.copyOf(o, name), store.Condition{})
+		tagged = store.Details(err).Denied.Name != ""
+		return err
+	})
+	if ufs.Retryable(err) || ctx.Err() != nil {
+		return false, err
+	}
+	return tagged, nil
+}

@@ -4,13 +4,17 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"goosefs/ufs"
 	"goosefs/ufs/link"
+	"goosefs/ufs/object/store"
 )
 
 var _ ufs.Pager = (*UFS)(nil)
@@ -154,4 +158,144 @@ func (s *folderScan) takePage(ctx context.Context) (page []ufs.Info, err error) 
 	}
 	page, s.ready = s.ready, behind
 	return page, nil
+}
+
+// Hadoop's older clients and Amazon's EMR mark a directory "d" by an empty object "d_$folder$" beside it. Such a folder marker is shown
+// as its directory, and goes with it. goosefs makes one only where a store takes no other marker.
+
+const folderSuffix = store.FolderSuffix
+
+// folderOf is the key of the directory that an object marks, without a slash; ok says whether it is a folder marker.
+func folderOf(o store.Object) (key string, ok bool) {
+	key, ok = strings.CutSuffix(o.Key, folderSuffix)
+	return key, ok && o.Size == 0 && ufs.ValidElement(ufs.Base(key))
+}
+
+// folderKey is the key that the folder marker of a directory would have.
+func (u *UFS) folderKey(name string) string { return u.key(name) + folderSuffix }
+
+// folderMarker looks for the folder marker of a directory. It has no Key if there is none.
+func (u *UFS) folderMarker(ctx context.Context, op, name string) (store.Object, error) {
+	keys, _, _, err := u.page(ctx, op, name, query{prefix: u.folderKey(name), most: 16})
+	for _, o := range keys {
+		if key, ok := folderOf(o); ok && key == u.key(name) {
+			return o, nil
+		}
+	}
+	return store.Object{}, err
+}
+
+// removeFolderMarker removes the folder marker of a directory, if it has one.
+func (u *UFS) removeFolderMarker(ctx context.Context, op, name string) error {
+	o, err := u.folderMarker(ctx, op, name)
+	if o.Key == "" {
+		return err
+	}
+	return u.removeKeys(ctx, op, []store.Object{o})
+}
+
+// MinIO keeps no versions of keys that end in a slash. Release 0.5 wrote the metadata of a marker that it removed there to a tombstone: a
+// hidden key in the mount's root, which it deleted at once. Each makes listings of that root dearer until its version expires, so none is
+// written any more. Those that exist still give the past its empty directories and modes.
+const (
+	tombstonePrefix = ".goosefs-removed-"
+	markerKeyKey    = "Goosefs-Marker"      // in a tombstone's metadata: the marker's key below the tombstone's directory, escaped
+	markerTimeKey   = "Goosefs-Marker-Time" // and when it was written, in seconds
+)
+
+// addTombstones adds the markers of a tree that were removed after the instant. Mounts above the tree may have done that, too.
+func (u *UFS) addTombstones(ctx context.Context, dir string, then past) error {
+	prefix := u.folder(dir)
+	for end := range prefix {
+		if end == 0 || prefix[end-1] == '/' {
+			if err := u.eachVersion(ctx, dir, prefix[:end]+tombstonePrefix, then.add); err != nil && !ufs.Refused(err) {
+				return err
+			}
+		}
+	}
+	var tombstones []listed
+	for key, next := range then.next {
+		if isTombstone(key) {
+			tombstones = append(tombstones, next)
+		}
+	}
+	var mu sync.Mutex
+	return inParallel(ctx, u, tombstones, func(ctx context.Context, tombstone listed) error {
+		o, err := u.headVersion(ctx, dir, tombstone)
+		if err != nil && !unreadable(err) {
+			return err
+		}
+		marker, _ := url.QueryUnescape(o.Metadata[markerKeyKey])
+		key := strings.TrimSuffix(tombstone.key, ufs.Base(tombstone.key)) + marker
+		written, err := strconv.ParseInt(o.Metadata[markerTimeKey], 10, 64)
+		if err != nil || !strings.HasPrefix(key, prefix) || !strings.HasSuffix(key, "/") {
+			return nil
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if then.noteNext(key, tombstone); written <= then.at.Unix() {
+			then.keys[key] = pastKey{listed: tombstone}
+		}
+		return nil
+	})
+}
+
+func isTombstone(key string) bool {
+	return strings.HasPrefix(ufs.Base(key), tombstonePrefix) && ufs.IsStaged(ufs.Base(key))
+}
+
+// This file carries out the pending removals that journal formats up to 7 have stored.
+
+// RemoveTree removes a directory with what is in it. See [ufs.Trees].
+func (u *UFS) RemoveTree(ctx context.Context, name string, newest time.Time, hidden bool, next func(done int) error) error {
+	const op = "remove"
+	name, err := u.enterTarget(ctx, op, name)
+	if err != nil {
+		return err
+	}
+	if err := next(0); err != nil {
+		return err
+	}
+	r := &removals{u: u, ctx: ctx, op: op, dir: name, next: next}
+	for o, err := range u.removable(ctx, op, name, hidden) {
+		if err == nil && (newest.IsZero() || !o.LastModified.Truncate(time.Second).After(newest)) {
+			err = r.add(o.Key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := r.flush(); err != nil {
+		return err
+	}
+	if _, err := u.removeMarkers(ctx, op, name, r, true); err != nil {
+		return err
+	}
+	if err := u.removeFolderMarker(ctx, op, name); err != nil {
+		return err
+	}
+	return u.keepParent(ctx, op, name)
+}
+
+// removable yields the objects of a directory; unless hidden, only those that a listing shows.
+func (u *UFS) removable(ctx context.Context, op, name string, hidden bool) iter.Seq2[store.Object, error] {
+	folder := u.folder(name)
+	return func(yield func(store.Object, error) bool) {
+		if hidden {
+			for o, err := range u.keys(ctx, op, name, folder) {
+				if (err != nil || !strings.HasSuffix(o.Key, "/")) && !yield(o, err) {
+					return
+				}
+			}
+			return
+		}
+		for info, err := range u.ListAll(ctx, name) {
+			if ufs.Errno(err) == syscall.ENOENT {
+				return
+			}
+			if (err != nil || !info.Dir && info.Omitted == nil) && !yield(store.Object{Key: folder + info.Name, LastModified: info.ModTime}, err) {
+				return
+			}
+		}
+	}
 }

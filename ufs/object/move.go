@@ -1,8 +1,10 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"strings"
+	"sync"
 	"syscall"
 
 	"goosefs/ufs"
@@ -125,4 +127,142 @@ func (u *UFS) copyUnless(ctx context.Context, op, from string, to ufs.Object, so
 		return err
 	}, complete)
 	return o, err
+}
+
+// Rename copies an object, or all in a directory, within the store, and then deletes it under the old name. A failure leaves
+// the old names whole; some of the new ones may be there, too.
+func (u *UFS) Rename(ctx context.Context, from, to string) error {
+	const op = "rename"
+	from, err := u.enterTarget(ctx, op, from)
+	if err != nil {
+		return err
+	}
+	if to, err = u.enterTarget(ctx, op, to); err != nil {
+		return err
+	}
+	info, ok, err := u.find(ctx, op, from)
+	switch {
+	case err != nil:
+		return err
+	case !ok:
+		return u.failed(op, from, syscall.ENOENT, "")
+	case strings.HasPrefix(to, from+"/"):
+		return u.failed(op, to, syscall.EINVAL, "a directory cannot be moved into itself")
+	}
+	if err := u.wantPlace(ctx, op, to); err != nil {
+		return err
+	}
+	if !info.Dir {
+		return u.renameObject(ctx, from, to, info.Version)
+	}
+	if err = u.MoveDir(ctx, from, to, nil); err == nil {
+		_, err = u.RemoveMoved(ctx, from, to, nil)
+	}
+	return err
+}
+
+// wantPlace is nil if something can be moved to a name.
+func (u *UFS) wantPlace(ctx context.Context, op, to string) error {
+	if err := u.wantParent(ctx, op, to); err != nil {
+		return err
+	}
+	return u.wantFree(ctx, op, to)
+}
+
+// renameObject moves a version of an object to a name that is free.
+func (u *UFS) renameObject(ctx context.Context, from, to string, v ufs.Version) error {
+	old := ufs.Object{Name: from, Version: v}
+	if _, err := u.MoveFile(ctx, old, ufs.Object{Name: to}); err != nil {
+		return err
+	}
+	if err := u.RemoveFiles(ctx, []ufs.Object{old})[0]; ufs.Errno(err) != syscall.ESTALE { // else another program's new object stays
+		return err
+	}
+	return nil
+}
+
+// removeKeys removes up to mostKeys keys in one request.
+func (u *UFS) removeKeys(ctx context.Context, op string, keys []store.Object) error {
+	return cmp.Or(u.removeBatch(ctx, op, keys)...)
+}
+
+// Moved describes what an object of version v is at its new name.
+func (u *UFS) Moved(ctx context.Context, to string, v ufs.Version) (ufs.Info, error) {
+	const op = "rename"
+	to, err := u.enterTarget(ctx, op, to)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	info, ok, err := u.find(ctx, op, to)
+	switch {
+	case err != nil:
+		return ufs.Info{}, err
+	case !ok:
+		return ufs.Info{}, u.failed(op, to, syscall.ENOENT, "")
+	case info.Version == v:
+		return info, nil
+	case !info.Dir:
+		o, err := u.head(ctx, op, to)
+		if err != nil {
+			return ufs.Info{}, err
+		}
+		if u.is(o, v) || stagedVersion(o.Size, o.Metadata[tokenKey]) == v {
+			return u.info(to, o), nil
+		}
+	}
+	return ufs.Info{}, u.failed(op, to, syscall.ESTALE, "the object changed")
+}
+
+// proveTwins reports whether the source of a pair, as it was listed, and its target have the same bytes. ENOENT says that one is gone.
+func (u *UFS) proveTwins(ctx context.Context, op, from, to string, p pair) (bool, error) {
+	if !p.taken || p.source.size != p.target.size {
+		return false, nil
+	}
+	if u.copies.take(p) || u.twins(p.source.object(), p.target.object()) {
+		return true, nil
+	}
+	target, err := u.head(ctx, op, to+"/"+p.rest)
+	if err != nil || u.twins(p.source.object(), target) {
+		return err == nil, err
+	}
+	source, err := u.head(ctx, op, from+"/"+p.rest)
+	return err == nil && source.ETag == p.source.etag && u.twins(source, target), err
+}
+
+// ownCopies remembers the copies of a directory's objects that got another ETag, as under KMS. Their metadata proves what they are copies
+// of, but only to a HEAD. So an entry saves one request, and may be dropped at any time. The zero value is empty.
+type ownCopies struct {
+	mu    sync.Mutex
+	etags map[string][2]string // of the source and the copy, by the key of the copy
+}
+
+func (c *ownCopies) add(key string, source, made store.Object) {
+	if source.ETag == made.ETag || source.ETag == "" || made.ETag == "" {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.etags == nil || len(c.etags) >= trialKeys {
+		c.etags = map[string][2]string{}
+	}
+	c.etags[key] = [2]string{source.ETag, made.ETag}
+}
+
+// take reports whether the target of a pair is a known copy of its source, and forgets it.
+func (c *ownCopies) take(p pair) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	etags, known := c.etags[p.target.key]
+	if delete(c.etags, p.target.key); len(c.etags) == 0 {
+		c.etags = nil
+	}
+	return known && etags == [2]string{p.source.etag, p.target.etag}
+}
+
+// twins says whether two objects have the same bytes, as far as what is known of them proves it.
+func (u *UFS) twins(a, b store.Object) bool {
+	if a.ETag == "" && b.ETag == "" { // a length and a time prove nothing of two objects
+		return a.Size == b.Size && (was(a, u.pinOf(b).version()) || was(b, u.pinOf(a).version()))
+	}
+	return u.is(a, u.pinOf(b).version()) || u.is(b, u.pinOf(a).version())
 }

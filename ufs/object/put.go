@@ -4,13 +4,19 @@ import (
 	"bytes"
 	"context"
 	"crypto/md5"
+	"encoding/gob"
 	"encoding/hex"
+	"errors"
 	"io"
 	"io/fs"
+	"strings"
+	"sync"
 	"syscall"
+	"time"
 
 	"goosefs/ufs"
 	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 var _ ufs.Changer = (*UFS)(nil)
@@ -92,4 +98,282 @@ func (u *UFS) PutDir(ctx context.Context, name string, _ fs.FileMode) error {
 		return err
 	}
 	return u.mark(ctx, name)
+}
+
+// The process that decides about a write knows the store's traits, the marks of directories and the recent keys. The one that has the bytes
+// needs none of that: it gets a finished request. Whatever is unusual, such as a conflict, is left to PutFile or an upload.
+
+const (
+	// longestTest is the size of the largest file that is fetched to test a condition.
+	longestTest = 16 << 20
+	// verdictPatience is how long other files wait for that test. It takes two uploads, and saves each of them three requests.
+	verdictPatience = 15 * time.Second
+)
+
+// putRequest is a PUT without its body.
+type putRequest struct {
+	Name       string
+	Size       int64
+	Properties store.Properties
+	Condition  store.Condition
+}
+
+// putAnswer is the receipt of a putRequest.
+type putAnswer struct {
+	ETag, VersionID string
+	LastModified    time.Time
+	Failure         *ufs.Reason
+}
+
+// CheckPut implements [uploads.Bucket].
+func (u *UFS) CheckPut(ctx context.Context, d ufs.Draft) uploads.PutCheck {
+	check, want := uploads.PutCheck{End: func() {}}, conditionOf(d.Over)
+	if d.Size > u.opt.PartSize || !u.testable(putting, want) {
+		return check
+	}
+	trust := u.trustIn(putting, want)
+	if d.Size <= longestTest {
+		if end := trust.volunteer(ctx, verdictPatience); end != nil {
+			check.Conditions, check.End = uploads.Untested, sync.OnceFunc(end)
+			check.Test = func(ctx context.Context, content []byte) (ufs.Info, error) { return u.putFile(ctx, d, content, true) }
+			return check
+		}
+	}
+	if trust.verdict() == honored {
+		check.Conditions = uploads.Checked
+	}
+	return check
+}
+
+// PutVia implements [uploads.Bucket].
+func (u *UFS) PutVia(ctx context.Context, d ufs.Draft, h uploads.Holder) (_ ufs.Info, err error) {
+	const op = "put"
+	if d.Name, err = u.enterNew(ctx, op, d.Name); err != nil {
+		return ufs.Info{}, err
+	}
+	if want := conditionOf(d.Over); !u.testable(putting, want) || u.trustIn(putting, want).verdict() != honored {
+		return ufs.Info{}, uploads.ErrNotSent
+	}
+	request, err := u.preparePut(ctx, d)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	receipt, err := h.Send(request)
+	var answer putAnswer
+	if err == nil {
+		err = u.decode(op, d.Name, receipt, &answer)
+	}
+	if err != nil {
+		u.noteWrite(d.Name, "", syscall.ECANCELED) // it may have arrived
+		return ufs.Info{}, err
+	}
+	return u.concludePut(ctx, d, answer)
+}
+
+// preparePut does what has to come before the request, and returns that.
+func (u *UFS) preparePut(ctx context.Context, d ufs.Draft) ([]byte, error) {
+	if d.Attributes != nil {
+		if err := u.markParent(ctx, d.Name, u.clock.now(), false); err != nil {
+			return nil, err
+		}
+	}
+	u.writes.wait(ctx, d.Name)
+	old, err := u.replaced(ctx, "put", d.Name, d.Over)
+	if err != nil {
+		return nil, err
+	}
+	r := putRequest{Name: d.Name, Size: d.Size, Condition: store.Condition{Absent: true}}
+	if r.Properties, err = u.describeDraft(ctx, "put", old, d.Name, d, nil); err != nil {
+		return nil, err
+	}
+	if r.Properties.ACL != nil { // a worker of release 0.7 would drop it
+		return nil, uploads.ErrNotSent
+	}
+	if d.Over != "" {
+		if old == nil || old.ETag == "" || old.Content.Encoding != "" { // whether that stays depends on the bytes
+			return nil, uploads.ErrNotSent
+		}
+		r.Condition = store.Condition{ETag: old.ETag}
+	}
+	var request bytes.Buffer
+	err = gob.NewEncoder(&request).Encode(r) // metadata need not be UTF-8
+	return request.Bytes(), err
+}
+
+func (u *UFS) concludePut(ctx context.Context, d ufs.Draft, a putAnswer) (_ ufs.Info, err error) {
+	if a.Failure != nil {
+		err = u.explain(ctx, "put", d.Name, a.Failure)
+	}
+	switch u.noteWrite(d.Name, a.ETag, err); {
+	case a.ETag != "":
+		return u.written(d.Name, store.Object{ETag: a.ETag, VersionID: a.VersionID, LastModified: a.LastModified, Size: d.Size}, d), nil
+	case ufs.Retryable(err):
+		return ufs.Info{}, err
+	}
+	o, err := u.head(ctx, "put", d.Name) // a repeated request fails its condition if the first has arrived
+	switch {
+	case err == nil && made(o, d, note{Length: d.Size}):
+		u.noteWrite(d.Name, o.ETag, nil)
+		return u.written(d.Name, o, d), nil
+	case err != nil && ufs.Errno(err) != syscall.ENOENT:
+		return ufs.Info{}, err
+	}
+	return ufs.Info{}, uploads.ErrNotSent
+}
+
+// SendPut implements [uploads.Bucket].
+func (u *UFS) SendPut(ctx context.Context, request []byte, read uploads.Read) (string, error) {
+	const op = "put"
+	var r putRequest
+	if gob.NewDecoder(bytes.NewReader(request)).Decode(&r) != nil || r.Condition.IsZero() {
+		return "", u.failed(op, "", syscall.EINVAL, "not a conditional request")
+	}
+	var answer putAnswer
+	err := u.outbox.readAndSend(ctx, r.Size, read, false, func(payload store.Payload) error {
+		err := u.doLong(ctx, op, r.Name, func(ctx context.Context) error {
+			o, err := u.store.Put(ctx, u.key(r.Name), payload, r.Properties, r.Condition)
+			answer = putAnswer{ETag: o.ETag, VersionID: o.VersionID, LastModified: o.LastModified}
+			return err
+		})
+		if err == nil {
+			return nil
+		}
+		if at, is := errors.AsType[*fs.PathError](err); is {
+			err = at.Err
+		}
+		answer = putAnswer{Failure: &ufs.Reason{Errno: ufs.Errno(err), Text: err.Error(), Temporary: ufs.Retryable(err)}}
+		return context.Cause(ctx)
+	})
+	return encode(answer), err
+}
+
+// Create implements [ufs.UFS].
+func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
+	if _, err := u.enterNew(ctx, "create", name); err != nil {
+		return nil, err
+	}
+	return u.creator().Create(ctx, name, mode)
+}
+
+func (u *UFS) creator() ufs.CreateSource {
+	return ufs.CreateSource{Changer: u, Stat: u.Stat, Path: u.path, Whole: int(u.planParts(-1).Part)}
+}
+
+// replaced describes the object that a write will replace; nil if the name has not that version.
+func (u *UFS) replaced(ctx context.Context, op, name string, v ufs.Version) (*store.Object, error) {
+	if v == "" {
+		return nil, nil
+	}
+	o, err := u.head(ctx, op, name)
+	if err == nil && u.is(o, v) {
+		return &o, nil
+	} else if ufs.Errno(err) == syscall.ENOENT {
+		err = nil
+	}
+	return nil, err
+}
+
+// wantParent is nil if the directory that name is in exists.
+func (u *UFS) wantParent(ctx context.Context, op, name string) error {
+	parent := ufs.Parent(name)
+	if parent == "" {
+		return nil
+	}
+	info, ok, err := u.find(ctx, op, parent)
+	switch {
+	case err != nil:
+		return err
+	case !ok:
+		return u.failed(op, name, syscall.ENOENT, "")
+	case !info.Dir:
+		return u.failed(op, name, syscall.ENOTDIR, "")
+	}
+	return nil
+}
+
+// wantFree is nil if nothing has the name.
+func (u *UFS) wantFree(ctx context.Context, op, name string) error {
+	_, taken, err := u.find(ctx, op, name)
+	if err == nil && taken {
+		err = u.failed(op, name, syscall.EEXIST, "")
+	}
+	return err
+}
+
+// Mkdir puts the marker of a directory.
+func (u *UFS) Mkdir(ctx context.Context, name string, _ fs.FileMode) error {
+	const op = "mkdir"
+	name, err := u.enterTarget(ctx, op, name)
+	if err != nil {
+		return err
+	}
+	if err := u.wantParent(ctx, op, name); err != nil {
+		return err
+	}
+	if err := u.wantFree(ctx, op, name); err != nil {
+		return err
+	}
+	return u.mark(ctx, name)
+}
+
+// mark puts the marker of a directory, or puts it again.
+func (u *UFS) mark(ctx context.Context, name string) error {
+	_, err := u.putMarker(ctx, name, store.Object{})
+	return err
+}
+
+// directoryType is the content type by which s3fs knows the marker of a directory.
+const directoryType = "application/x-directory"
+
+// putMarker is mark with the metadata of like. If that has a Key, it is a marker, and the new one gets all else of it, too. It returns the
+// store's time.
+func (u *UFS) putMarker(ctx context.Context, name string, like store.Object) (made time.Time, err error) {
+	if err := u.CheckName("mkdir", name+"/"); err != nil {
+		return made, err
+	}
+	options, metadata := u.put(""), like.Metadata
+	if like.Key != "" {
+		if like, err = u.withCarried(ctx, "mkdir", strings.TrimPrefix(like.Key, u.prefix), like); err != nil {
+			return made, err
+		}
+		options = u.like(like, "")
+	}
+	for key, value := range metadata {
+		options.Metadata[key], options.Content.Type = value, directoryType
+	}
+	u.writes.wait(ctx, name+"/")
+	tries := 0
+	err = u.do(ctx, "mkdir", name, func(ctx context.Context) error {
+		tries++
+		o, err := u.store.Put(ctx, u.key(name)+"/", withMD5(nil), options, store.Condition{})
+		made = o.LastModified.Truncate(time.Second)
+		return err
+	})
+	if tries > 1 && ufs.Refused(err) { // an earlier try may have made it
+		if o, failed := u.head(ctx, "mkdir", name+"/"); failed == nil && sameAttributes(o.Metadata, metadata) {
+			made, err = o.LastModified, nil
+		}
+	}
+	u.noteWrite(name+"/", "", err)
+	if err != nil {
+		return time.Time{}, err
+	}
+	u.markings.update(u.folder(name), func(m *marking) {
+		if m.own, m.read = metadata[madeKey] != "", made.Unix(); m.own {
+			m.confirmed = time.Now()
+		}
+	})
+	return made, nil
+}
+
+// keepParent sees to it that the directory which name was in outlives it.
+func (u *UFS) keepParent(ctx context.Context, op, name string) error {
+	parent := ufs.Parent(name)
+	if parent == "" {
+		return nil
+	}
+	if there, err := u.holdsKeys(ctx, op, name, u.folder(parent)); there || err != nil {
+		return err
+	}
+	return u.keepMarker(ctx, parent)
 }

@@ -1,17 +1,27 @@
 package object
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/md5"
 	"crypto/rand"
+	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"math/bits"
+	"net/http"
 	"slices"
 	"sync"
 	"syscall"
 
+	"goosefs/internal/host/memory"
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 	"goosefs/ufs/object/store"
+	"goosefs/ufs/uploads"
 )
 
 // tokenKey is the metadata of an object by which its writer finds it again, after an answer that was lost. (The store shows
@@ -215,4 +225,294 @@ func (u *UFS) forget(ctx context.Context, name, id string) error {
 		return nil
 	}
 	return err
+}
+
+const (
+	leastPart  = uploads.MinPart  // bytes of each part but the last that every store takes
+	mostPart   = uploads.MaxPart  // and of any part
+	mostParts  = uploads.MaxParts // of one upload
+	copiedPart = 64 << 20         // bytes of a copied part. If its copy fails it is read, and held in memory
+	streamPart = 64 << 20         // bytes of a part, at least, if neither the file's length is known nor parts may grow
+)
+
+// partPlan says how the bytes of an upload are cut into at most mostParts parts.
+//
+// If the file's length is known, all written parts have one size, which every store takes. If not, they double with each thousand,
+// unless the store wants equal parts. Copied parts, and the written ones between them, have any size that the layout allows.
+type partPlan struct {
+	Part   int64 `json:"part,omitempty"`   // bytes of the first written parts
+	Length int64 `json:"length,omitempty"` // of the file; 0: not known
+	Equal  bool  `json:"equal,omitempty"`  // all parts but the last must have one size
+}
+
+// planParts plans an upload for a mount with parts of a size. A length that is not positive is not known.
+func planParts(size, length int64, equal bool) partPlan {
+	p := partPlan{Part: size, Length: max(length, 0), Equal: equal}
+	if p.Length == 0 && equal {
+		p.Part = max(size, streamPart)
+	}
+	p.Part = max(p.Part, p.needed())
+	return p
+}
+
+// needed is the size of parts of which mostParts hold the file, in whole MiB; 0 if its length is not known.
+func (p partPlan) needed() int64 {
+	const unit = 1 << 20
+	return (p.Length + mostParts*unit - 1) / (mostParts * unit) * unit
+}
+
+// writtenParts returns the layout of the written parts.
+func (p partPlan) writtenParts() uploads.Layout {
+	return uploads.Layout{First: p.Part, Grows: p.Length == 0 && !p.Equal}
+}
+
+// written is the size of a written part that comes after count others.
+func (p partPlan) written(count int) int64 { return p.writtenParts().Size(count) }
+
+// layout has the bounds of the part that comes after count others. mostCopy is what the store copies at once.
+func (p partPlan) layout(count int, mostCopy int64) layout {
+	switch {
+	case p.Equal:
+		return layout{shortest: p.Part, longest: min(p.Part, mostCopy)}
+	case p.Length == 0:
+		return layoutOf(p.Part, count, mostCopy)
+	}
+	shortest := max(min(p.Part, leastPart), p.needed())
+	return layout{shortest: shortest, longest: min(max(p.Part, 2*shortest, copiedPart), mostCopy, mostPart)}
+}
+
+// layout has the bounds of the next part of an upload.
+type layout struct {
+	shortest int64 // of any part that is not the last
+	longest  int64 // of a copied part
+}
+
+// layoutOf is the layout after count parts, of an upload of unknown length whose first parts have size bytes. The bounds grow as written parts do,
+// so that 10,000 parts are enough. mostCopy is what the store copies at once.
+func layoutOf(size int64, count int, mostCopy int64) layout {
+	growth := count / 1000
+	shortest := min(size, leastPart) << growth
+	return layout{shortest: shortest, longest: min(max(size<<growth, 2*shortest, copiedPart), mostCopy, mostPart)}
+}
+
+// cut says what to do with the start of a range of n bytes, when a part with filled bytes is begun: read topUp bytes into that part, send
+// it, and copy the next copied bytes as one part. If copied is 0, no part can be copied.
+func (l layout) cut(filled, n int64) (topUp, copied int64) {
+	if filled > 0 {
+		topUp = max(0, l.shortest-filled)
+	}
+	switch rest := n - topUp; {
+	case rest < l.shortest || l.longest < l.shortest:
+		return 0, 0
+	case rest <= l.longest:
+		return topUp, rest
+	default: // what remains should be enough for a part, too
+		return topUp, max(l.shortest, min(l.longest, rest-l.shortest))
+	}
+}
+
+// The store checks each part of an upload against a checksum. Every store knows MD5, which takes more processor time than all the rest of
+// an upload, on both sides. CRC32C takes almost none, so it is used where the store confirms that it knows it.
+
+// beginUpload begins an upload in parts. crc says that they are checked by CRC32C.
+func (u *UFS) beginUpload(ctx context.Context, name string, options store.Properties) (id string, crc bool, err error) {
+	status := 0 // of the last refusal
+	begin := func(wantCRC bool) error {
+		return u.do(ctx, "write", name, func(ctx context.Context) (err error) {
+			id, crc, err = u.store.Begin(ctx, u.key(name), options, wantCRC)
+			status = store.Details(err).Status
+			return err
+		})
+	}
+	if u.opt.CRC32C && !u.onlyMD5.Load() {
+		switch err := begin(true); {
+		case err == nil && crc:
+			return id, true, nil
+		case err == nil: // the store may ignore the checksums, or insist on them
+			_ = u.forget(ctx, name, id) // or Sweep does
+		case status != http.StatusBadRequest && status != http.StatusNotImplemented:
+			return "", false, err
+		}
+	}
+	if err = begin(false); err == nil {
+		u.onlyMD5.Store(true)
+	}
+	return id, false, err
+}
+
+// beginOver is beginUpload for an upload that replaces a version, and so may copy ranges of it. An upload with CRC32C cannot be completed
+// without the checksum of each part. Some stores give a copied part none, or that of the whole source (versitygw 1.8), and some refuse a
+// copy that brings none (MinIO). The copy of one byte shows that, and MD5 is used then. The upload's first part takes the place of that byte.
+func (u *UFS) beginOver(ctx context.Context, name string, options store.Properties, over ufs.Version) (id string, crc bool, err error) {
+	old, ok := parsePin(over)
+	if !ok || old.size < leastPart {
+		return u.beginUpload(ctx, name, options)
+	}
+	if !u.unsummed.Load() {
+		if id, crc, err = u.beginUpload(ctx, name, options); !crc {
+			return id, false, err
+		}
+		if !u.copyLacksCRC(ctx, name, id) {
+			return id, true, nil
+		}
+		u.unsummed.Store(true)
+		_ = u.forget(ctx, name, id) // or Sweep does
+	}
+	err = u.do(ctx, "write", name, func(ctx context.Context) (err error) {
+		id, _, err = u.store.Begin(ctx, u.key(name), options, false)
+		return err
+	})
+	return id, false, err
+}
+
+// copyLacksCRC copies the first byte of an object into the upload that replaces it. It reports whether that fails for the checksum.
+func (u *UFS) copyLacksCRC(ctx context.Context, name, id string) (lacks bool) {
+	_ = u.do(ctx, "write", name, func(ctx context.Context) error { // a range that cannot be copied for another reason is read
+		part, err := u.store.CopyPart(ctx, u.uploadOf(name, id), 1, store.Ref{Key: u.key(name)}, store.Range{Length: 1})
+		lacks = err == nil && !isCRC32C(part.CRC32C) || store.Details(err).Status == http.StatusBadRequest
+		return err
+	})
+	return lacks
+}
+
+// isCRC32C says whether a text has the form of the checksum of one part.
+func isCRC32C(text string) bool {
+	sum, err := base64.StdEncoding.DecodeString(text)
+	return err == nil && len(sum) == crc32.Size
+}
+
+// withChecksum returns bytes with their CRC32C, or else their MD5.
+func withChecksum(data []byte, crc bool) store.Payload {
+	if !crc {
+		return withMD5(data)
+	}
+	sum := binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
+	return store.Payload{Data: bytes.NewReader(data), Size: int64(len(data)), CRC32C: base64.StdEncoding.EncodeToString(sum)}
+}
+
+func withMD5(data []byte) store.Payload {
+	sum := md5.Sum(data)
+	return store.Payload{Data: bytes.NewReader(data), Size: int64(len(data)), MD5: base64.StdEncoding.EncodeToString(sum[:])}
+}
+
+// reservedParts is how many parts of an upload may be on their way without further memory.
+const reservedParts = 4
+
+// partSlots bounds the parts of one upload that are in memory. A part takes a slot when it is full. Once the link has started its request,
+// it moves to the process's pool if that has room, and frees the slot. So the link's window decides how many are in flight.
+type partSlots struct {
+	taken chan struct{}
+	pool  *memory.Pool // nil: parts keep their slots
+}
+
+// newPartSlots returns the slots of an upload. limit is the user's, or 0.
+func newPartSlots(ctx context.Context, limit int) partSlots {
+	if limit > 0 {
+		return partSlots{taken: make(chan struct{}, limit)}
+	}
+	return partSlots{taken: make(chan struct{}, reservedParts), pool: memory.PoolOf(ctx)}
+}
+
+// take waits for a slot. started may be called at any time, and end is called once.
+func (s partSlots) take(ctx context.Context, size int64) (started, end func(), err error) {
+	select {
+	case s.taken <- struct{}{}:
+	case <-ctx.Done():
+		return nil, nil, context.Cause(ctx)
+	}
+	var moved sync.Once
+	release := func() { <-s.taken }
+	started = func() {
+		moved.Do(func() {
+			if pooled := s.pool.TryAcquire(size); pooled != nil {
+				release()
+				release = pooled
+			}
+		})
+	}
+	return started, func() { moved.Do(func() {}); release() }, nil
+}
+
+// readyBytes is how much is read and hashed ahead of the link's window.
+const readyBytes = 32 << 20
+
+// outbox holds the bodies of requests. It reads them only a little ahead of the link, so a slow line takes little memory however many
+// files wait. A request takes its place here before its memory.
+type outbox struct {
+	awaited, pending, early *memory.Pool             // bytes whose request has not started, by how urgent they are
+	buffers                 [bits.UintSize]sync.Pool // of *[]byte, by the logarithm of their capacity
+}
+
+func newOutbox() *outbox {
+	return &outbox{awaited: memory.NewPool(readyBytes), pending: memory.NewPool(readyBytes), early: memory.NewPool(readyBytes)}
+}
+
+// buffer returns size bytes of any content.
+func (o *outbox) buffer(size int) []byte {
+	if b, found := o.buffers[bits.Len(uint(size))].Get().(*[]byte); found && cap(*b) >= size {
+		return (*b)[:size]
+	}
+	return make([]byte, size)
+}
+
+// body is the bytes of a request and its repetitions.
+type body struct {
+	outbox  *outbox
+	started func() // is called at each read
+
+	mu   sync.RWMutex
+	data []byte // nil: closed
+}
+
+// ReadAt implements [io.ReaderAt].
+func (b *body) ReadAt(p []byte, off int64) (int, error) {
+	b.started()
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return bytes.NewReader(b.data).ReadAt(p, off)
+}
+
+// close recycles the buffer. A transport that still reads for a request that has failed finds no more bytes.
+func (b *body) close() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.outbox.buffers[bits.Len(uint(cap(b.data)))].Put(new(b.data))
+	b.data = nil
+}
+
+// send calls do with data and its checksum, and takes the buffer over. started is called once the request has its place in the window.
+func (o *outbox) send(data []byte, crc bool, started func(), do func(store.Payload) error) error {
+	b := &body{outbox: o, data: data, started: sync.OnceFunc(started)}
+	defer b.close()
+	payload := withChecksum(data, crc)
+	payload.Data = b
+	return do(payload)
+}
+
+// readAndSend is send for bytes that are read when it is their turn.
+func (o *outbox) readAndSend(ctx context.Context, size int64, read uploads.Read, crc bool, do func(store.Payload) error) error {
+	ready := o.pending
+	if uploads.IsAwaited(ctx) {
+		ready = o.awaited
+	} else if link.PriorityOf(ctx) == link.Bulk {
+		ready = o.early
+	}
+	leave, err := ready.Acquire(ctx, size)
+	if err != nil {
+		return err
+	}
+	leave = sync.OnceFunc(leave)
+	defer leave()
+	if pool := memory.PoolOf(ctx); pool != nil {
+		release, err := pool.Acquire(ctx, size)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
+	data := o.buffer(int(size))
+	if err := read(data); err != nil {
+		return err
+	}
+	return o.send(data, crc, leave, do)
 }

@@ -15,6 +15,7 @@ import (
 	"goosefs/ufs/hdfs"
 	"goosefs/ufs/hf"
 	"goosefs/ufs/link"
+	"goosefs/ufs/object"
 	"goosefs/ufs/options"
 	"goosefs/ufs/oss"
 	"goosefs/ufs/s3"
@@ -152,4 +153,28 @@ func Help() string {
 		text.WriteString("\n")
 	}
 	return text.String() + "Other names of these options, and their defaults: docs/guides/sources.md"
+}
+
+// Bucket returns the bucket that a URI names, and what the keys of the mount begin with. ok is false for other kinds.
+func Bucket(uri string) (bucket, prefix string, ok bool) {
+	switch scheme, _, _ := strings.Cut(uri, "://"); strings.ToLower(scheme) {
+	case "s3", "s3a", "cosn", "cos", "oss", "gs", "gcs":
+		_, bucket, prefix, err := object.ParseURI(uri)
+		if prefix != "" {
+			prefix += "/"
+		}
+		return bucket, prefix, err == nil
+	}
+	return "", "", false
+}
+
+// OpenQueue opens the queue of notifications that the options of a mount name, without connecting. It returns nil if they name none.
+func OpenQueue(uri string, options map[string]string, log *slog.Logger) (ufs.EventQueue, error) {
+	if options[s3.QueueOption] == "" {
+		return nil, nil
+	}
+	if k, _ := kindOf(uri); k.Name != KindS3 {
+		return nil, nil
+	}
+	return s3.OpenQueue(uri, asStored(uri, options, log), log)
 }

@@ -2,12 +2,16 @@ package web
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"path"
 	"slices"
 	"strings"
+	"syscall"
 
+	"goosefs/ufs"
 	"goosefs/ufs/link"
 	"goosefs/ufs/link/fetch"
 )
@@ -103,4 +107,82 @@ func (x *exchange) isHTML() bool {
 	kind, _, _ := strings.Cut(x.Header.Get("Content-Type"), ";")
 	kind = strings.ToLower(strings.TrimSpace(kind))
 	return kind == "text/html" || kind == "application/xhtml+xml"
+}
+
+// answered is the error of a status that is not a success.
+func answered(op string, x *exchange) error {
+	err := fetch.Failed(op, x.URL, fetch.Status(x.Exchange))
+	if x.mirrored {
+		return atMirror(err)
+	}
+	return err
+}
+
+// changedSince is the error of an object that is no longer the version asked for.
+func changedSince(op string, at *url.URL, text string) error {
+	return fetch.Failed(op, at, &ufs.Reason{Errno: syscall.ESTALE, Text: "the object changed: " + text})
+}
+
+// compressed is the error of an answer with a Content-Encoding.
+func compressed(op string, x *exchange) error {
+	return fetch.Failed(op, x.URL, &ufs.Reason{Errno: syscall.EIO, Object: true,
+		Text: fmt.Sprintf("the server compressed the answer (Content-Encoding: %q) although asked not to", x.Header.Get("Content-Encoding"))})
+}
+
+// A download server may redirect each request for a file to another of its mirrors. Mirrors have ETags of their own, so a mount
+// that follows such redirects pins versions by Last-Modified and length. A mirror may lag behind, or be down: what it says is
+// never taken for the server's word that a file is gone.
+
+// MirrorsOption is the name of the mount option that gives [Options.Mirrors].
+const MirrorsOption = "goosefs.underfs.web.redirect.hosts"
+
+// askMirrors is how many answers in a row must have another version before the file counts as changed.
+const askMirrors = 4
+
+// leave decides about a redirect out of the mounted directory: nil if it may be followed. Only those of files may.
+func leave(mirrors []string, asked, from, to *url.URL) error {
+	matches := func(pattern string) bool {
+		matched, _ := path.Match(strings.ToLower(pattern), strings.ToLower(to.Hostname()))
+		return matched
+	}
+	switch {
+	case strings.HasSuffix(asked.Path, "/") || to.Hostname() == "":
+		return &fetch.Strayed{To: to, Why: "out of the mounted directory"}
+	case !slices.ContainsFunc(mirrors, matches):
+		return &fetch.Strayed{To: to, Why: "out of the mounted directory", Remedy: "to follow it, add " + to.Hostname() + " or * to the option " + MirrorsOption}
+	}
+	return fetch.Secure(from, to)
+}
+
+// atMirror makes the failure of a mirror that of one file, which another try may mend.
+func atMirror(err error) error {
+	if reason, ok := errors.AsType[*ufs.Reason](err); ok && reason.Cause == nil && !reason.Busy {
+		reason.Object, reason.Source = true, false
+		if reason.Errno == syscall.ENOENT {
+			reason.Errno, reason.Temporary = syscall.EIO, true
+		}
+	}
+	return err
+}
+
+// isErrorPage reports that a redirect has led to a web page in place of a file, as to a login.
+func (x *exchange) isErrorPage(asked *url.URL) bool {
+	pages := []string{".html", ".htm", ".xhtml", ".shtml"}
+	return x.mirrored && x.StatusCode/100 == 2 && x.isHTML() && !slices.Contains(pages, strings.ToLower(path.Ext(asked.Path)))
+}
+
+// validators is the header of an answer without what must not pin a version.
+func (u *UFS) validators(h http.Header) http.Header {
+	if modified := h.Get("Last-Modified"); len(u.opt.Mirrors) > 0 && modified != "" {
+		return http.Header{"Last-Modified": {modified}}
+	}
+	return h
+}
+
+// source is the URL that can confirm the version of an answer's bytes.
+func (x *exchange) source(asked *url.URL) *url.URL {
+	if x.mirrored {
+		return x.URL
+	}
+	return asked
 }

@@ -1,16 +1,52 @@
 package web
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/url"
+	"sync"
 	"syscall"
+	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 	"goosefs/ufs/link/fetch"
 )
+
+// Open reads n bytes from off of version v. An answer that breaks off or stalls is continued by a new range that is
+// pinned to the same version.
+func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64) (io.ReadCloser, error) {
+	const op = "open"
+	name, err := u.clean(op, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := u.checkOnly(op, name); err != nil {
+		return nil, err
+	}
+	at := u.urlOf(name, false)
+	if ctx.Err() != nil { // a transfer that is parked, or quick, would not notice
+		return nil, ufs.Ended(op, Mask(at.String()), context.Cause(ctx))
+	}
+	want, ok := parsePin(v)
+	if !ok {
+		return nil, fetch.Failed(op, at, &ufs.Reason{Errno: syscall.EINVAL, Text: "not a version of a web object"})
+	}
+	if err := ufs.CheckRange(want.size, off, n); err != nil {
+		return nil, &fs.PathError{Op: op, Path: Mask(at.String()), Err: err}
+	}
+	if n == 0 {
+		return io.NopCloser(bytes.NewReader(nil)), nil
+	}
+	return u.Link().Resume(ctx, link.Range{
+		Off: off, N: n, Weak: want.weak(), Costly: u.Sequential(),
+		Open: func(ctx context.Context, off, n int64) (*ufs.Exact, error) { return u.transfer(ctx, at, want, off, n) },
+	})
+}
 
 // transfer makes one attempt to read [off, off+n) of a pinned version (n > 0). The
 // bytes it returns are proven by the very response that brings them.
@@ -192,4 +228,108 @@ func (c *cut) Close() error {
 		return nil
 	}
 	return c.x.Close()
+}
+
+const (
+	maxParked  = 8
+	parkedFor  = 15 * time.Second
+	maxSkipped = 64 << 20 // a gap longer than this is another reader's place in the file
+)
+
+// parking keeps transfers of whole objects that stopped between two parts, for
+// servers without ranges. Each is taken by the next Open that starts where it
+// stands or a little further on; unclaimed ones end after parkedFor.
+type parking struct {
+	max int // transfers at once
+
+	mu struct {
+		sync.Mutex
+		closed bool
+		cars   []*parkedTransfer // oldest first
+	}
+}
+
+type parkedTransfer struct {
+	url   string
+	want  pin
+	pos   int64
+	x     *exchange
+	timer *time.Timer
+}
+
+// put parks a transfer that stands at pos; the parking owns it now.
+func (p *parking) put(url string, want pin, pos int64, x *exchange) {
+	x.Unlink()
+	c := &parkedTransfer{url: url, want: want, pos: pos, x: x}
+	if crowded := p.add(c); crowded != nil {
+		crowded.Close()
+	}
+}
+
+// add takes c in, and gives back what there is no more room for.
+func (p *parking) add(c *parkedTransfer) (crowded *exchange) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.closed {
+		return c.x
+	}
+	c.timer = time.AfterFunc(parkedFor, func() {
+		if p.remove(c) {
+			c.x.Close()
+		}
+	})
+	p.mu.cars = append(p.mu.cars, c)
+	if len(p.mu.cars) > p.max {
+		oldest := p.mu.cars[0]
+		p.mu.cars = p.mu.cars[1:]
+		oldest.timer.Stop()
+		return oldest.x
+	}
+	return nil
+}
+
+// take gives the transfer of that version that stands nearest before off, and
+// where it stands; nil if there is none. The caller owns it.
+func (p *parking) take(url string, want pin, off int64) (*exchange, int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	best := -1
+	for i, c := range p.mu.cars {
+		if c.url == url && c.want == want && c.pos <= off && off-c.pos <= maxSkipped &&
+			(best < 0 || c.pos > p.mu.cars[best].pos) {
+			best = i
+		}
+	}
+	if best < 0 {
+		return nil, 0
+	}
+	c := p.mu.cars[best]
+	p.mu.cars = append(p.mu.cars[:best:best], p.mu.cars[best+1:]...)
+	c.timer.Stop()
+	return c.x, c.pos
+}
+
+// remove takes c out; false if it is no longer there.
+func (p *parking) remove(c *parkedTransfer) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, parked := range p.mu.cars {
+		if parked == c {
+			p.mu.cars = append(p.mu.cars[:i:i], p.mu.cars[i+1:]...)
+			return true
+		}
+	}
+	return false
+}
+
+// close ends all that is parked, and whatever is brought later.
+func (p *parking) close() {
+	p.mu.Lock()
+	cars := p.mu.cars
+	p.mu.closed, p.mu.cars = true, nil
+	p.mu.Unlock()
+	for _, c := range cars {
+		c.timer.Stop()
+		c.x.Close()
+	}
 }

@@ -1,12 +1,17 @@
 package web
 
 import (
+	"context"
 	"net/http"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/link"
 )
 
 // pin is what is known of one version of an object: a Version, taken apart.
@@ -114,4 +119,87 @@ func modTime(h http.Header, layout string) time.Time {
 		return time.Time{}
 	}
 	return t.UTC()
+}
+
+// Several servers may stand behind one address, each with ETags of its own for the same file (Apache makes them of inode
+// numbers). An ETag that changes, while length and Last-Modified stay, is another server's if the first one comes again;
+// a file that really changed does not come back.
+
+// siblings are the ETags that name the same bytes, by URL and each ETag.
+type siblings struct{ sync.Map }
+
+type objectTag struct{ url, etag string }
+
+// same reports whether an ETag is known as another server's for the pinned object.
+func (s *siblings) same(at *url.URL, want pin, etag string) bool {
+	known, _ := s.Load(objectTag{at.String(), want.validator})
+	tags, _ := known.([]string)
+	return slices.Contains(tags, etag)
+}
+
+const askSiblings = 8 // servers behind one address that are told apart for sure
+
+// learnSiblings asks several times, by new connections, and reports whether the pinned ETag is still given for the object as
+// it is now. Then all the ETags that were seen are the same object's.
+func (u *UFS) learnSiblings(ctx context.Context, at *url.URL, want pin) bool {
+	var tags []string
+	modified, found := "", false
+	for i := range askSiblings {
+		if i == askSiblings/2 && len(tags) == 1 {
+			break // it is one server
+		}
+		f, err := u.probeAlone(ctx, at)
+		switch {
+		case err != nil || f.pin.size != want.size || f.header.Get("Last-Modified") == "":
+			return false
+		case modified != "" && modified != f.header.Get("Last-Modified"):
+			return false
+		}
+		modified = f.header.Get("Last-Modified")
+		tag := f.header.Get("ETag")
+		found = found || tag == want.validator
+		if !slices.Contains(tags, tag) {
+			tags = append(tags, tag)
+		}
+		if found && len(tags) > 1 {
+			u.siblings.Store(objectTag{at.String(), want.validator}, tags)
+			return true
+		}
+	}
+	return found
+}
+
+// probeAlone asks for the facts of a URL by a connection of its own: one that is kept leads to the same server again.
+func (u *UFS) probeAlone(ctx context.Context, at *url.URL) (facts, error) {
+	x, err := u.fetch(ctx, "stat", http.MethodHead, at, http.Header{"Connection": {"close"}})
+	if err != nil {
+		return facts{}, err
+	}
+	defer x.Close()
+	if x.StatusCode != http.StatusOK {
+		return facts{}, answered("stat", x)
+	}
+	return u.factsOf(x, x.ContentLength), nil
+}
+
+// Unchanged implements [ufs.Comparer]: an ETag that became a weak one, or a strong one again, and another server's ETag say
+// nothing about the bytes as long as length and Last-Modified stay.
+func (u *UFS) Unchanged(ctx context.Context, name string, old, now ufs.Info) bool {
+	was, ok := parsePin(old.Version)
+	is, okNow := parsePin(now.Version)
+	if !ok || !okNow || was.size != is.size || now.ModTime.IsZero() || old.ModTime.UnixMilli() != now.ModTime.UnixMilli() {
+		return false
+	}
+	switch {
+	case was.kind == byTime: // that and the length were all that was known
+		return true
+	case was.kind == byETag && is.kind == byTime:
+		f, err := u.probe(ctx, "stat", u.urlOf(name, false))
+		return err == nil && isStrong(was.validator) && f.header.Get("ETag") == "W/"+was.validator
+	case was.kind == byETag && is.kind == byETag:
+		ctx, cancel := link.WithDefaultTimeout(ctx, u.opt.CallTimeout)
+		defer cancel()
+		return u.learnSiblings(ctx, u.urlOf(name, false), was)
+	}
+	return false
 }

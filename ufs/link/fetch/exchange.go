@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -203,3 +204,107 @@ func (x *Exchange) isShort() bool {
 
 // maxDrain is the longest answer whose rest is read to keep its connection.
 const maxDrain = 4 << 10
+
+// Body turns errors of an exchange's body into the caller's, about the URL At. End
+// of data is left to [ufs.Exact] to judge.
+type Body struct {
+	*Exchange
+	At *url.URL
+}
+
+// Read implements io.Reader.
+func (b Body) Read(p []byte) (int, error) {
+	n, err := b.Exchange.Read(p)
+	if err != nil && err != io.EOF && !errors.Is(err, io.ErrUnexpectedEOF) {
+		err = Unanswered("read", b.At, err)
+	}
+	return n, err
+}
+
+// Range is a parsed Content-Range: "bytes 0-9/100", or "bytes */100" (First is -1 then).
+type Range struct{ First, Last, Total int64 }
+
+// ParseRange is strict: a total must be given, and bounds must lie in it.
+func ParseRange(s string) (r Range, ok bool) {
+	unit, rest, found := strings.Cut(s, " ")
+	if !found || !strings.EqualFold(unit, "bytes") {
+		return r, false
+	}
+	bounds, total, found := strings.Cut(strings.TrimSpace(rest), "/")
+	if r.Total, ok = parseSize(total); !found || !ok {
+		return r, false
+	}
+	if bounds == "*" {
+		r.First, r.Last = -1, -1
+		return r, true
+	}
+	first, last, found := strings.Cut(bounds, "-")
+	var ok1, ok2 bool
+	r.First, ok1 = parseSize(first)
+	r.Last, ok2 = parseSize(last)
+	return r, found && ok1 && ok2 && r.First <= r.Last && r.Last < r.Total
+}
+
+// parseSize takes digits only: no sign, no space.
+func parseSize(s string) (int64, bool) {
+	for i := range len(s) {
+		if s[i] < '0' || s[i] > '9' {
+			return 0, false
+		}
+	}
+	n, err := strconv.ParseInt(s, 10, 64)
+	return n, err == nil
+}
+
+// Mask hides what is secret in a URL: user, password, query.
+func Mask(raw string) string {
+	u, err := url.Parse(raw)
+	if err == nil && u.Opaque == "" {
+		if _, password := u.User.Password(); u.User != nil && (password || !namesContainer(u.Scheme)) {
+			u.User = url.User("******")
+		}
+		if u.RawQuery != "" {
+			u.RawQuery = "******"
+		}
+		return strings.ReplaceAll(u.String(), "%2A", "*")
+	}
+	// Not a URL: keep nothing between the scheme and the last @, nor after a ?.
+	raw, _, _ = strings.Cut(raw, "?")
+	if at := strings.LastIndexByte(raw, '@'); at >= 0 {
+		scheme, _, found := strings.Cut(raw, "://")
+		if found {
+			return scheme + "://******" + raw[at:]
+		}
+		return "******" + raw[at:]
+	}
+	return raw
+}
+
+// namesContainer reports whether the URIs of a scheme have a container of Azure in the place of a user.
+func namesContainer(scheme string) bool {
+	return scheme == "az" || strings.HasPrefix(scheme, "abfs") || strings.HasPrefix(scheme, "wasb")
+}
+
+// SameOrigin compares scheme, host and port.
+func SameOrigin(a, b *url.URL) bool {
+	return strings.EqualFold(a.Scheme, b.Scheme) && strings.EqualFold(a.Hostname(), b.Hostname()) && Port(a) == Port(b)
+}
+
+// Port is the port of a URL, or that of its scheme.
+func Port(u *url.URL) string {
+	if p := u.Port(); p != "" {
+		return p
+	}
+	if strings.EqualFold(u.Scheme, "https") {
+		return "443"
+	}
+	return "80"
+}
+
+// Secure refuses a redirect that leads from https to http, or to another protocol.
+func Secure(from, to *url.URL) error {
+	if to.Scheme != "https" && (to.Scheme != "http" || from.Scheme == "https") {
+		return &Strayed{To: to, Why: "away from " + from.Scheme}
+	}
+	return nil
+}

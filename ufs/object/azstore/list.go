@@ -15,6 +15,7 @@ import (
 	"goosefs/ufs/object/store"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/lease"
 )
 
 // A folder blob "d" is listed before "d-1" and "d.txt", but its key "d/" belongs behind them. So it is held back until the listing has
@@ -206,4 +207,111 @@ func (s *Store) Versioning(ctx context.Context) (store.Versioning, error) {
 	}
 	kept := slices.ContainsFunc(found.blobs, func(e entry) bool { return e.VersionID != "" })
 	return store.Versioning{Configured: kept, Enabled: kept, Server: store.Server{Date: found.date}}, err
+}
+
+const (
+	// generationBlobs exceeds the entries that a listing holds before it passes them on.
+	generationBlobs = 1 << 16
+	generationAge   = time.Minute
+)
+
+// listedBlobs remembers the blobs with attributes that responses have shown lately, in two generations. Other blobs take no memory: one
+// that was listed after forgotten, and is not here, has no attributes.
+type listedBlobs struct {
+	mu            sync.Mutex
+	recent, older map[string]listedBlob
+	turned        time.Time // when recent was begun
+	forgotten     time.Time // what was listed before may have been dropped
+}
+
+type listedBlob struct {
+	etag           string
+	size           int64 // negative: the listing did not show its metadata
+	metadata       map[string]string
+	modified, date time.Time // by the store's clock
+	seen           time.Time
+}
+
+// add notes the entries of a response.
+func (l *listedBlobs) add(date time.Time, objects ...store.Object) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	if len(l.recent) >= generationBlobs || now.Sub(l.turned) > generationAge {
+		if len(l.older) > 0 {
+			l.forgotten = l.turned
+		}
+		l.recent, l.older, l.turned = map[string]listedBlob{}, l.recent, now
+	}
+	for _, o := range objects {
+		var attributes map[string]string
+		for name, text := range o.Metadata {
+			if store.IsKey(name) {
+				if attributes == nil {
+					attributes = map[string]string{}
+				}
+				attributes[name] = text
+			}
+		}
+		if attributes != nil || o.Size < 0 {
+			l.recent[o.Key] = listedBlob{o.ETag, o.Size, attributes, o.LastModified, date, now}
+		}
+	}
+}
+
+// Listed implements [store.MetadataLister].
+func (s *Store) Listed(key string, since time.Time) (o store.Object, known bool) {
+	l := &s.listed
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	b, found := l.recent[key]
+	if !found {
+		b = l.older[key]
+	}
+	if b.seen.IsZero() || b.seen.Before(since) {
+		return o, since.After(l.forgotten)
+	}
+	return store.Object{Key: key, ETag: b.etag, Size: b.size, Metadata: b.metadata, LastModified: b.modified, Date: b.date}, b.size >= 0
+}
+
+// ListObstacles implements [store.ObstacleLister].
+func (s *Store) ListObstacles(ctx context.Context, prefix, token string) (store.Page, error) {
+	options := container.ListBlobsFlatOptions{
+		Prefix: &prefix, Marker: optional(token), MaxResults: new(int32(pageBlobs)),
+		Include: container.ListBlobsInclude{Snapshots: true, LegalHold: true, ImmutabilityPolicy: true},
+	}
+	answer, err := s.container.NewListBlobsFlatPager(&options).NextPage(ctx)
+	if err = s.classify(err); store.Details(err).Status == http.StatusBadRequest || ufs.Errno(err) == syscall.EOPNOTSUPP {
+		options.Include = container.ListBlobsInclude{} // a hierarchical namespace has none of them
+		answer, err = s.container.NewListBlobsFlatPager(&options).NextPage(ctx)
+		err = s.classify(err)
+	}
+	if err != nil {
+		return store.Page{}, err
+	}
+	if answer.Segment == nil {
+		return store.Page{}, errNoListing()
+	}
+	page := store.Page{Next: value(answer.NextMarker), More: value(answer.NextMarker) != ""}
+	for _, item := range answer.Segment.BlobItems {
+		p := value(item.Properties)
+		if o := (store.Object{Key: value(item.Name), Tagged: value(p.TagCount) > 0, Held: heldBy(item, p)}); o.Tagged || o.Held != "" {
+			page.Objects = append(page.Objects, o)
+		}
+	}
+	return page, nil
+}
+
+func heldBy(item *container.BlobItem, p container.BlobProperties) string {
+	switch {
+	case value(item.Snapshot) != "":
+		return "a snapshot"
+	case value(p.LeaseStatus) == lease.StatusTypeLocked:
+		return "a lease"
+	case value(p.LegalHold):
+		return "a legal hold"
+	case value(p.ImmutabilityPolicyExpiresOn).After(time.Now()):
+		return "an immutability policy"
+	}
+	return ""
 }

@@ -4,8 +4,14 @@ package keys
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
+	"maps"
+	"net"
+	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -157,4 +163,75 @@ func (r *renewing) update() error {
 		return reason
 	}
 	return nil
+}
+
+// throttlePause is how long a service of keys is left alone after it has asked for fewer requests.
+const throttlePause = 2 * time.Second
+
+// answerOf returns the status and the error code of a service's answer, as far as it has them.
+func answerOf(err error) (status int, code string) {
+	var (
+		answered interface{ HTTPStatusCode() int }
+		coded    interface{ ErrorCode() string }
+	)
+	if errors.As(err, &answered) {
+		status = answered.HTTPStatusCode()
+	}
+	if errors.As(err, &coded) {
+		code = coded.ErrorCode()
+	}
+	return status, code
+}
+
+// throttled reports whether a service has asked for fewer requests. Amazon's STS says that with status 400.
+func throttled(err error) bool {
+	status, code := answerOf(err)
+	switch code {
+	case "Throttling", "ThrottlingException", "ThrottledException", "RequestThrottled", "RequestThrottledException",
+		"TooManyRequestsException", "RequestLimitExceeded", "SlowDown":
+		return true
+	}
+	return status == http.StatusTooManyRequests
+}
+
+// Passing reports whether a service that gave no keys may give some later: it did not answer, was busy, could not reach the
+// identity provider, or got a token that is about to be renewed.
+func Passing(err error) bool {
+	status, code := answerOf(err)
+	switch code {
+	case "IDPCommunicationError", "InvalidIdentityToken", "ExpiredToken", "ExpiredTokenException", "RequestTimeout", "RequestTimeoutException":
+		return true
+	}
+	if status != 0 {
+		return status >= 500 || status == http.StatusRequestTimeout || throttled(err)
+	}
+	var (
+		network *net.OpError
+		timeout interface{ Timeout() bool }
+	)
+	return errors.As(err, &network) || errors.As(err, &timeout) && timeout.Timeout()
+}
+
+// Classes reads the value of an option as Hadoop's list of provider classes, and gives the sources that they stand for, in order. known
+// has the classes without their packages and without the ending CredentialsProvider, which has several spellings.
+func Classes[S any](option, list string, known map[string][]S) (sources []S, err error) {
+	for _, class := range strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r <= ' ' }) {
+		short, _, _ := strings.Cut(class[strings.LastIndexByte(class, '.')+1:], "Credential")
+		short = strings.TrimSuffix(short, "AWS")
+		found, ok := known[short]
+		if !ok {
+			return nil, fmt.Errorf("option %s: the class %s is not supported; leave it out, or name one of %s",
+				option, class, strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+		}
+		sources = append(sources, found...)
+	}
+	return sources, nil
+}
+
+// Accepts is [Classes] for a table of options, which only wants to know whether a list can be followed.
+func Accepts[S any](option string, known map[string][]S) func(list string) error {
+	return func(list string) error {
+		_, err := Classes(option, list, known)
+		return err
+	}
 }

@@ -2,11 +2,13 @@ package store
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/url"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"goosefs/ufs"
 )
@@ -141,4 +143,67 @@ func parseXattr(text string) (xattr map[string][]byte) {
 		}
 	}
 	return xattr
+}
+
+// Notation is how a time is written. The zero value is that of s3fs, and of rclone at S3. Every notation is read.
+type Notation struct {
+	RFC3339 bool // the time is a date, as rclone has it at Azure and Google. It takes seconds there for the year 1
+}
+
+// Convert returns metadata whose time has this notation, if it is in another one.
+func (n Notation) Convert(metadata map[string]string) map[string]string {
+	converted := maps.Clone(metadata)
+	if at := parseTime(metadata[TimeKey]); !at.IsZero() && isDate(metadata[TimeKey]) != n.RFC3339 {
+		converted[TimeKey] = n.formatTime(at)
+	}
+	return converted
+}
+
+func (n Notation) formatTime(at time.Time) string {
+	if at = at.UTC(); n.RFC3339 && at.Year() >= 1 && at.Year() <= 9999 {
+		return at.Format(time.RFC3339Nano)
+	}
+	return fmt.Sprintf("%d.%09d", at.Unix(), at.Nanosecond())
+}
+
+func isDate(text string) bool { return strings.Contains(text, "T") }
+
+func parseTime(text string) time.Time {
+	if isDate(text) {
+		at, err := time.Parse(time.RFC3339Nano, text)
+		if err != nil {
+			return time.Time{}
+		}
+		return at.Local()
+	}
+	whole, fraction, _ := strings.Cut(text, ".")
+	seconds, err := strconv.ParseInt(whole, 10, 40) // larger numbers are milliseconds of another program
+	if err != nil {
+		return time.Time{}
+	}
+	nanos, err := strconv.ParseUint((fraction + "000000000")[:9], 10, 32)
+	if err != nil {
+		return time.Time{}
+	}
+	return time.Unix(seconds, int64(nanos))
+}
+
+// formatMode returns a mode that both s3fs and rclone read. s3fs writes decimal ones, and takes a leading zero for octal, as C does. rclone
+// takes any for octal. It reads none of a directory, which stays decimal.
+func formatMode(mode uint32) string {
+	if mode&syscall.S_IFMT == syscall.S_IFDIR {
+		return strconv.FormatUint(uint64(mode), 10)
+	}
+	return "0" + strconv.FormatUint(uint64(mode), 8)
+}
+
+// parseMode also takes rclone's octal form, which has no leading zero. With the type of a file or a link, that is too large for a decimal mode.
+func parseMode(text string) (mode uint32, ok bool) {
+	for _, base := range []int{10, 8} {
+		n, err := strconv.ParseUint(text, base, 16)
+		if kind := n & syscall.S_IFMT; err == nil && (kind == syscall.S_IFREG || kind == syscall.S_IFDIR || kind == syscall.S_IFLNK) {
+			return uint32(n), true
+		}
+	}
+	return 0, false
 }

@@ -7,8 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"strconv"
 	"strings"
 	"syscall"
+	"time"
+
+	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
 )
@@ -162,4 +166,148 @@ func (a attachment) detach(ctx context.Context, lazy bool) error {
 	default:
 		return helperError(said, err)
 	}
+}
+
+// The dead mount of a process that was killed fails every request with ENOTCONN. Without any mount there is an empty folder:
+// to a program that compares folders, all files were deleted. So the new mount is there before the dead one goes.
+
+// replace mounts in place of a dead mount. Linux 6.5 puts the new one beneath it. Where that fails, as for users other than
+// root, the folder is empty for as long as the mount itself takes.
+func (a attachment) replace(o Options) (fd int, err error) {
+	beneath := a.helper == ""
+	if beneath {
+		if fd, err = a.mountBeneath(o); err != nil {
+			o.Log.Debug("cannot mount beneath the dead mount", "at", a.point, "err", err)
+			beneath = false
+		}
+	}
+	if err := a.detach(context.Background(), true); err != nil {
+		if beneath {
+			syscall.Close(fd)
+		}
+		return -1, &refusal{syscall.ENOTCONN, fmt.Sprintf("the mount there is dead and cannot be removed (%v); run as root: umount -l %s", err, a.point)}
+	}
+	if beneath {
+		return fd, nil
+	}
+	return a.mount(o)
+}
+
+// moveMountBeneath is MOVE_MOUNT_BENEATH of linux/mount.h.
+const moveMountBeneath = 0x200
+
+// mountBeneath mounts as [attachment.mount] does, below what is mounted at the mount point.
+func (a attachment) mountBeneath(o Options) (fd int, err error) {
+	fd, err = syscall.Open("/dev/fuse", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return -1, err
+	}
+	defer func() {
+		if err != nil {
+			syscall.Close(fd)
+		}
+	}()
+	mount, err := detachedMount(o, fd)
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(mount)
+	return fd, unix.MoveMount(mount, "", unix.AT_FDCWD, a.point, unix.MOVE_MOUNT_F_EMPTY_PATH|moveMountBeneath)
+}
+
+// detachedMount makes a mount that is at no path yet.
+func detachedMount(o Options, device int) (mount int, err error) {
+	config, err := unix.Fsopen("fuse", unix.FSOPEN_CLOEXEC)
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(config)
+	flags, data := mountArguments(o, device, unix.Geteuid(), unix.Getegid())
+	attributes := unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOATIME
+	if flags&unix.MS_NOEXEC != 0 {
+		attributes |= unix.MOUNT_ATTR_NOEXEC
+	}
+	if flags&unix.MS_RDONLY != 0 {
+		attributes |= unix.MOUNT_ATTR_RDONLY
+		data += ",ro"
+	}
+	for _, pair := range [][2]string{{"source", o.FsName}, {"subtype", subtype}} { // values that may hold a comma
+		if err := unix.FsconfigSetString(config, pair[0], pair[1]); err != nil {
+			return -1, fmt.Errorf("option %s: %w", pair[0], err)
+		}
+	}
+	for option := range strings.SplitSeq(data, ",") {
+		if key, value, ok := strings.Cut(option, "="); ok {
+			err = unix.FsconfigSetString(config, key, value)
+		} else {
+			err = unix.FsconfigSetFlag(config, key)
+		}
+		if err != nil {
+			return -1, fmt.Errorf("option %s: %w", option, err)
+		}
+	}
+	if err := unix.FsconfigCreate(config); err != nil {
+		return -1, err
+	}
+	return unix.Fsmount(config, unix.FSMOUNT_CLOEXEC, attributes)
+}
+
+// coversDeadMount says whether another mount of ours lies below the topmost one at a path.
+func coversDeadMount(point string) bool {
+	all, err := proc.Mounts()
+	if err != nil {
+		return false
+	}
+	var here []proc.Mount
+	for _, m := range all {
+		if m.Point == point {
+			here = append(here, m)
+		}
+	}
+	return len(here) > 1 && here[len(here)-2].Type == Type
+}
+
+// The mount point /dev/fd/N says, as in libfuse, that a helper such as Apptainer has mounted, and that descriptor N is the connection. The
+// helper has chosen the kernel's options, and unmounts. This process needs no rights, and may not even see the mount.
+
+// Descriptor returns the N of a mount point /dev/fd/N.
+func Descriptor(mountpoint string) (fd int, ok bool) {
+	number, ok := strings.CutPrefix(mountpoint, "/dev/fd/")
+	n, err := strconv.ParseUint(number, 10, 31)
+	return int(n), ok && err == nil
+}
+
+// CheckDescriptor says why a descriptor is not the connection of a mount. It keeps the programs that this one starts from inheriting it.
+func CheckDescriptor(fd int) error {
+	refuse := func(errno syscall.Errno, why string) error {
+		return &fs.PathError{Op: "mount", Path: "/dev/fd/" + strconv.Itoa(fd), Err: &refusal{errno,
+			why + "; this mount point is for a helper that has mounted and passes /dev/fuse on, as apptainer --fusemount does"}}
+	}
+	const major, minor = 10, 229 // of /dev/fuse
+	var st unix.Stat_t
+	if unix.Fstat(fd, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFCHR || st.Rdev != unix.Mkdev(major, minor) {
+		return refuse(syscall.EBADF, "the descriptor is not an open /dev/fuse")
+	}
+	if !connected(fd) {
+		return refuse(syscall.ENOTCONN, "nothing is mounted with the descriptor")
+	}
+	syscall.CloseOnExec(fd)
+	return unix.SetNonblock(fd, false)
+}
+
+func (a attachment) handed() bool {
+	_, is := Descriptor(a.point)
+	return is
+}
+
+// untilClosed returns a context that also ends when no file is open. The kernel keeps a helper's mount after that.
+func (m *Mounted) untilClosed(ctx context.Context) context.Context {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for ctx.Err() == nil && m.stats.openNow.Load() > 0 {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}()
+	return ctx
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"strconv"
 	"testing"
+	"time"
 )
 
 func TestExcludes(t *testing.T) {
@@ -72,5 +73,14 @@ func TestPrivate(t *testing.T) {
 	}
 	if s.Close(opener); s.Private(opener) {
 		t.Error("a descriptor that a shell has redirected is private")
+	}
+}
+
+func TestLookThatHangsProvesNothing(t *testing.T) {
+	if provenWithin(time.Millisecond, func() bool { <-t.Context().Done(); return true }) {
+		t.Error("proven without an answer")
+	}
+	if !provenWithin(time.Hour, func() bool { return true }) {
+		t.Error("not proven with one")
 	}
 }

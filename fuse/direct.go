@@ -9,10 +9,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"unsafe"
 
 	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 // A file that a worker on this host holds whole can be read by the kernel itself (passthrough), without a request to us, through a descriptor
@@ -227,4 +229,143 @@ func bare(err error) string {
 		err = at.Err
 	}
 	return err.Error()
+}
+
+// passthrough is how well the kernel reads workers' files itself.
+type passthrough struct {
+	unable atomic.Bool  // the kernel takes no descriptors
+	passed atomic.Int64 // descriptors that it took
+	checks pageChecks
+	refuse atomic.Uintptr // in tests: the errno that the kernel is to say
+}
+
+// pass has the kernel read an open file itself, if it can. backing is what it calls the worker's file, or 0. If another process
+// passed the file through, and it is still open, the kernel has a descriptor and takes no other.
+func (m *view) pass(h *handle, request uint64) (backing int32) {
+	d := h.direct
+	backing, noted := m.open.opened(h.n.id, request, func() int32 {
+		if d == nil || d.noPassthrough.Load() || d.revision != h.opened.Revision || m.passthrough.unable.Load() || h.n.wantedByWriter() {
+			return 0
+		}
+		id, errno := m.register(int(d.file.Fd()))
+		if errno != 0 {
+			d.noPassthrough.Store(true)
+			return 0
+		}
+		return id
+	})
+	if !noted && d != nil {
+		d.noPassthrough.Store(true)
+	}
+	return backing
+}
+
+// mayPass says whether the kernel may read a file by itself. It would go on with the old bytes when the file is changed, also under a
+// lock. So it may only if nobody can write the file, through this mount or any other.
+func mayPass(info client.Info) bool { return info.ReadOnly }
+
+// wantedByWriter says that an inode is written, or may be the one that a writer was sent to: the kernel repeats an open only once.
+func (n node) wantedByWriter() bool {
+	return n.m.changes != nil && (decodeNode(n.id).generation != 0 || n.draft() != nil)
+}
+
+// register gives the kernel a descriptor.
+func (m *view) register(fd int) (id int32, errno syscall.Errno) {
+	p := &m.passthrough
+	if errno = syscall.Errno(p.refuse.Load()); errno == 0 {
+		id, errno = m.notifier.RegisterBackingFd(&gofuse.BackingMap{Fd: int32(fd)})
+	}
+	switch errno {
+	case 0:
+		p.passed.Add(1)
+	case syscall.EPERM, syscall.ENOSYS, syscall.ENOTTY, syscall.EOPNOTSUPP:
+		if !p.unable.Swap(true) {
+			m.log.Info("passthrough is not available: the mount reads files for the kernel", "reason", errno)
+		}
+	default:
+		m.log.Debug("passthrough is not available for this file", "reason", errno)
+	}
+	return id, errno
+}
+
+// Backing gives the kernel files that it reads itself, for a server that has no right to.
+type Backing interface {
+	OpenBacking(file *os.File) (id int32, err error)
+	CloseBacking(id int32) error
+}
+
+const (
+	backingOpen  = 0x4010e501 // FUSE_DEV_IOC_BACKING_OPEN of linux/fuse.h
+	backingClose = 0x4004e502
+)
+
+// OpenBacking implements [Backing], as root.
+func (c *Connection) OpenBacking(file *os.File) (int32, error) {
+	which := gofuse.BackingMap{Fd: int32(file.Fd())}
+	id, _, errno := unix.Syscall(unix.SYS_IOCTL, c.Device.Fd(), backingOpen, uintptr(unsafe.Pointer(&which)))
+	if errno != 0 {
+		return 0, errno
+	}
+	return int32(id), nil
+}
+
+// CloseBacking implements [Backing].
+func (c *Connection) CloseBacking(id int32) error {
+	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, c.Device.Fd(), backingClose, uintptr(unsafe.Pointer(&id))); errno != 0 {
+		return errno
+	}
+	return nil
+}
+
+// RegisterBackingFd takes the way that the mount has.
+func (n *notifier) RegisterBackingFd(which *gofuse.BackingMap) (int32, syscall.Errno) {
+	if n.backing == nil {
+		return n.Server.RegisterBackingFd(which)
+	}
+	fd, err := unix.FcntlInt(uintptr(which.Fd), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return 0, syscall.EBADF
+	}
+	file := os.NewFile(uintptr(fd), "backing")
+	defer file.Close()
+	id, err := n.backing.OpenBacking(file)
+	var errno syscall.Errno
+	if err != nil && !errors.As(err, &errno) {
+		errno = syscall.EAGAIN
+	}
+	return id, errno
+}
+
+// UnregisterBackingFd does the same for the end of a file.
+func (n *notifier) UnregisterBackingFd(id int32) {
+	if n.backing == nil {
+		n.Server.UnregisterBackingFd(id)
+	} else {
+		n.backing.CloseBacking(id)
+	}
+}
+
+// passthroughCounter is the ability of a [Tree] to count bytes that the kernel has read from a worker's file.
+type passthroughCounter interface{ CountPassthrough(bytes int64) }
+
+// countPassthrough counts a file that the kernel read itself, when it is closed. Nobody tells how much of it was read: the
+// estimate is what the kernel's page cache holds of it, or did lately, which is all of a small file that was read once.
+func (h *handle) countPassthrough() {
+	if counter := h.n.m.passthroughs; counter != nil {
+		bytes, stat := h.opened.Length, unix.Cachestat_t{}
+		if unix.Cachestat(uint(h.direct.file.Fd()), &unix.CachestatRange{}, &stat, 0) == nil {
+			bytes = min(bytes, int64(stat.Cache+stat.Evicted)*int64(os.Getpagesize()))
+		}
+		counter.CountPassthrough(bytes)
+	}
+}
+
+// useNoter is the ability of a [Tree] to tell workers of reads that they did not see.
+type useNoter interface{ NoteUse(info client.Info) }
+
+// noteUse is for a file that is being closed.
+func (h *handle) noteUse() {
+	if h.n.m.uses != nil && h.direct == nil && h.reader.Load() == nil { // all bytes came from the kernel's pages
+		h.n.m.uses.NoteUse(*h.opened)
+	}
 }

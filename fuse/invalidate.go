@@ -1,11 +1,16 @@
 package fuse
 
 import (
+	"context"
 	"path"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"goosefs/fuse/names"
+	"goosefs/internal/client"
 )
 
 // repeatAfter is how long after an invalidation the kernel is told again. An answer that was dated just before the first one
@@ -132,4 +137,149 @@ func (m *view) mark(p string, at moment, below bool) {
 	if known.node != 0 {
 		m.pushes.note(known.node, at, below && known.kind == syscall.S_IFDIR)
 	}
+}
+
+// pushes has the moments of the last pushes about nodes that the kernel knows. What was asked before them is not to be believed.
+type pushes struct{ lockedMap[uint64, push] }
+
+type push struct {
+	self  moment // about the node; for a directory also about something in it
+	below moment // about all that is in the directory
+	names moment // like self, but what is known of the directory itself holds: this mount has changed an entry of it
+	pages int64  // the kernel has none of a file from before this revision; -1: it may have wrong ones
+
+	cuts      uint32    // how often a file has become shorter
+	shortened lengthNow // at which the kernel was last seen to have no greater length
+}
+
+func (p *pushes) note(node uint64, at moment, below bool) {
+	p.change(node, func(last *push) {
+		if last.self = max(last.self, at); below {
+			last.below = max(last.below, at)
+		}
+	})
+}
+
+func (p *pushes) noteNames(dir uint64, at moment) {
+	p.change(dir, func(last *push) { last.names = max(last.names, at) })
+}
+
+func (p *pushes) notePages(node uint64, revision int64) {
+	p.change(node, func(last *push) { last.pages = revision })
+}
+
+func (p *pushes) noteCut(node uint64) { p.change(node, func(last *push) { last.cuts++ }) }
+
+func (p *pushes) noteShortened(node uint64, at lengthNow) {
+	p.change(node, func(last *push) { last.shortened = at })
+}
+
+// entries is the moment of the last change of something in a directory.
+func (p push) entries() moment { return max(p.self, p.names) }
+
+// A kernel without expire-only can only be told to drop a name. That shows its file as "(deleted)", and detaches what is mounted on it. So
+// there the mount asks the masters, and drops only names that have changed. It does so at once for a path that was pushed. Names that are
+// only in doubt, such as all after a lost stream, follow in the background. Meanwhile the kernel asks for their attributes at each use, and
+// gets ESTALE for a file that has lost its name and is not open.
+
+// verifyPause is the budget of the background: one name in so long.
+const verifyPause = 2 * time.Millisecond
+
+// expire makes the kernel forget a name, if that may have changed.
+func (m *view) expire(dir uint64, name string) {
+	if m.notifier.expires() {
+		m.notifier.expire(dir, name)
+		return
+	}
+	known, ok := m.nodes.child(dir, name)
+	if !ok { // its first lookup may be under way. A notice about any name waits for that
+		m.notifier.drop(dir, ".")
+		known, ok = m.nodes.child(dir, name)
+	}
+	_, placed := m.invalidator.placed.LoadAndDelete(dirEntry{dir, name})
+	if at := (node{m, dir}).path(); ok && !placed && at != "" && m.inodes.current(known.node) {
+		ctx, stop := context.WithTimeout(m.serving, settleWait)
+		defer stop()
+		switch info, err := m.tree.Stat(ctx, names.Child(at, name), client.StatOptions{MaxAge: -1}); {
+		case err == nil && inoOf(info) == m.inodes.number(known.node):
+			return
+		case err != nil && errnoOf(err) != syscall.ENOENT && (ctx.Err() != nil || !m.leased()):
+			m.doubt(dir, name, nil)
+			return
+		}
+	}
+	m.notifier.drop(dir, name)
+}
+
+// doubt is for one of many names, of which few have changed. It calls expire only if that is cheap.
+func (m *view) doubt(dir uint64, name string, expire func(dir uint64, name string)) {
+	if m.notifier.expires() {
+		expire(dir, name)
+	} else if at := (node{m, dir}).path(); at != "" {
+		m.invalidator.doubts.add(batch{paths: []string{names.Child(at, name)}})
+	}
+}
+
+// verify checks names that are in doubt. It waits while the stream is down, because they may change until it is back.
+func (m *view) verify(b batch) {
+	for _, p := range b.paths {
+		for time.Sleep(verifyPause); m.serving.Err() == nil && !m.trust.confirmed(m.trust.now()); {
+			time.Sleep(forgetEvery)
+		}
+		if m.serving.Err() != nil {
+			return
+		}
+		if dir, name, _ := m.find(p); dir != 0 {
+			m.expire(dir, name)
+		}
+	}
+}
+
+// unconfirmed is how long an answer is believed that no stream of invalidations stands behind.
+const unconfirmed = time.Second
+
+// moment dates questions and invalidations.
+type moment = names.Moment
+
+// trust says which answers the stream of invalidations stands behind.
+type trust struct {
+	clock  atomic.Uint64 // the present moment; advanced by every invalidation
+	since  atomic.Uint64 // the moment since which the stream lives; 0 while it is down
+	leased func() bool   // whether the masters still wait for this mount
+}
+
+// now dates a question that is about to be asked.
+func (t *trust) now() moment { return moment(t.clock.Load()) }
+
+// tick begins a new moment, for an invalidation.
+func (t *trust) tick() moment { return moment(t.clock.Add(1)) }
+
+// alive notes that the stream lives, and says whether that is new. Answers from before stay unconfirmed: nobody watched over them.
+func (t *trust) alive() (back bool) {
+	return t.since.Load() == 0 && t.since.CompareAndSwap(0, uint64(t.tick()))
+}
+
+// down reports whether there is no stream.
+func (t *trust) down() bool { return t.since.Load() == 0 }
+
+// lost notes that the stream broke: from now on nothing is confirmed.
+func (t *trust) lost() { t.since.Store(0) }
+
+// confirmed says if the stream stands behind an answer to a question asked at the moment asked.
+func (t *trust) confirmed(asked moment) bool {
+	since := t.since.Load()
+	return since != 0 && asked >= moment(since) && (t.leased == nil || t.leased())
+}
+
+// pushed says if the masters push what is to be known of something: of what is in a consistent namespace the source
+// itself is to be asked, which pushes nothing.
+func pushed(info client.Info) bool { return !info.ReadPolicy.Consistent() }
+
+// remaining is how much longer an answer may be believed: long in all if it is confirmed, a second otherwise, and
+// never longer than long. Not above zero: it has to be asked for again.
+func remaining(long, age time.Duration, confirmed bool) time.Duration {
+	if !confirmed {
+		long = min(long, unconfirmed)
+	}
+	return long - age
 }

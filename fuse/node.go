@@ -2,13 +2,20 @@ package fuse
 
 import (
 	"context"
+	"os"
 	"path"
+	"runtime"
+	"runtime/debug"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"goosefs/fuse/names"
 	"goosefs/internal/client"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
 // node is a file, a directory or a link that the kernel asks about. All that is known of it is found by its number.
@@ -167,4 +174,241 @@ func (n node) version() (client.Info, bool) {
 		Path: n.path(), Name: known.name, ID: int64(n.ino()), Length: known.length, BlockSize: known.blockSize,
 		Mode: 0o444, Completed: true, Cacheable: true,
 	}, ok && known.length >= 0
+}
+
+// nodeID is what the number of a node says. The kernel calls an inode by that number, so any process of the mount can tell what it means.
+//
+// Mostly the number is that of the file, with the generation in bits that small file numbers leave free. Other nodes have the highest bit
+// set, and carry generation and history in the low bits, which are all ones in every number that the masters give out.
+type nodeID struct {
+	ino        uint64 // the file's number
+	generation uint32 // counts the file's inodes that were given up, see [inodes]
+	history    uint32 // counts the histories that have ended in this mount, see [view]
+}
+
+const (
+	generations     = 1 << 6
+	generationShift = 56
+	generationBits  = (generations - 1) << generationShift
+
+	histories = 1 << 17 // one bit less than there is room for: go-fuse reserves the number that is all ones
+	taggedBit = 1 << 63
+	tagBits   = 1<<24 - 1
+)
+
+func (id nodeID) encode() uint64 {
+	generation := uint64(id.generation % generations)
+	if id.history == 0 && id.ino&generationBits == 0 {
+		return id.ino | generation<<generationShift
+	}
+	return taggedBit | id.ino&^tagBits | uint64(id.history)*generations | generation
+}
+
+func decodeNode(node uint64) nodeID {
+	if node&taggedBit == 0 {
+		return nodeID{ino: node &^ generationBits, generation: uint32(node >> generationShift % generations)}
+	}
+	tag := uint32(node & tagBits)
+	return nodeID{ino: node&^taggedBit | tagBits, generation: tag % generations, history: tag / generations}
+}
+
+// stamp tells whether a file on a worker's disk was changed. A worker never changes one that it has handed out, but may
+// unlink it.
+type stamp struct {
+	size              int64
+	modified, changed syscall.Timespec
+	linked            bool
+}
+
+// stampOf is the present stamp of an open file. That of one that cannot be looked at differs from all others.
+func stampOf(f *os.File) stamp {
+	var s syscall.Stat_t
+	if f == nil || syscall.Fstat(int(f.Fd()), &s) != nil {
+		return stamp{size: -1}
+	}
+	return stamp{s.Size, s.Mtim, s.Ctim, s.Nlink > 0}
+}
+
+// sameFile says whether two descriptors are of one file.
+func sameFile(a, b *os.File) bool {
+	x, errX := a.Stat()
+	y, errY := b.Stat()
+	return errX == nil && errY == nil && os.SameFile(x, y)
+}
+
+// differs says that the file was changed since it looked like before. The time of change cannot be set back, but to be
+// unlinked changes it too; then nobody but a holder can reach the file.
+func (s stamp) differs(before stamp) bool {
+	return s.size < 0 || s.size != before.size || s.modified != before.modified || s.linked && s.changed != before.changed
+}
+
+// inodes says which node stands for which file in one history. A node's number says that by itself (see [nodeID]), with two exceptions:
+//
+//   - An inode that is given up is followed by another generation for the same file. There are few of them.
+//   - A directory that the kernel knows from an earlier history is adopted: it stands for the first directory that is found at its path. So
+//     working directories and bind mounts stay usable. Files of earlier histories stand for nothing.
+type inodes struct {
+	history uint32
+
+	givenUp     atomic.Int64
+	generations sync.Map // the present one, by the file's number
+
+	adoptedNodes   sync.Map // by the directory's number
+	adoptedNumbers sync.Map // by node
+}
+
+// inherited reports whether a node is of an earlier history. The root is of none.
+func (s *inodes) inherited(node uint64) bool {
+	return node != rootIno && decodeNode(node).history != s.history
+}
+
+// number returns the number of the file that a node stands for, or 0.
+func (s *inodes) number(node uint64) uint64 {
+	if !s.inherited(node) {
+		return decodeNode(node).ino
+	}
+	if number, ok := s.adoptedNumbers.Load(node); ok {
+		return number.(uint64)
+	}
+	return 0
+}
+
+// identity returns the present node of a file.
+func (s *inodes) identity(ino uint64) (node uint64) {
+	if node, ok := s.adoptedNodes.Load(ino); ok {
+		return node.(uint64)
+	}
+	id := nodeID{ino: ino, history: s.history}
+	if generation, ok := s.generations.Load(ino); ok {
+		id.generation = generation.(uint32)
+	}
+	return id.encode()
+}
+
+// current reports whether a node is the present one of its file.
+func (s *inodes) current(node uint64) bool {
+	return node == rootIno || s.number(node) != 0 && s.identity(s.number(node)) == node
+}
+
+// adopt has an inherited directory stand for the directory with a number, unless either is taken.
+func (s *inodes) adopt(node, ino uint64) {
+	if !s.inherited(node) || s.number(node) != 0 {
+		return
+	}
+	if adopter, _ := s.adoptedNodes.LoadOrStore(ino, node); adopter == node {
+		s.adoptedNumbers.Store(node, ino)
+	}
+}
+
+// forget ends the adoption of a node that the kernel has forgotten.
+func (s *inodes) forget(node uint64) {
+	if ino, ok := s.adoptedNumbers.LoadAndDelete(node); ok {
+		s.adoptedNodes.Delete(ino)
+	}
+}
+
+// remember takes note of an inode that another process told the kernel of: those before it were given up.
+func (s *inodes) remember(node uint64) {
+	id := decodeNode(node)
+	if id.generation == 0 || s.inherited(node) {
+		return
+	}
+	if known, ok := s.generations.Load(id.ino); !ok || known.(uint32) < id.generation {
+		s.generations.Store(id.ino, id.generation)
+	}
+}
+
+// giveUp gives an inode up. The kernel is to be told ESTALE when it opens it: then it looks the name up.
+func (s *inodes) giveUp(node uint64) {
+	ino := s.number(node)
+	generation, known := s.generations.LoadOrStore(ino, uint32(1))
+	if known && (!s.current(node) || !s.generations.CompareAndSwap(ino, generation, generation.(uint32)+1)) {
+		return
+	}
+	s.givenUp.Add(1)
+}
+
+// The kernel asks for an inode of each name that it sees, keeps it until it wants memory itself, and the mount has a row in its table
+// as long. So the kernel is asked to forget nodes when they take more than their share of the mount's memory: the oldest of those that
+// were only listed, and of those that were opened, whose pages it may have. A listing that it asks for again is answered by
+// the table of names.
+
+const (
+	nodesShare  = 5                      // nodes take at most so much of the mount's memory, a fifth
+	namesShare  = 10                     // and the table of names, which holds about as many
+	placesShare = 24                     // and the places of readdir
+	draftsShare = 16                     // and files that were written, which the next process has to read about, too
+	draftBytes  = 1000                   // of such a file, about
+	nodeBytes   = 100                    // of a node, about
+	forgetEvery = 100 * time.Millisecond // a listing brings some 15,000 nodes in that time
+	quietTicks  = 20                     // without a node to drop, before memory is given back
+)
+
+// maxNodes is how many nodes the kernel may know that no program opened, and that one did.
+func maxNodes(memory int64) (listed, used int) {
+	all := int(memory / nodesShare / nodeBytes)
+	return all / 3, all - all/3
+}
+
+// forgetNodes asks the kernel to forget what is too much, until ctx ends.
+func (m *view) forgetNodes(ctx context.Context) {
+	tick := time.NewTicker(forgetEvery)
+	defer tick.Stop()
+	quiet := -1 // ticks since nodes were dropped; below 0: all memory is back
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		m.places.Trim()
+		drop := append(m.nodes.excess(m.maxListed, m.maxUsed), m.excessDrafts()...)
+		m.askToForget(drop)
+		switch {
+		case len(drop) > 0:
+			quiet = 0
+		case quiet >= 0:
+			quiet++ // the kernel's answers come by and by
+		}
+		if quiet == quietTicks {
+			runtime.GC() // pools give up what they hold in the second round
+			debug.FreeOSMemory()
+			quiet = -1
+		}
+	}
+}
+
+// excessDrafts are the nodes of written files that take more than their share.
+func (m *view) excessDrafts() (nodes []uint64) {
+	if m.changes == nil {
+		return nil
+	}
+	for _, number := range m.changes.files.Excess(int(m.opts.Memory / draftsShare / draftBytes)) {
+		nodes = append(nodes, m.inodes.identity(uint64(number)))
+	}
+	return nodes
+}
+
+// askToForget has the kernel drop nodes that nobody uses. Before Linux 6.18 it can only be told to drop names, which would remove the
+// working directory of running programs. So directories and open files stay then.
+func (m *view) askToForget(nodes []uint64) {
+	dirs := make(map[uint64]bool)
+	for _, node := range nodes {
+		known, _ := m.nodes.get(node)
+		if known.used {
+			m.crowded.Store(true)
+		}
+		if dirs[known.dir] = true; m.nodes.forget(node, 0) { // the kernel was never told of it, see [node.moveTo]
+			m.forgotten(node)
+		}
+	}
+	m.listings.forgotten(dirs)
+	if m.notifier.PruneNotify(nodes) != gofuse.ENOSYS {
+		return
+	}
+	for _, node := range nodes {
+		if known, _ := m.nodes.get(node); known.dir != 0 && known.kind != syscall.S_IFDIR && m.openNodes.find(node) == nil {
+			m.notifier.drop(known.dir, known.name)
+		}
+	}
 }

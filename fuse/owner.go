@@ -3,9 +3,13 @@ package fuse
 import (
 	"hash/crc32"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
+	"syscall"
 
+	"goosefs/internal/client"
 	"goosefs/internal/host"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -118,4 +122,72 @@ func nameOf(id uint32, known map[uint32]string, find func(string) (string, error
 // isDefault says whether new files of a user need no owner of their own: it is the user of the mount, or is shown for everything.
 func (o *owners) isDefault(uid, gid uint32) bool {
 	return int(uid) == os.Geteuid() && int(gid) == os.Getegid() || int(uid) == o.uid && int(gid) == o.gid
+}
+
+// writerGroups are the groups of [Options.WriterGroups], as last asked for. The kernel asks for a file's attributes anew before it
+// denies access, so GetAttr alone has to refresh them.
+type writerGroups struct{ known atomic.Pointer[[]uint32] }
+
+func (w *writerGroups) refresh(ask func() []uint32) {
+	if ask != nil {
+		w.known.Store(new(ask()))
+	}
+}
+
+// show returns the mode and the group that let the groups change a file as its owner may. That holds for what everybody may read, and
+// for what one of the groups may; private files stay private.
+func (w *writerGroups) show(mode, gid uint32) (shownMode, shownGID uint32) {
+	known := w.known.Load()
+	if known == nil || len(*known) == 0 {
+		return mode, gid
+	}
+	const read = 4
+	groups, owner, group, others := *known, mode>>6&7, mode>>3&7, mode&7
+	member := slices.Contains(groups, gid)
+	switch {
+	case others&read == 0 && member && group&read != 0:
+		return mode | owner<<3, gid
+	case others&read == 0:
+		return mode, gid
+	case len(groups) == 1 && (member || group == others):
+		return mode | owner<<3, groups[0]
+	}
+	return mode | owner<<3 | owner, gid // a file has one group only
+}
+
+// A file loses its set-id bits by chown, and when an unprivileged program changes its bytes. The kernel leaves that to the mount, and marks
+// the requests.
+
+func withoutPrivileges(mode uint32) uint32 {
+	if mode&syscall.S_IXGRP != 0 {
+		mode &^= syscall.S_ISGID
+	}
+	return mode &^ syscall.S_ISUID
+}
+
+// dropsPrivileges reports whether a change of attributes clears the bits. Before fallocate and copy_file_range the kernel sends one that is empty.
+func dropsPrivileges(in *gofuse.SetAttrIn) bool {
+	return in.Valid&gofuse.FATTR_KILL_SUIDGID != 0 || in.Valid&^(gofuse.FATTR_FH|gofuse.FATTR_CTIME) == 0
+}
+
+// dropPrivileges clears the setuid and setgid bits of a file before an unprivileged write.
+func (n node) dropPrivileges(header *gofuse.InHeader) error {
+	last := n.last()
+	if last == nil {
+		return nil
+	}
+	mode := withoutPrivileges(last.Info.Mode)
+	if mode == last.Info.Mode || n.path() == "" {
+		return nil
+	}
+	ctx, stop := n.m.change(nil, header)
+	defer stop()
+	if _, err := n.setAttributes(ctx, client.Attributes{Mode: &mode}); err != nil {
+		return err
+	}
+	now := last.Info
+	now.Mode = mode
+	n.learn(now, last.Asked, last.Learned)
+	n.m.invalidator.forget([]string{n.path()}, nil, false)
+	return nil
 }

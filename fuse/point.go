@@ -5,9 +5,16 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
+	"goosefs/internal/client"
 	"goosefs/internal/proc"
 
 	"golang.org/x/sys/unix"
@@ -80,4 +87,188 @@ func lockPoint(mountpoint string) (unlock func()) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	return func() { unix.Close(socket) }
+}
+
+// mountPointState is all that decides whether and how a mount point can be used. See [inspectMountPoint] (find out) and verdict (decide).
+type mountPointState struct {
+	point    string // absolute, without symbolic links
+	statErr  error  // of the mount point
+	isDir    bool
+	empty    bool
+	mounted  proc.Mount // what is mounted there
+	isMount  bool
+	root     bool   // we may mount by ourselves
+	device   error  // of opening /dev/fuse
+	helper   string // path of fusermount3, or empty
+	nonEmpty bool   // the user allowed a mount point that is not empty
+}
+
+// answersWithin is how long a mount point may take to tell what it is. One that takes longer has a daemon behind it
+// that hangs.
+const answersWithin = 5 * time.Second
+
+// inspectMountPoint finds out about a mount point.
+func inspectMountPoint(ctx context.Context, mountpoint string, o Options) (mountPointState, error) {
+	s := mountPointState{root: os.Geteuid() == 0, nonEmpty: o.NonEmpty, device: tryDevice(), helper: findHelper()}
+	point, err := filepath.Abs(mountpoint)
+	if err != nil {
+		return s, err
+	}
+	point = proc.ResolvePoint(point)
+	if m, ok, err := proc.MountAt(point); err == nil && ok && m.Type == Type && proc.AbortUnserved(m) {
+		o.Log.Warn("ended a mount that hung: the processes that served it were killed", "at", m.Point)
+	}
+	s.point = point
+	if s.mounted, s.isMount, err = proc.MountAt(point); err != nil {
+		return s, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, answersWithin)
+	defer cancel()
+	type answer struct {
+		isDir, empty bool
+		err          error
+	}
+	answers := make(chan answer, 1)
+	go func() { // stays behind if the mount point hangs: nothing can end a stat
+		var a answer
+		a.isDir, a.empty, a.err = inspectDir(point)
+		answers <- a
+	}()
+	select {
+	case a := <-answers:
+		s.isDir, s.empty, s.statErr = a.isDir, a.empty, a.err
+	case <-ctx.Done():
+		s.statErr = syscall.ETIMEDOUT
+	}
+	return s, nil
+}
+
+func inspectDir(point string) (isDir, empty bool, err error) {
+	info, err := os.Stat(point)
+	if err != nil || !info.IsDir() {
+		return false, false, err
+	}
+	d, err := os.Open(point)
+	if err != nil {
+		return true, false, err
+	}
+	defer d.Close()
+	_, err = d.Readdirnames(1)
+	if errors.Is(err, io.EOF) {
+		return true, true, nil
+	}
+	return true, false, err
+}
+
+func tryDevice() error {
+	fd, err := syscall.Open("/dev/fuse", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	return syscall.Close(fd)
+}
+
+func findHelper() string {
+	for _, name := range []string{"fusermount3", "fusermount", "/usr/bin/fusermount3", "/bin/fusermount3", "/bin/fusermount"} {
+		if at, err := exec.LookPath(name); err == nil {
+			return at
+		}
+	}
+	return ""
+}
+
+// verdict decides about a mount point: nil, to go on; errDeadMount, to replace the dead mount of a goosefs that is there;
+// or why not, and what to do about it.
+func (s mountPointState) verdict() error {
+	var errno syscall.Errno
+	errors.As(s.statErr, &errno)
+	if errno == syscall.ECONNABORTED { // the connection ended while the request was waiting
+		errno = syscall.ENOTCONN
+	}
+	switch {
+	case errno == syscall.ENOTCONN && s.isMount && s.mounted.Type == Type:
+		return errDeadMount
+	case errno == syscall.ENOTCONN:
+		return s.refuse(errno, "the mount there (%s) is dead; run: fusermount3 -uz %s", s.mounted.Type, s.point)
+	case errno == syscall.ETIMEDOUT:
+		return s.refuse(errno, "the mount there (%s) does not answer; stop its process, then run: fusermount3 -uz %s", s.mounted.Type, s.point)
+	case errno == syscall.ENOENT:
+		return s.refuse(errno, "the mount point does not exist; run: mkdir -p %s", s.point)
+	case errno != 0:
+		return s.refuse(errno, "the mount point cannot be used: %v", s.statErr)
+	case !s.isDir:
+		return s.refuse(syscall.ENOTDIR, "the mount point is not a directory; choose another path")
+	case s.isMount && s.mounted.Type == Type:
+		return s.refuse(syscall.EBUSY, "goosefs is already mounted there; to replace it, first run: goosefs umount %s", s.point)
+	case !s.empty && !s.nonEmpty:
+		return s.refuse(syscall.ENOTEMPTY, "the mount point is not empty; choose an empty directory, or mount with -o nonempty to hide what it holds")
+	}
+	return s.checkPermission()
+}
+
+// withoutMount ends the errors of a user who cannot mount.
+const withoutMount = "; without a mount, S3 clients get a cache by: goosefs run --s3 SOURCE -- PROGRAM"
+
+// checkPermission decides whether this process can mount at all.
+func (s mountPointState) checkPermission() error {
+	var errno syscall.Errno
+	errors.As(s.device, &errno)
+	switch {
+	case errno == syscall.ENOENT || errno == syscall.ENODEV || errno == syscall.ENXIO:
+		return s.refuse(errno, "this host has no FUSE (/dev/fuse); run: modprobe fuse; in a container add: --device /dev/fuse --cap-add SYS_ADMIN"+withoutMount)
+	case errno != 0:
+		return s.refuse(errno, "/dev/fuse cannot be opened: %v; ask for access to it, or run as root"+withoutMount, errno)
+	case !s.root && s.helper == "":
+		return s.refuse(syscall.EPERM, "only root can mount without fusermount3; install it (Debian: apt install fuse3), or run as root"+withoutMount)
+	}
+	return nil
+}
+
+// errDeadMount says that a goosefs that died has left its mount behind.
+var errDeadMount = errors.New("dead mount")
+
+// refusal says in one line why a mount point cannot be used, and what to do.
+type refusal struct {
+	errno syscall.Errno
+	text  string
+}
+
+func (r *refusal) Error() string { return r.text }
+func (r *refusal) Unwrap() error { return r.errno }
+
+func (s mountPointState) refuse(errno syscall.Errno, format string, args ...any) error {
+	return &fs.PathError{Op: "mount", Path: s.point, Err: &refusal{errno, fmt.Sprintf(format, args...)}}
+}
+
+// mountLister is the ability of a [Tree] to tell where under file systems are mounted in it.
+type mountLister interface {
+	Mounts(ctx context.Context) ([]client.MountPoint, error)
+}
+
+// onlyRead says whether nothing at or below a path can be written, so that a mount of it is ro for programs to see.
+func onlyRead(ctx context.Context, tree Tree, path string) bool {
+	lister, able := tree.(mountLister)
+	if !able {
+		return false
+	}
+	mounts, err := lister.Mounts(ctx)
+	return err == nil && onlyReadIn(mounts, path)
+}
+
+func onlyReadIn(mounts []client.MountPoint, path string) bool {
+	var in client.MountPoint // the deepest mount that has the path
+	for _, m := range mounts {
+		switch {
+		case m.Path != path && below(m.Path, path) && !m.ReadOnly:
+			return false
+		case below(path, m.Path) && len(m.Path) > len(in.Path):
+			in = m
+		}
+	}
+	return in.ReadOnly
+}
+
+// below says whether a path is another one or in it.
+func below(path, dir string) bool {
+	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
 }

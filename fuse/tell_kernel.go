@@ -1,9 +1,13 @@
 package fuse
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -266,4 +270,192 @@ func (m *view) notifyAll(names bool) (unknown []uint64) {
 		}
 	}
 	return unknown
+}
+
+// fences are paths of no file that come with the changes that masters push. When one has come, the kernel was told of all changes
+// before it. The zero value knows of none.
+type fences struct {
+	mu     sync.Mutex
+	stream uint64 // trust.since of the stream that passed and forgotten are of. A restored cluster numbers its fences anew.
+	passed map[string]bool
+	more   chan struct{} // closed when one passes
+
+	// forgotten is the last of those that were dropped from passed: most are other mounts', and nobody here waits for them. The masters
+	// number fences in order, so an earlier one needs no waiting either.
+	forgotten string
+}
+
+const (
+	fenceMark = "\x00"
+	fencePoll = 100 * time.Millisecond
+	mostPast  = 1 << 10 // that are remembered
+)
+
+// pass notes fences among paths that the kernel was told of.
+func (f *fences) pass(paths []string, stream uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if stream != f.stream {
+		f.stream, f.passed, f.forgotten = stream, nil, ""
+	}
+	for _, p := range paths {
+		if !strings.HasPrefix(p, fenceMark) {
+			continue
+		}
+		if len(f.passed) >= mostPast {
+			f.forgotten, f.passed = slices.MaxFunc(slices.Collect(maps.Keys(f.passed)), compareFences), nil
+		}
+		setKey(&f.passed, p, true)
+	}
+	if f.more != nil {
+		close(f.more)
+		f.more = nil
+	}
+}
+
+// compareFences orders fences by their numbers, which have no leading zeros.
+func compareFences(a, b string) int {
+	return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b))
+}
+
+// await returns when a fence has passed. Empty is none. since is that of the stream when the fence was asked for. If the masters push nothing
+// now, or have begun anew, it returns when nothing from before is believed any more.
+func (f *fences) await(ctx context.Context, fence string, since uint64, t *trust) {
+	if fence == "" {
+		return
+	}
+	for began := time.Now(); ctx.Err() == nil; {
+		now := t.since.Load()
+		if (now == 0 || now != since) && time.Since(began) > unconfirmed {
+			return
+		}
+		f.mu.Lock()
+		if f.stream == now && (f.passed[fence] || compareFences(fence, f.forgotten) <= 0) {
+			delete(f.passed, fence)
+			f.mu.Unlock()
+			return
+		}
+		if f.more == nil {
+			f.more = make(chan struct{})
+		}
+		more := f.more
+		f.mu.Unlock()
+		select {
+		case <-more:
+		case <-time.After(fencePoll):
+		}
+	}
+}
+
+// blockedAfter is when the kernel is taken to wait for a request of this mount. That request may wait for another mount, which may be
+// in the same state. So other hosts are let go on, and until the kernel has been told, each open has it look up its path again.
+const blockedAfter = 5 * time.Millisecond
+
+// expiries has the kernel forget names. That needs the lock of their directory, which a request may hold for long. So each directory has
+// its own goroutine, and holds up no other.
+type expiries struct {
+	expire   func(dir uint64, name string)
+	running  sync.WaitGroup
+	overdue  atomic.Int64              // waits that have been given up, for names that the kernel still believes
+	caughtUp atomic.Pointer[time.Time] // when the last of them has ended
+
+	mu   sync.Mutex
+	dirs map[uint64]*expiry
+}
+
+// expiry is the work in one directory.
+type expiry struct {
+	dir uint64
+
+	// Guarded by the lock of the expiries.
+	names map[string]bool // that come next
+	next  chan struct{}   // closed when those are done
+	last  chan struct{}   // closed when all that has been added is done
+}
+
+func newExpiries(expire func(dir uint64, name string)) *expiries {
+	return &expiries{expire: expire, dirs: map[uint64]*expiry{}}
+}
+
+func (x *expiries) add(dir uint64, name string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	e := x.dirs[dir]
+	if e == nil {
+		e = &expiry{dir: dir}
+		x.dirs[dir] = e
+		x.running.Go(func() { x.work(dir, e) })
+	}
+	if e.names == nil {
+		e.names, e.next = map[string]bool{}, make(chan struct{})
+	}
+	e.names[name], e.last = true, e.next
+}
+
+func (x *expiries) work(dir uint64, e *expiry) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for e.names != nil {
+		names, done := e.names, e.next
+		e.names = nil
+		x.mu.Unlock()
+		for name := range names {
+			x.expire(dir, name)
+		}
+		close(done)
+		x.mu.Lock()
+	}
+	delete(x.dirs, dir)
+}
+
+// await returns when the kernel has been told of all names so far, or ctx ends. It does not wait for a directory for which
+// skip reports true. skip may be nil.
+func (x *expiries) await(ctx context.Context, skip func(dir uint64) bool) {
+	pending := map[*expiry]chan struct{}{}
+	x.mu.Lock()
+	for _, e := range x.dirs {
+		pending[e] = e.last
+	}
+	x.mu.Unlock()
+	for e, done := range pending {
+		for pending[e] != nil {
+			select {
+			case <-done:
+				delete(pending, e)
+			case <-time.After(blockedAfter):
+				for e, done := range pending {
+					if skip != nil && skip(e.dir) {
+						x.giveUp(done)
+						delete(pending, e)
+					}
+				}
+			case <-ctx.Done():
+				for _, done := range pending {
+					x.giveUp(done)
+				}
+				return
+			}
+		}
+	}
+}
+
+func (x *expiries) giveUp(done <-chan struct{}) {
+	x.overdue.Add(1)
+	go func() {
+		<-done
+		x.caughtUp.Store(new(time.Now()))
+		x.overdue.Add(-1)
+	}()
+}
+
+// walkWithin is how long after the kernel has followed a name its request may come.
+const walkWithin = 200 * time.Millisecond
+
+// doubted says whether a request may have come by a name whose change has returned on another host.
+func (x *expiries) doubted() bool {
+	if x.overdue.Load() > 0 {
+		return true
+	}
+	at := x.caughtUp.Load()
+	return at != nil && time.Since(*at) < walkWithin
 }

@@ -7,6 +7,9 @@ import (
 
 	"goosefs/fuse/draft"
 	"goosefs/internal/client"
+	"goosefs/internal/wire/history"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
 // Tree is what a mount needs of a cluster. Errors carry a syscall.Errno (errors.As). All methods are safe for
@@ -55,4 +58,123 @@ type File interface {
 	ReadAt(ctx context.Context, p []byte, off int64) (int, error)
 	// Close is called once, when no read runs any more.
 	Close() error
+}
+
+// FromClient shows what a client sees.
+func FromClient(f *client.FS) Tree { return clientTree{f} }
+
+type clientTree struct{ *client.FS }
+
+// binder is the ability of a [Tree] to tell the histories of a cluster apart.
+type binder interface {
+	History(ctx context.Context) (history.Name, error)
+	bind(b *history.Binding) Tree
+}
+
+func (t clientTree) bind(b *history.Binding) Tree { return clientTree{t.Bind(b)} }
+
+func (t clientTree) OpenInfo(info client.Info) File { return t.FS.OpenInfo(info) }
+
+func (t clientTree) NewSession(id uint64, o client.Observer) Session { return t.FS.NewSession(id, o) }
+
+// sourceTree applies [Options.ShowSource].
+type sourceTree struct {
+	Tree
+	source func(client.Info) client.Info
+}
+
+func (t sourceTree) show(info client.Info) client.Info {
+	if info.MountPoint && t.source != nil {
+		info = t.source(info)
+	}
+	return info
+}
+
+func (t sourceTree) Stat(ctx context.Context, path string, o client.StatOptions) (client.Info, error) {
+	info, err := t.Tree.Stat(ctx, path, o)
+	return t.show(info), err
+}
+
+func (t sourceTree) List(ctx context.Context, path string, o client.StatOptions) iter.Seq2[client.Info, error] {
+	return func(yield func(client.Info, error) bool) {
+		for info, err := range t.Tree.List(ctx, path, o) {
+			if !yield(t.show(info), err) {
+				return
+			}
+		}
+	}
+}
+
+// subscribedTree subscribes to all that it is asked about. The leader pushes a change only to the mounts that have subscribed to it, so
+// whatever the mount caches must have come in one of three ways:
+//
+//   - through this tree;
+//   - from [node.locate], which uses [client.Session.Lookup] too; or
+//   - as the answer to a change in a directory, after [view.subscribe] to that directory.
+//
+// The moment of a question is taken before its subscription. So an answer for which the session had no stream counts as unconfirmed.
+type subscribedTree struct {
+	Tree
+	session Session
+}
+
+func (t subscribedTree) Stat(ctx context.Context, at string, o client.StatOptions) (client.Info, error) {
+	return t.session.Lookup(ctx, at, func() (client.Info, error) { return t.Tree.Stat(ctx, at, o) })
+}
+
+func (t subscribedTree) List(ctx context.Context, dir string, o client.StatOptions) iter.Seq2[client.Info, error] {
+	return t.session.List(ctx, dir, t.Tree.List(ctx, dir, o))
+}
+
+// newSession gives the view its session, and returns the tree that subscribes through it.
+func (m *view) newSession(tree Tree) Tree {
+	m.session = tree.NewSession(m.kept.session.Load(), m.observer())
+	m.trust.leased = m.session.Leased
+	interest := client.Interest{Root: m.opts.Root, Directories: m.knownDirectories}
+	if m.changes != nil {
+		m.changes.files.UseSession(m.session)
+		m.session.Dropped().LogTo(m.log)
+		interest.UnderWay = func(d client.Demand) { m.changes.files.SharePages(d) } // an open that follows drops those pages
+	}
+	if m.changes != nil && m.changes.queue != nil {
+		interest.Recalled = m.changes.queue.Recall
+	}
+	m.session.Declare(interest)
+	return subscribedTree{tree, m.session}
+}
+
+// knownDirectories returns the paths of the directories in which the kernel knows a name.
+func (m *view) knownDirectories() (paths []string) {
+	for dir := range m.nodes.parents() {
+		if at := (node{m, dir}).path(); at != "" {
+			paths = append(paths, at)
+		}
+	}
+	return paths
+}
+
+// subscribe returns when the leader pushes the changes of some directories and their entries.
+func (m *view) subscribe(ctx context.Context, dirs ...string) error {
+	for _, dir := range dirs {
+		if err := m.session.Subscribe(ctx, dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// registerWriter makes the mount a writer of a file that it holds by a number.
+func (m *view) registerWriter(number int64) {
+	if m.changes != nil {
+		m.session.OpenForWriting(number)
+	}
+}
+
+// enterAsWriter is [node.enter] for a program that may change the file. The mount registers before it looks at the file, so a patch of
+// another host is either in what it sees, or announced to it.
+func (n node) enterAsWriter(ctx context.Context, in *gofuse.OpenIn) (*client.Info, error) {
+	n.m.registerWriter(n.hold(ctx).number)
+	defer n.release()
+	_, info, err := n.enter(ctx, in)
+	return info, err
 }

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"io/fs"
+	"math"
 	"os"
 	"syscall"
 	"time"
@@ -343,4 +346,110 @@ func (n node) readDraft(ctx context.Context, f *draft.File, buf []byte, off int6
 	}
 	n.m.stats.bytes.Add(int64(got))
 	return gofuse.ReadResultData(buf[:got]), 0
+}
+
+// There is no answer to sync and syncfs: Linux asks only virtiofs and fuseblk about them.
+
+// Fsync returns when what was written to the file, by any descriptor, is on disks and there for all, and so are all earlier changes.
+func (s *fileSystem) Fsync(cancel <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
+	if in.Fh&handleWritten != 0 && s.writer(in.NodeId, in.Fh) == nil {
+		return gofuse.EIO // what an earlier process had of it is gone
+	}
+	n := node{s.m, s.m.inodes.identity(s.m.inodes.number(in.NodeId))} // the writers' node: the reader may have an older one
+	f := n.draft()
+	if f == nil {
+		return status(n.outcome("fsync", s.m.makeDurable(cancel, &in.InHeader, n.number())))
+	}
+	do := f.Sync
+	if !f.IsOpen() {
+		do = f.Publish
+	}
+	if err := n.publish(f, do); err != nil {
+		return status(n.outcome("write", err))
+	}
+	return status(n.outcome("fsync", s.m.makeDurable(cancel, &in.InHeader, n.number())))
+}
+
+// FsyncDir returns when all changes of names so far are durable.
+func (s *fileSystem) FsyncDir(cancel <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
+	n, number := node{s.m, in.NodeId}, int64(0)
+	if last := n.last(); last != nil { // the root's node has another number
+		number = last.Info.ID
+	}
+	return status(n.outcome("fsync", s.m.makeDurable(cancel, &in.InHeader, number)))
+}
+
+// makeDurable waits for the queue, and with [Options.FsyncSource] for the source, too.
+func (m *view) makeDurable(cancel <-chan struct{}, header *gofuse.InHeader, number int64) error {
+	if err := m.changes.sync(number); err != nil || !m.opts.FsyncSource || m.changes == nil {
+		return err
+	}
+	ctx, stop := m.request(cancel, header)
+	defer stop()
+	return m.changes.awaitStored(ctx, number)
+}
+
+// awaitStored returns when the source has a file, or all that is pending below a directory. Changes wait by path, so it waits again if
+// that has changed meanwhile.
+func (c *changes) awaitStored(ctx context.Context, number int64) error {
+	for awaited := ""; ; {
+		if c.queues() {
+			if _, err := c.queue.Await(ctx, ""); err != nil {
+				return err
+			}
+		}
+		switch info, err := c.fs.Find(ctx, number); {
+		case errors.Is(err, fs.ErrNotExist) || info.Gone: // no source is to get it
+			return nil
+		case err != nil || info.Path == awaited:
+			return err
+		default:
+			awaited = info.Path
+		}
+		if err := c.fs.FlushFirst(ctx, awaited); err != nil {
+			return fmt.Errorf("%w: %w", syscall.EIO, err)
+		}
+	}
+}
+
+// copyByKernel has the kernel read and write the bytes of one copy. After ENOSYS it would never ask again.
+const copyByKernel = gofuse.Status(syscall.EOPNOTSUPP)
+
+// longestRequest is the least that the kernel asks for if a program wants more than its protocol can say.
+const longestRequest = 1<<32 - 64<<10
+
+func (r *router) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRangeIn) (copied uint32, code gofuse.Status) {
+	v := r.m.view()
+	if !v.serves(in.NodeId) || !v.serves(in.NodeIdOut) {
+		return 0, copyByKernel
+	}
+	defer r.end(r.begin("copy", &in.InHeader, ""))
+	if v.locks.lost(in.NodeId, in.FhIn) {
+		return 0, gofuse.EIO
+	}
+	code = v.kernel.changing(in.NodeIdOut, in.FhOut, func() (code gofuse.Status) {
+		copied, code = v.kernel.CopyFileRange(cancel, in)
+		return code
+	})
+	return copied, code
+}
+
+// CopyFileRange has the source copy a whole file. That stores the target before it is closed. So it is not done for a descriptor that a
+// shell has passed on, as in cat A B > FILE, to which more is likely to be written.
+func (s *fileSystem) CopyFileRange(cancel <-chan struct{}, in *gofuse.CopyFileRangeIn) (uint32, gofuse.Status) {
+	f := s.writer(in.NodeIdOut, in.FhOut)
+	if f == nil || in.OffIn != in.OffOut || in.Len > math.MaxUint32 || !s.m.handles.writers.of(in.FhOut).authors.Private(authorCaller{Thread: in.Pid}) {
+		return 0, copyByKernel
+	}
+	ctx, stop := s.m.change(cancel, &in.InHeader)
+	defer stop()
+	to := node{s.m, in.NodeIdOut}
+	switch err := f.CopyFrom(ctx, node{s.m, in.NodeId}.number(), int64(in.OffIn), int64(in.Len), in.Len >= longestRequest); {
+	case errors.Is(err, errors.ErrUnsupported):
+		return 0, copyByKernel
+	case err != nil:
+		return 0, status(to.outcome("write", err))
+	}
+	to.noteChange(in.FhOut, in.Pid, 0)
+	return uint32(in.Len), gofuse.OK
 }

@@ -1,8 +1,14 @@
 package draft
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
 	"math"
 	"slices"
+	"syscall"
+	"time"
 
 	"goosefs/internal/client"
 	"goosefs/internal/extent"
@@ -174,4 +180,115 @@ func (c *changes) rest(from int64) changes {
 		}
 	}
 	return left
+}
+
+// Several hosts may empty one file before any of them has published that, as the ranks of a job do. The first publication removes the old
+// bytes for all. What the file has after that is new work, which the other truncations leave alone. rival.go has the one exception.
+
+// supersededBy says whether a version leaves a truncation nothing to do. The masters decide alike when they get the patch.
+func (c *changes) supersededBy(v client.Info) bool {
+	return c.Anew && c.Cut != nil && v.Emptied > c.AnewAt
+}
+
+// dropCut takes such a truncation back, so that programs here see the work of the others.
+func (c *changes) dropCut() {
+	if c.Cut, c.Anew = nil, false; len(c.Written) == 0 && c.Least == 0 {
+		*c = changes{}
+	}
+}
+
+// Other hosts' writes wait for a truncation that is held back here, but not if this mount is silent or cannot publish. Such a write is
+// acknowledged, so the truncation must not remove it afterwards. It has been overtaken, and fails.
+
+var errOvertaken = fmt.Errorf("another host has written to the file before this one could publish its truncation: %w", syscall.ESTALE)
+
+// emptying is what this process knows of a truncation to nothing.
+type emptying struct {
+	began     time.Time // zero: in an earlier process
+	due       time.Time // other hosts may not wait beyond this; zero: none has asked
+	overtaken bool
+}
+
+// dueBy notes that another host waits until a moment at most.
+func (e *emptying) dueBy(t time.Time) {
+	if e.due.IsZero() || t.Before(e.due) {
+		e.due = t
+	}
+}
+
+// askedSince says whether all demands since a moment have reached this process.
+func (x *Files) askedSince(t time.Time) bool { return x.session == nil || x.session.LeasedSince(t) }
+
+// wouldErase says whether the changes take all bytes from a version that no other host has emptied before them.
+func (c *changes) wouldErase(v client.Info) bool {
+	return c.Anew && c.Cut != nil && !c.Behind && v.Emptied <= c.AnewAt
+}
+
+// orderAgainst decides whether the writes in a later version come before the truncation. They do if other hosts have waited all the time: then
+// they were under way when it was made.
+func (f *File) orderAgainst(v client.Info) {
+	switch e := &f.emptying; {
+	case !f.wouldErase(v) || v.Revision <= f.AnewAt:
+	case f.files.askedSince(e.began) && (e.due.IsZero() || time.Now().Before(e.due)):
+		f.AnewAt = v.Revision
+	default:
+		e.overtaken = true
+	}
+}
+
+// A file that is locked on this host is published under the mount's lease of locks, and never through the queue. The leader refuses that if
+// the mount has lost the lease. Changes that a publication leaves behind stay bound to its lease, also after the lock has ended.
+
+var errLockLost = fmt.Errorf("the file was locked, and its host lost the lock while it could not reach the masters: %w", syscall.EIO)
+
+// underLock runs publish in a turn, with a context that names the lease of the changes, if they have one.
+func (f *File) underLock(ctx context.Context, publish func(context.Context) error) error {
+	lease := f.Lease
+	if locked := f.files.opts.LockLease; locked != nil {
+		lease = cmp.Or(lease, locked(f.number))
+	}
+	if lease == 0 {
+		return publish(ctx)
+	}
+	f.Lease = lease
+	err := publish(client.UnderLocks(ctx, lease))
+	if f.Dirty {
+		f.Lease = lease
+		f.noteIfPossible()
+	} else {
+		f.Lease = 0
+	}
+	if errors.Is(err, syscall.ENOLCK) {
+		return errLockLost
+	}
+	return err
+}
+
+// UnderLease lists the open files whose changes are bound to a lease.
+func (x *Files) UnderLease() (numbers []int64) {
+	for _, f := range x.openFiles() {
+		f.mu.RLock()
+		if f.Lease != 0 {
+			numbers = append(numbers, f.number)
+		}
+		f.mu.RUnlock()
+	}
+	return numbers
+}
+
+// LoseLock drops and reports the changes of a file whose lock is lost. No program may change the file meanwhile.
+func (f *File) LoseLock() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	defer f.takeTurn(false)()
+	if f.Lease = 0; f.stage == removed { // nobody else will see them
+		return
+	}
+	defer f.countCut(f.size())
+	f.endTransfer(nil)
+	f.reportDrop(errLockLost)
+	f.dropChanges()
+	f.whole = f.info.Length == 0
+	f.noteIfPossible()
+	f.unlocked(f.files.ledger().Deliver)
 }

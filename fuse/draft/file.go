@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -155,4 +156,124 @@ func (f *File) showStatus(info *client.Info) {
 	if f.Dirty || f.stage == removed && !f.status.IsZero() {
 		info.StampBytes(f.status)
 	}
+}
+
+// stage is how far the under file system is with a file.
+type stage uint8
+
+const (
+	unfinished stage = iota // the under file system waits for another version, or to hear that none follows
+	finished                // it goes to the under file system as it is published
+	removed                 // no path leads to it: what is written stays on this host
+)
+
+// event is what moves a file to another stage.
+type event uint8
+
+const (
+	publishedOpen event = iota // the masters have a version, and expect another
+	publishedLast              // they have a version, and expect none
+	lostName
+)
+
+// after is the table of transitions.
+func (s stage) after(e event) stage {
+	return [...][3]stage{
+		// publishedOpen, publishedLast, lostName
+		unfinished: {unfinished, finished, removed},
+		finished:   {unfinished, finished, removed},
+		removed:    {removed, removed, removed},
+	}[s][e]
+}
+
+// step moves the file on. The caller holds its lock, and notes the change in the journal.
+func (f *File) step(e event) {
+	if e == lostName {
+		f.endUpload()
+	}
+	f.stage = f.stage.after(e)
+}
+
+// Close ends an opening of the file. The last one frees what this host holds of it.
+func (f *File) Close() {
+	if f.files.close(f) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.free(nil)
+	}
+}
+
+// Release is Close for an opening that a program closed a while ago. It first publishes what is left, as [File.Publish] does, and then
+// calls closing. If another program has the file open, what is left is its unfinished work: that waits, unless mapped pages were written.
+func (f *File) Release(ctx context.Context, path string, closing func()) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	err := f.publishLeft(ctx, path)
+	closing()
+	if f.files.close(f) {
+		f.free(err)
+	}
+	return err
+}
+
+func (f *File) publishLeft(ctx context.Context, path string) error {
+	f.awaitTurn()
+	if closed := !f.closedAt.IsZero() && !f.Dirty && f.size() > 0; f.openings() > 1 && !f.mapped && !closed {
+		return nil
+	}
+	if err := f.publish(ctx, path, closing); f.Dirty {
+		return err
+	}
+	return nil // the masters have it, and say so if the under file system does not take it
+}
+
+// Mapped notes that pages of a mapping were written, which no close of a program may follow.
+func (f *File) Mapped() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mapped = f.Dirty
+}
+
+// free drops what is not published, unless the file has been opened again. cause is why, if that is known.
+func (f *File) free(cause error) {
+	if f.awaitTurn(); f.IsOpen() {
+		return
+	}
+	defer f.takeTurn(false)()
+	if f.endTransfer(nil); f.IsOpen() {
+		return
+	}
+	f.reportDrop(cause)
+	refused := f.refusal() != nil && f.info.ID == f.number // the masters have never had it
+	switch {
+	case f.stage == removed: // no version has what was written, and programs may still read it
+		return
+	case refused:
+		f.step(lostName)
+		f.forgetRefusal()
+	}
+	f.dropChanges()
+	f.noteIfPossible()
+}
+
+func (f *File) dropChanges() {
+	f.endUpload()
+	data := f.data
+	f.changes, f.rewriting, f.doubt, f.time = changes{}, nil, nil, f.info.Modified
+	f.data, f.held, f.space, f.sent, f.mapped, f.dropped = nil, 0, space{}, 0, false, false
+	f.mappable.Store(false)
+	f.given.keep(nil)
+	f.sums.cut(0)
+	f.useVersion(f.info) // which ends its reading
+	if data != nil {
+		data.Close()
+	}
+}
+
+// forgotten frees all that is left of a file.
+func (f *File) forgotten() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.awaitTurn()
+	f.dropChanges()
 }

@@ -2,6 +2,10 @@ package draft
 
 import (
 	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -183,3 +187,164 @@ func (x *Files) close(f *File) (last bool) {
 	x.countLocked(f, -1)
 	return f.opens == 0
 }
+
+// NewFile says how a file is made.
+type NewFile struct {
+	Directory    int64 // id of the directory; 0: not known
+	Mode         uint32
+	Owner, Group string // if they are not those of the client; the masters may ignore them
+	// Replace says that it is made to be written anew, as with O_TRUNC and without O_EXCL.
+	Replace bool
+}
+
+// Create makes an empty file at a path, which must not exist, and opens it.
+func (x *Files) Create(ctx context.Context, path string, mode uint32) (*File, error) {
+	return x.CreateAs(ctx, path, NewFile{Mode: mode})
+}
+
+// CreateAs is Create with more to say.
+func (x *Files) CreateAs(ctx context.Context, at string, as NewFile) (*File, error) {
+	return x.CreateNumbered(ctx, at, as, func(int64) {})
+}
+
+// CreateNumbered is CreateAs that calls numbered with the file's number before any other client can find the file.
+func (x *Files) CreateNumbered(ctx context.Context, at string, as NewFile, numbered func(number int64)) (*File, error) {
+	id, err := x.fs.Reserve(ctx)
+	if err != nil {
+		return nil, err
+	}
+	numbered(id.ID)
+	p := x.creation(at, id, as)
+	p.Directory = as.Directory
+	info, queued, err := x.enqueue(ctx, p)
+	if !queued {
+		info, err = x.fs.Publish(ctx, x.creation(at, client.Info{ID: id.ID}, as))
+	}
+	if err != nil {
+		return nil, err
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	f := x.mu.numbers[info.ID] // a program may have found it already
+	if f == nil {
+		f = newFile(x, info)
+		f.stage, f.Anew, f.rewriting, f.made = unfinished, as.Replace, &rewriting{}, true
+		x.addLocked(f)
+		f.noteIfPossible()
+	}
+	x.countLocked(f, 1)
+	return f, nil
+}
+
+func (x *Files) creation(at string, id client.Info, as NewFile) client.Publication {
+	return client.Publication{
+		Path: at, Written: id, Mode: as.Mode, Owner: as.Owner, Group: as.Group,
+		Default: x.opts.Type, Unfinished: true, Withholding: client.WithheldOpen, Quiet: true,
+	}
+}
+
+// publishAfter is how long bytes that were appended to an open file stay on this host.
+const publishAfter = 2 * time.Second
+
+// Run publishes the open files that are appended to, every few seconds, and saves the others, until ctx ends. failed is told why one could not be.
+func (x *Files) Run(ctx context.Context, failed func(path string, err error)) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	tick := time.NewTicker(publishAfter / 2)
+	defer tick.Stop()
+	aging := time.NewTicker(wire.SharedFor)
+	defer aging.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-aging.C:
+			x.agePages()
+		case <-ctx.Done():
+			return
+		}
+		for _, f := range x.openFiles() {
+			running.Go(func() {
+				if err := cmp.Or(f.saveIfDue(), f.publishIfDue(ctx), f.reopenIfDue(ctx)); err != nil && ctx.Err() == nil && !errors.Is(err, errReplaced) {
+					failed(f.Published().Path, err)
+				}
+			})
+		}
+	}
+}
+
+func (x *Files) openFiles() []*File {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return slices.Collect(maps.Keys(x.mu.open))
+}
+
+// isLog says whether the file has only new bytes at its end, which may be published though no program has asked for it.
+func (f *File) isLog() bool {
+	streaming := f.inOneGo() && (f.space.piece != 0 || time.Since(f.time) < publishAfter)
+	uploading := f.upload.GoesThrough() || f.upload.Active() && f.Tail == nil
+	return f.Dirty && !f.Edited && !uploading && !f.replaces(f.info) && !streaming && f.stage != removed
+}
+
+// inOneGo says whether a large file is being written, which is best published as a whole. Appended records never are, however many come.
+func (f *File) inOneGo() bool {
+	return f.Tail == nil && (f.transfer != nil || f.space.piece != 0 || f.upload.Active())
+}
+
+// WrittenWhole says whether the file is being written anew, or in one go. Only its writer can say when such a file is worth publishing.
+func (f *File) WrittenWhole() bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.replaces(f.info) || f.inOneGo()
+}
+
+func (f *File) publishIfDue(ctx context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	due := func() bool { return f.isLog() && time.Since(f.since) >= publishAfter && f.turn == nil }
+	if !due() || f.uploadsInstead(ctx) || !due() {
+		return nil
+	}
+	err := f.publish(ctx, "", timed)
+	if err != nil {
+		f.since = time.Now()
+	}
+	return err
+}
+
+// uploadsInstead begins the upload of a new file that outgrows the cache. Further versions would fill that, and the source would have to
+// take the unfinished file. It reports whether the file waits. It gives up the lock meanwhile.
+func (f *File) uploadsInstead(ctx context.Context) bool {
+	if !f.space.withheld && f.kept(f.info.Length) > 0 || !f.mayOutgrow() {
+		return false
+	}
+	cache := f.measureCache(ctx)
+	return f.outgrows(cache) && f.awaitUpload(cache) != nil
+}
+
+// PublishOpen publishes what was written to the files that are still open, for a mount that ends. A file that is being written anew keeps
+// the version that it has: failed is told of that, and of errors.
+func (x *Files) PublishOpen(ctx context.Context, failed func(path string, err error)) {
+	var files sync.WaitGroup
+	defer files.Wait()
+	for _, f := range x.openFiles() {
+		files.Go(func() { // so one that waits holds up no other
+			f.mu.Lock()
+			err := errHalfWritten
+			if f.awaitTurn(); !f.Dirty || !f.replaces(f.info) || f.stage == removed {
+				f.rewriting = nil // its program has not closed it
+				err = f.publish(ctx, "", closing)
+			} else {
+				f.reportPublication("", closing, err)
+			}
+			if f.Saved && f.save() == nil && err != nil {
+				err = fmt.Errorf("%w; the next writable mount publishes its draft", err)
+			}
+			path := f.info.Path
+			if f.mu.Unlock(); err != nil {
+				failed(path, err)
+			}
+		})
+	}
+}
+
+var errHalfWritten = errors.New("it is being written anew, and keeps the bytes that it had")

@@ -234,3 +234,140 @@ func (f *File) gone(ctx context.Context, path string) (err error) {
 	}
 	return fmt.Errorf("%s was replaced in its under file system while it was changed here: %w", at, syscall.ESTALE)
 }
+
+// Most patches are right for any version. The others name the version that they were fitted to, and are fitted again if the file has
+// another by then. Their bytes are sent only once.
+
+var errShared = fmt.Errorf("other hosts keep writing to the same pages: %w", syscall.ESTALE)
+
+// applyInOrder is [File.apply] for a patch that may depend on the latest version.
+func (f *File) applyInOrder(ctx context.Context, p client.Patch, d *doubt, why occasion) (done client.Patched, err error) {
+	if p.Exact {
+		return f.apply(ctx, p, d)
+	}
+	latest := f.latest()
+	for try := 1; try <= patchTries; try++ {
+		var fitted client.Patch
+		if fitted, err = f.fit(ctx, p, latest, why, try == patchTries); err == nil {
+			done, err = f.apply(ctx, fitted, d)
+		}
+		if !errors.Is(err, syscall.ESTALE) {
+			break
+		}
+		var unknown error
+		if f.unlocked(func() { latest, unknown = f.files.fs.Find(ctx, p.Number) }); unknown != nil {
+			break
+		}
+		f.observe(latest)
+		if f.orderAgainst(latest); f.emptying.overtaken {
+			return done, errOvertaken
+		}
+		if len(f.Unchanged) > 0 {
+			return done, errShared
+		}
+	}
+	return done, err
+}
+
+// fit gives a patch its condition, if it needs one. In the last try, whole pages need none: so many other patches have left them alone.
+func (f *File) fit(ctx context.Context, p client.Patch, latest client.Info, why occasion, last bool) (_ client.Patch, err error) {
+	switch {
+	case len(f.Unchanged) > 0: // it only asks whether an earlier try was applied
+		p.Exact, p.Base = true, -1
+	case f.wouldErase(latest):
+		p.Exact, p.Base = true, f.AnewAt
+	case endsInside(p, latest):
+		p.Cut, p.WasEmpty, p.Base = nil, false, latest.Revision
+		p.Replaces, err = f.compare(ctx, p, latest, why)
+	case len(f.OnlyMapped) > 0 && !last:
+		if p.Exact, p.Base = true, latest.Revision; f.Anew {
+			p.Cut, p.WasEmpty = nil, false
+		}
+	}
+	return p, err
+}
+
+// A file that was written as a whole does not depend on what its under file system had. If that is replaced meanwhile, the masters have no
+// file to patch. All bytes are then published at the path, as another file.
+
+// errReplaced says that this is needed.
+var errReplaced = fmt.Errorf("the file was replaced in its under file system: %w", syscall.ESTALE)
+
+// publishWhole publishes all bytes of the file.
+func (f *File) publishWhole(ctx context.Context, path string) error {
+	err := f.replace(ctx, path, true)
+	if errors.Is(err, errors.ErrUnsupported) { // the masters keep no content now
+		err = f.replace(ctx, path, false)
+	}
+	return err
+}
+
+// replace makes a version of all bytes. With inline, those of a small file go along.
+func (f *File) replace(ctx context.Context, path string, inline bool) error {
+	p := client.Publication{
+		Path: cmp.Or(path, f.info.Path), Over: client.OverThisFile, Mode: f.info.Mode, Modified: f.time, Changed: f.status, Default: f.files.opts.Type, Quiet: f.stage == unfinished,
+	}
+	all := extent.Spans{{To: f.size()}}
+	bytes, err := f.send(ctx, reader{ctx, f}, all, inline)
+	if errors.Is(err, syscall.ESTALE) && f.readSent(ctx, p.Path) {
+		bytes, err = f.send(ctx, reader{ctx, f}, all, inline)
+	}
+	if err != nil {
+		return err
+	}
+	p.Replaces, p.Written, p.Content = f.info.ID, client.Info{ID: bytes.ID, Length: bytes.Size}, bytes.Content
+	before, mayReplace := f.sent, f.whole && path != ""
+	f.sent, f.fillings = bytes.ID, f.fillings.without(bytes.ID)
+	f.noteIfPossible()
+	var info client.Info
+	f.unlocked(func() {
+		if info, err = f.files.fs.Publish(ctx, p); errors.Is(err, syscall.ESTALE) || errors.Is(err, syscall.ENOENT) {
+			info, err = f.files.resolve(ctx, p, before, mayReplace, err)
+		}
+	})
+	switch {
+	case errors.Is(err, errors.ErrUnsupported): // it is known that this one is not published
+		f.sent = before
+	case errors.Is(err, syscall.EIDRM):
+		f.step(lostName)
+		return nil
+	case err == nil:
+		f.step(publishedLast)
+		f.settle(info, noEnd, false)
+	}
+	return err
+}
+
+// readSent has the file be read from what an earlier process published, if that was killed before it could note so: the version before is gone,
+// and what was written since is here.
+func (f *File) readSent(ctx context.Context, path string) bool {
+	if f.sent == 0 {
+		return false
+	}
+	var now client.Info
+	var err error
+	if f.unlocked(func() { now, err = f.files.fs.Stat(ctx, path, client.StatOptions{}) }); err != nil || now.ID != f.sent {
+		return false
+	}
+	f.useVersion(now)
+	return true
+}
+
+// resolve publishes a file that is not at its path any more; EIDRM if nothing is. What is there may be what an earlier try published, of
+// which no answer came.
+func (x *Files) resolve(ctx context.Context, p client.Publication, earlier int64, mayReplace bool, why error) (client.Info, error) {
+	now, err := x.fs.Stat(ctx, p.Path, client.StatOptions{})
+	switch {
+	case errors.Is(err, syscall.ENOENT):
+		return client.Info{}, syscall.EIDRM
+	case err != nil:
+		return client.Info{}, err
+	case earlier != 0 && now.ID == earlier:
+		p.Replaces = earlier
+		return x.fs.Publish(ctx, p)
+	case !mayReplace:
+		return client.Info{}, why
+	}
+	p.Over, p.Quiet = client.OverAnyFile, false
+	return x.fs.Publish(ctx, p)
+}

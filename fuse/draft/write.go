@@ -1,12 +1,17 @@
 package draft
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
+	"goosefs/internal/client"
 	"goosefs/internal/extent"
+	"goosefs/internal/wire"
 )
 
 // WriteAt writes p at off, like [io.WriterAt].
@@ -169,4 +174,126 @@ func (f *File) SetTime(t time.Time) bool {
 	}
 	f.raiseStatus(time.Now())
 	return f.note() == nil
+}
+
+// overwritten is what a data file had where a write goes, by offset.
+type overwritten map[int64][]byte
+
+// copyOf reads written ranges before they are written again.
+func (d *dataFile) copyOf(spans extent.Spans) (overwritten, error) {
+	if len(spans) == 0 {
+		return nil, nil
+	}
+	before := make(overwritten, len(spans))
+	for _, s := range spans {
+		before[s.From] = make([]byte, s.To-s.From)
+		if _, err := d.ReadAt(before[s.From], s.From); err != nil {
+			return nil, err
+		}
+	}
+	return before, nil
+}
+
+// restore undoes a write that has failed. That takes no room, unless the file system copies on write. If it fails too, so do all reads
+// and publications of the draft.
+func (d *dataFile) restore(before overwritten) {
+	for off, was := range before {
+		_, err := d.WriteAt(was, off)
+		if err == nil {
+			continue
+		}
+		now := make([]byte, len(was))
+		if _, unread := d.ReadAt(now, off); unread != nil || !bytes.Equal(now, was) {
+			d.mu.Lock()
+			d.torn = fmt.Errorf("a write to the mount's temporary file has failed halfway, and cannot be undone: %v: %w", err, syscall.EIO)
+			d.mu.Unlock()
+		}
+	}
+}
+
+// noRoom is the error of bytes that the workers have refused because their caches are full.
+type noRoom struct{ error }
+
+func (e noRoom) Unwrap() error { return e.error }
+
+func isNoRoom(err error) bool {
+	_, is := errors.AsType[noRoom](err)
+	return is
+}
+
+// awaitRoom is for a patch that has failed with [noRoom]. It says whether another try may help.
+func (f *File) awaitRoom(ctx context.Context, s *wire.RoomShortage) (again bool) {
+	f.space.cache = f.measureCache(ctx)
+	smaller, needed := f.beginPieces() || f.shrinkPieces(), f.unsent().Bytes()
+	if f.upload.GoesThrough() {
+		return true
+	}
+	if f.space.piece != 0 {
+		needed = min(needed, f.space.piece)
+	}
+	if f.space.cache == 0 {
+		return false
+	}
+	f.unlocked(func() { again = s.Await(ctx, f.files.fs, needed, smaller) })
+	return again || s.Idle() && f.resortToPieces()
+}
+
+// workersReport is how long workers take to report to a new leader.
+const workersReport = 5 * time.Second
+
+// measureCache returns how many bytes of files all workers can hold. Without an answer that is none. It gives up the lock meanwhile.
+func (f *File) measureCache(ctx context.Context) (cache int64) {
+	f.unlocked(func() {
+		for began := time.Now(); ; time.Sleep(wire.EvictPause) {
+			workers, err := f.files.fs.Workers(ctx)
+			if cache = f.files.fs.Capacity(workers); cache > 0 || err != nil || time.Since(began) > workersReport {
+				return
+			}
+		}
+	})
+	return cache
+}
+
+// Yield publishes a file that another host is about to change, if its unpublished changes would erase that host's work. It declines to publish
+// a half-written replacement for a timer.
+func (f *File) Yield(ctx context.Context, d client.Demand) (declined bool, err error) {
+	due := time.Now().Add(wire.YieldWithin)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for f.stage != removed && !f.emptying.overtaken && f.precedes(d, f.info.Length) && !f.allIn(d.Applied) {
+		if d.Timed && f.replaces(f.info) {
+			return true, nil
+		}
+		if f.emptying.dueBy(due); f.turn == nil {
+			if err = f.publish(ctx, "", placing); err != nil {
+				f.emptying.dueBy(time.Now())
+			}
+			return false, err
+		}
+		f.changed.Wait()
+	}
+	return false, nil
+}
+
+// allIn says whether one of some patches has all changes.
+func (f *File) allIn(patches []int64) bool {
+	return f.doubt != nil && f.doubt.UpTo >= f.Written.End() && slices.Contains(patches, f.doubt.Bytes.ID)
+}
+
+// precedes says whether a demand means the changes of a version that is so long.
+func (c *changes) precedes(d client.Demand, length int64) bool {
+	if !c.Dirty || c.Behind || d.CutBelow == 0 && !d.Growth {
+		return false
+	}
+	if c.Cut != nil {
+		if c.Anew { // of two hosts that write a file anew, the later close wins
+			return d.Growth || d.Emptied <= c.AnewAt
+		}
+		return *c.Cut < d.CutBelow
+	}
+	inPlace := c.Written
+	if c.Tail != nil {
+		inPlace = inPlace.Within(0, *c.Tail)
+	}
+	return d.Growth && max(c.Least, inPlace.End()) > length
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"goosefs/internal/client"
+	"goosefs/internal/extent"
 	"goosefs/test/need"
 
 	"golang.org/x/sys/unix"
@@ -84,5 +85,53 @@ func TestWriteThatCannotBeUndoneFailsAllReads(t *testing.T) {
 	f.data.restore(overwritten{0: []byte("good")})
 	if _, err := f.ReadAt(t.Context(), make([]byte, 4), 0); !errors.Is(err, syscall.EIO) {
 		t.Error(err)
+	}
+}
+
+func TestPieceEnd(t *testing.T) {
+	c := changes{Written: extent.Spans{{From: 0, To: 10}, {From: 20, To: 30}}, SentTo: 5}
+	for size, want := range map[int64]int64{3: 8, 5: 20, 6: 21, 15: noEnd, 99: noEnd} {
+		if got := c.pieceEnd(size); got != want {
+			t.Errorf("%d bytes end at %d, want %d", size, got, want)
+		}
+	}
+	c = changes{}
+	const record = 3 * recordsEvery
+	for at := int64(0); at < 3*record; at += record {
+		c.write(extent.Span{From: at, To: at + record}, at, true)
+	}
+	for size, want := range map[int64]int64{1: record, record + 1: record, 2*record + 1: 2 * record, 3 * record: noEnd} {
+		if got := c.pieceEnd(size); got != want {
+			t.Errorf("%d appended bytes end at %d, want %d", size, got, want)
+		}
+	}
+	if c = c.rest(2 * record); c.pieceEnd(1) != noEnd {
+		t.Errorf("the last record is split at %d", c.pieceEnd(1))
+	}
+	c = changes{}
+	for i := range int64(2 * mostSpans) {
+		c.Written = c.Written.Add(2*i, 2*i+1)
+	}
+	if got := c.pieceEnd(1 << 20); got != 2*mostSpans {
+		t.Errorf("a piece of many spans ends at %d", got)
+	}
+}
+
+// A truncation that the masters have applied is in nobody's way, though its answer has not come.
+func TestAppliedTruncationNeedsNoAnswer(t *testing.T) {
+	f := New(nil, Options{Dir: t.TempDir()}).Open(client.Info{ID: 1, Number: 1, Length: 100})
+	if err := f.Truncate(0); err != nil {
+		t.Fatal(err)
+	}
+	f.turn, f.doubt = &turn{}, &doubt{Patch: client.Patch{Bytes: client.NewBytes{ID: 7}}}
+	inTheWay := func(applied int64) bool {
+		declined, _ := f.Yield(t.Context(), client.Demand{Growth: true, Timed: true, Applied: []int64{applied}})
+		return declined
+	}
+	if !inTheWay(6) || inTheWay(7) {
+		t.Errorf("in the way after another patch: %v, after its own: %v", inTheWay(6), inTheWay(7))
+	}
+	if f.Written = f.Written.Add(0, 10); !inTheWay(7) {
+		t.Error("bytes that the patch lacks are passed over")
 	}
 }

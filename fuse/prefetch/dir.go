@@ -128,3 +128,70 @@ func nextWanted(states []byte, from int, around bool) int {
 	}
 	return bytes.IndexByte(states[:from], wanted)
 }
+
+const (
+	orderReaders = 16 // reads that are remembered: several programs may each read in order
+	orderSlack   = 8  // places between two reads that are still neighbours: threads overtake each other
+	orderSure    = 8  // the score from which reads are in order
+)
+
+// order tells reads in the order of the listings from others. The zero value has seen nothing.
+type order struct {
+	recent [orderReaders]struct {
+		dir *dir
+		at  int
+	}
+	turn  int
+	score int // rises while more than two reads in three follow one of the recent ones
+}
+
+// note takes the read of a place in a listing.
+func (o *order) note(d *dir, at int) {
+	near := false
+	for _, r := range o.recent {
+		near = near || r.dir == d && r.at < at && at-r.at <= orderSlack
+	}
+	o.recent[o.turn].dir, o.recent[o.turn].at = d, at
+	o.turn = (o.turn + 1) % orderReaders
+	if near {
+		o.score = min(o.score+1, 2*orderSure)
+	} else {
+		o.score = max(o.score-2, 0)
+	}
+}
+
+// sure reports whether the recent reads were in order.
+func (o *order) sure() bool { return o.score >= orderSure }
+
+const (
+	walkAfter = 3  // subdirectories that are listed in a row before others are listed ahead
+	walkMost  = 16 // that are listed ahead
+)
+
+// Walk decides which subdirectories of one directory are listed before a program asks for them. A program that walks a tree
+// lists one after the other, and waits for the source each time. The zero value has seen nothing.
+type Walk struct {
+	next  int // the place that goes on with the run
+	run   int // listings in a row
+	front int // the places before it are listed
+}
+
+// Listed notes that a program lists the subdirectory at a place among count. Those at first ≤ i < end are to be listed now. They
+// are at most twice as many as the program has listed.
+func (w *Walk) Listed(at, count int) (first, end int) {
+	switch at {
+	case w.next - 1: // the same again
+		return 0, 0
+	case w.next:
+		w.run++
+	default:
+		w.run, w.front = 1, 0
+	}
+	w.next = at + 1
+	first, end = max(w.front, w.next), min(count, w.next+min(walkMost, w.run+walkAfter))
+	if w.run < walkAfter || first >= end {
+		return 0, 0
+	}
+	w.front = end
+	return first, end
+}

@@ -1,18 +1,26 @@
 package queue
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
+	"time"
 
 	"goosefs/fuse/salvage"
+	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/history"
 
 	"golang.org/x/sys/unix"
@@ -213,4 +221,220 @@ func (j *journal) close(remove bool) {
 	}
 	j.file.Close()
 	j.failure = os.ErrClosed
+}
+
+var (
+	errDamagedRecord = errors.New("the queue's journal is damaged: the changes at that place are lost, and earlier ones were applied; check the disk")
+	errDamagedHeader = errors.New("the header of the queue's journal is damaged; check the disk")
+)
+
+// readJournal returns the changes in the journal of a queue, without those that were canceled, and without a torn tail.
+//
+// Promised changes that cannot be read become one entry with their last sequence, and all changes behind a damaged header are marked too.
+// That is no loss yet: the masters may have them.
+func readJournal(text []byte, id uint64) (name history.Name, changes []*entry) {
+	name, promised, marked, intact := readHeader(text[:min(len(text), headerBytes)], id)
+	records := salvage.Scan(text[min(len(text), headerBytes):], decodeRecord)
+	if !marked {
+		for r := range records {
+			if r.acknowledged {
+				promised = max(promised, r.change.GetSequence())
+			}
+		}
+	}
+	missing := func(last uint64) *entry {
+		return &entry{Change: &Change{Sequence: last}, acknowledged: true, damage: errDamagedRecord}
+	}
+	var last uint64
+	var end int
+	alone := map[uint64]bool{} // the gaps of one record
+	for r, at := range records {
+		sequence := r.change.GetSequence()
+		if follows := at.From == end && (last == 0 || sequence == last+1); !follows {
+			if last >= promised {
+				break
+			}
+			if sequence <= last || sequence > promised { // from before a rewind, or in a torn tail
+				continue
+			}
+			if sequence > last+1 {
+				changes, alone[sequence-1] = append(changes, missing(sequence-1)), sequence == last+2
+			}
+		}
+		if last, end = sequence, at.To; r.cancels != 0 {
+			changes = slices.DeleteFunc(changes, func(e *entry) bool { return e.GetSequence() == r.cancels && (e.damage == nil || alone[r.cancels]) })
+		}
+		if r.change.GetKind() != 0 {
+			changes = append(changes, &entry{Change: r.change, acknowledged: r.acknowledged})
+		}
+	}
+	if last < promised {
+		changes = append(changes, missing(promised))
+	}
+	if !intact {
+		if last == 0 && len(changes) == 0 { // nothing says what it had
+			changes = append(changes, missing(math.MaxUint64))
+		}
+		for _, e := range changes {
+			e.damage = errDamagedHeader
+		}
+	}
+	return name, changes
+}
+
+// readHeader returns nothing of a header that is not intact.
+func readHeader(b []byte, id uint64) (name history.Name, promised uint64, marked, intact bool) {
+	const nameAt = len(magic) + 8 + 2
+	if len(b) < nameAt || !bytes.HasPrefix(b, binary.BigEndian.AppendUint64([]byte(magic), id)) {
+		return "", 0, false, false
+	}
+	end := nameAt + int(binary.BigEndian.Uint16(b[nameAt-2:]))
+	if end == nameAt || end > min(len(b), markAt) || len(b) > end && len(b) < markAt+salvage.MarkSize {
+		return "", 0, false, false
+	}
+	if promised, marked, intact = salvage.ReadMark(b[:end], b[min(len(b), markAt):min(len(b), markAt+salvage.MarkSize)]); intact {
+		name = history.Name(b[nameAt:end])
+	}
+	return name, promised, marked, intact
+}
+
+// mostChange is more than any change takes. It keeps the search for the next record cheap.
+const mostChange = 4 * client.MaxContent
+
+// decodeRecord returns the record at the beginning of some bytes, and its size. That is 0 if there is none.
+func decodeRecord(b []byte) (r record, size int) {
+	if len(b) < recordHead {
+		return r, 0
+	}
+	length := binary.BigEndian.Uint32(b[4:])
+	if size = recordHead + int(length); length == 0 || length > mostChange || size > len(b) || b[8] != 0 || b[recordHead-1] > 1 ||
+		crc32.ChecksumIEEE(b[4:size]) != binary.BigEndian.Uint32(b) {
+		return r, 0
+	}
+	r = record{&Change{}, binary.BigEndian.Uint64(b[8:]), b[recordHead-1] != 0}
+	if proto.Unmarshal(b[recordHead:size], r.change) != nil || r.change.GetSequence() == 0 {
+		return r, 0
+	}
+	return r, size
+}
+
+var errOtherCluster = errors.New("it is of another cluster")
+
+// Recover begins to send the changes that dead processes have left in the queue's folder. The barrier and all new changes wait for them.
+// It is called before the queue is used.
+func (q *Queue) Recover() {
+	left, _ := os.ReadDir(q.options.Dir) // there may be none yet
+	for _, e := range left {
+		if !strings.HasPrefix(e.Name(), journalPrefix) { // it may be the mount point, which does not answer yet
+			continue
+		}
+		at := filepath.Join(q.options.Dir, e.Name())
+		if info, err := e.Info(); err != nil || int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() {
+			continue
+		}
+		if err := q.recover(at); err != nil && !errors.Is(err, unix.EWOULDBLOCK) && !errors.Is(err, os.ErrNotExist) {
+			q.options.Log.Warn("cannot read a queue of changes", "file", at, "err", err)
+		}
+	}
+}
+
+// recover takes over a journal that no process has locked.
+func (q *Queue) recover(at string) error {
+	file, err := os.OpenFile(at, os.O_RDWR|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	j := &journal{file: file}
+	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		j.close(false)
+		return err
+	}
+	info, err := os.Stat(at)
+	if err != nil { // the holder of the lock before has finished it
+		j.close(false)
+		return err
+	}
+	id, err := strconv.ParseUint(strings.TrimPrefix(info.Name(), journalPrefix), 16, 64)
+	if err != nil {
+		j.close(false)
+		return err
+	}
+	text := salvage.Read(file, min(info.Size(), headerBytes+2*mostBytes))
+	if len(bytes.TrimLeft(text, "\x00")) == 0 { // it was never written, or is getting its header
+		j.close(j.olderThan(time.Minute))
+		return nil
+	}
+	o := q.options
+	o.Subscribe = nil
+	earlier := newQueue(nil, o, id)
+	j.history, earlier.pending = readJournal(text, id)
+	earlier.masters, earlier.losses, earlier.journal, earlier.history, earlier.closing = q.masters, q.losses, j, j.history, true
+	for _, e := range earlier.pending {
+		e.added, e.open, earlier.last = time.Now(), true, e.GetSequence()
+	}
+	j.frozen = true
+	q.mu.Lock()
+	q.earlier = append(q.earlier, earlier)
+	q.mu.Unlock()
+	earlier.mu.Lock()
+	defer earlier.mu.Unlock()
+	earlier.kickLocked()
+	return nil
+}
+
+func (j *journal) olderThan(age time.Duration) bool {
+	info, err := j.file.Stat()
+	return err == nil && time.Since(info.ModTime()) > age
+}
+
+// checkHistory fails unless the masters are those of a recovered queue, if name is not empty.
+func (q *Queue) checkHistory(name history.Name) error {
+	if name == "" {
+		return nil
+	}
+	now, err := q.options.History(q.ctx)
+	switch {
+	case errors.Is(err, history.ErrEnded): // that of this mount, whose next view looks again
+		return errOtherCluster
+	case err != nil:
+		return err
+	case now.Cluster() != name.Cluster():
+		return errOtherCluster
+	case !now.Matches(name):
+		return history.ErrEnded
+	}
+	return nil
+}
+
+// awaitEarlier returns when the recovered queues have ended.
+func (q *Queue) awaitEarlier(ctx context.Context) error {
+	q.mu.Lock()
+	all := q.earlier
+	q.mu.Unlock()
+	if len(all) == 0 {
+		return nil
+	}
+	for _, earlier := range all {
+		if err := earlier.awaitEnd(ctx); err != nil {
+			return err
+		}
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.earlier = slices.DeleteFunc(slices.Clone(q.earlier), func(e *Queue) bool { return slices.Contains(all, e) })
+	return nil
+}
+
+func (q *Queue) awaitEnd(ctx context.Context) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.untilLocked(ctx, func() bool { return len(q.pending)+len(q.trees) == 0 && q.history == "" })
+}
+
+// Replay sends what dead processes have left in a folder, and returns when the masters have answered all of it.
+func Replay(ctx context.Context, fs *client.FS, o Options) error {
+	q := newQueue(fs, o, 0)
+	q.masters = clusterpb.NewQueuesClient(fs.Bind(history.NewBinding("")).OrderBehind(nil))
+	q.Recover()
+	return q.Close(ctx)
 }

@@ -3,8 +3,14 @@ package blockcache
 import (
 	"errors"
 	"io"
+	"os"
+	"slices"
 	"syscall"
 	"time"
+
+	"goosefs/internal/host/pagecache"
+
+	"golang.org/x/sys/unix"
 )
 
 // ReadAt fills p with verified bytes from off up to the first chunk that is not
@@ -228,4 +234,121 @@ func (c *Cache) takeScratch() *scratch {
 		return s
 	}
 	return new(scratch)
+}
+
+// Missing lists the absent ranges within [off, off+n), in order, apart, widened
+// to chunks and clipped to the file's length. What another call is putting just
+// now is absent.
+func (f *File) Missing(off, n int64) []Range {
+	info := f.entry.info
+	if off < 0 || n <= 0 || off >= info.Length {
+		return nil
+	}
+	first := off / ChunkSize
+	end := (off + min(n, info.Length-off) + ChunkSize - 1) / ChunkSize
+	var ranges []Range
+	add := func(chunk, n int64) {
+		length := min(n*ChunkSize, info.Length-chunk*ChunkSize)
+		if last := len(ranges) - 1; last >= 0 && ranges[last].Off+ranges[last].Len == chunk*ChunkSize {
+			ranges[last].Len += length
+			return
+		}
+		ranges = append(ranges, Range{chunk * ChunkSize, length})
+	}
+	f.entry.mu.Lock()
+	defer f.entry.mu.Unlock()
+	b := f.entry.mu.body
+	if b == nil || b.bypassed() {
+		add(first, end-first)
+		return ranges
+	}
+	for chunk := first; chunk < end; {
+		p, s := slotOf(chunk)
+		if b.pages.Get(p) == nil { // a page of nothing, in one step
+			k := min(end-chunk, pageSlots-s)
+			add(chunk, k)
+			chunk += k
+			continue
+		}
+		if !isRecord(b.slotLocked(chunk)) {
+			add(chunk, 1)
+		}
+		chunk++
+	}
+	return ranges
+}
+
+// Resident is [File.ReadAt] for sendfile. It returns a descriptor that has whole chunks from off on, at most n bytes, and the stored
+// CRC-32C of each; nil unless the page cache holds them. Nothing keeps them from eviction or damage, so whoever gets the bytes must
+// check them. The caller closes the descriptor.
+func (f *File) Resident(off, n int64) (file *os.File, sums []uint32) {
+	c := f.cache
+	c.running.RLock()
+	defer c.running.RUnlock()
+	if n = min(n, f.entry.info.Length-off); c.closed || f.released.Load() || off < 0 || off%ChunkSize != 0 || n < uncachedRead {
+		return nil, nil
+	}
+	s, ok := f.entry.pin(off, int(n-n%ChunkSize), nil)
+	if !ok {
+		return nil, nil
+	}
+	defer c.unpin(s.body, s.block)
+	if s.body.packed != nil || !s.trusted {
+		return nil, nil
+	}
+	files, err := c.fds.get(s.body)
+	if err != nil {
+		return nil, nil // ReadAt handles it
+	}
+	defer c.fds.release(files)
+	n = int64(len(s.records)) * ChunkSize
+	s.body.dir.seeks.Before(files.data, f.entry.info.ID, off)
+	data, plain := files.data.(osFile)
+	if !plain || !pagecache.Holds(data.File, off, int(n)) {
+		return nil, nil
+	}
+	fd, err := unix.FcntlInt(data.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return nil, nil
+	}
+	for _, record := range s.records {
+		sums = append(sums, uint32(record))
+	}
+	s.body.dir.read(s.block, c.touches.Add(1), off, n)
+	c.counts.hits.Add(1)
+	c.counts.bytesRead.Add(n)
+	return os.NewFile(uintptr(fd), data.Name()), sums
+}
+
+// awaited is a range that the reader of a handle is going to read.
+type awaited struct {
+	by *File
+	Range
+}
+
+// Await says that a reader is going to read a range, however slowly. Until the next call or the release of the handle, its blocks
+// are evicted only for a write that finds no other room.
+func (f *File) Await(off, n int64) {
+	e := f.entry
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	var all []awaited
+	if old := e.awaited.Load(); old != nil {
+		all = slices.DeleteFunc(slices.Clone(*old), func(a awaited) bool { return a.by == f })
+	}
+	if n > 0 {
+		all = append(all, awaited{f, Range{off, n}})
+	}
+	if len(all) == 0 {
+		e.awaited.Store(nil)
+	} else {
+		e.awaited.Store(&all)
+	}
+}
+
+// isAwaited reports whether a reader waits for bytes of the block.
+func (k *block) isAwaited() bool {
+	e := k.body.entry
+	all, start := e.awaited.Load(), k.index*e.info.BlockSize
+	return all != nil && slices.ContainsFunc(*all, func(a awaited) bool { return a.Off < start+k.length() && start < a.Off+a.Len })
 }

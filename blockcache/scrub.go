@@ -4,14 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 	"unsafe"
+
+	"goosefs/blockcache/pack"
 )
 
 // Nobody checks what the kernel reads from a shared file, and nobody reads a kept file until it is needed. So the scrubber reads
@@ -213,4 +218,175 @@ func rewrite(data diskFile, record uint64, buf []byte, off int64) bool {
 	}
 	_, err := data.WriteAt(buf, off)
 	return err == nil && data.Sync() == nil
+}
+
+const (
+	scrubRun   = 2 << 20 // bytes of a pack that are read at once; any record fits
+	scrubFiles = 1 << 20 // that are put in order at once, about
+)
+
+// packedFile is a file that was in a pack a moment ago.
+type packedFile struct {
+	id, length int64
+	at         pack.Extent
+}
+
+// packedFiles yields the files that begin in a part of the pack, in any order.
+func (d *dir) packedFiles(from, to int64) iter.Seq[packedFile] {
+	return selectRows(d, func(r *row) (packedFile, bool) {
+		at := r.extent()
+		return packedFile{r.file, r.length(), at}, from <= at.At && at.At < to && d.mu.rows.inPack(r)
+	})
+}
+
+// scrubPack checks a pack from its start to its end, many neighbors with one read. It is false if pace was.
+func (c *Cache) scrubPack(d *dir, pace func(bytes int64) bool) bool {
+	if d.avoided() {
+		return true
+	}
+	var size, step int64
+	d.packer.mu.Lock()
+	p := d.packer.mu.current
+	if p != nil {
+		size, step = p.size, p.size/int64(1+p.records/scrubFiles)
+	}
+	d.packer.mu.Unlock()
+	buf := alignedBuffer(scrubRun)
+	for from := int64(0); from < size; from += step {
+		files := slices.SortedFunc(d.packedFiles(from, from+step), func(a, b packedFile) int { return cmp.Compare(a.at.At, b.at.At) })
+		for len(files) > 0 && !d.avoided() && !d.isFailed() {
+			start, n := files[0].at.At, 1
+			for n < len(files) && files[n].at.End()-start <= scrubRun {
+				n++
+			}
+			run := buf[:files[n-1].at.End()-start]
+			got, _ := c.readPack(d, run, start) // what is missing is read again by itself
+			for _, f := range files[:n] {
+				c.counts.scrubbed.Add(f.length)
+				if !p.header.Intact(run[min(f.at.At-start, int64(got)):got], f.at.At, f.id, f.length) {
+					c.scrubSuspect(f.id)
+				}
+			}
+			if files = files[n:]; !pace(d.scrubCost(int64(len(run)))) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// scrubSuspect checks a packed file while it is pinned: it may just have been evicted or moved.
+func (c *Cache) scrubSuspect(id int64) {
+	e := c.hold(id)
+	if e == nil {
+		return
+	}
+	defer c.release(e)
+	s, ok := e.pin(0, 1, nil)
+	if !ok {
+		return
+	}
+	defer c.unpin(s.body, s.block)
+	p := s.body.packed
+	if p == nil {
+		return
+	}
+	buf := alignedBuffer(int(p.at.Size))
+	got, err := c.readPack(s.body.dir, buf, p.at.At)
+	if p.pack.header.Intact(buf[:got], p.at.At, id, e.info.Length) {
+		s.body.dir.readErrors.Store(0)
+		return
+	}
+	if err == nil || errors.Is(err, syscall.EIO) {
+		c.counts.rotten.Add(1)
+		c.log.Error("the scrubber found a damaged chunk", "path", s.body.dataPath(), "offset", p.at.At, "persisted", true)
+	}
+	c.packedFailed(s.body, cmp.Or(err, errDamaged))
+}
+
+// readPack reads whole pages of a pack past the page cache, where the file system can do so.
+func (c *Cache) readPack(d *dir, p []byte, off int64) (n int, err error) {
+	for _, flag := range []int{os.O_RDONLY | syscall.O_DIRECT, os.O_RDONLY} {
+		var f diskFile
+		if f, err = c.open(d.packPath(), flag); err == nil {
+			n, err = f.ReadAt(p, off)
+			_ = f.Close()
+		}
+		if n > 0 || !errors.Is(err, syscall.EINVAL) {
+			break
+		}
+	}
+	return n, err
+}
+
+const (
+	// maxReadErrors is how many different chunks in a row may be unreadable before the directory counts as failed.
+	maxReadErrors = 8
+	// badSectorsFor is how long after the last one a directory is reported.
+	badSectorsFor = 24 * time.Hour
+)
+
+// errBadSector is why a file is not shared whole, even after its repair: the sector may fail again, and the kernel has no other way to read.
+var errBadSector = errors.New("the worker's disk could not read a part of the file")
+
+// badSectors records the chunks that a disk could not read.
+//
+// One sector fails a whole folio of the page cache, which can span many chunks or packed files. So after EIO each is read again past the page
+// cache, and only one that fails then is dropped and recorded. mu is a leaf.
+type badSectors struct {
+	mu          sync.Mutex
+	count       int
+	file, chunk int64 // the last one
+	at          time.Time
+	err         error
+}
+
+// noteBadSector records an unreadable chunk, and reports whether the whole directory has failed.
+func (b *body) noteBadSector(chunk int64, err error) (dirFailed bool) {
+	b.badSector.Store(true)
+	s, file := &b.dir.badSectors, b.entry.info.ID
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	repeated := b.dir.readErrors.Load() > 0 && s.file == file && s.chunk == chunk
+	s.count, s.file, s.chunk, s.at, s.err = s.count+1, file, chunk, time.Now(), err
+	return !repeated && b.dir.readErrors.Add(1) >= maxReadErrors
+}
+
+// DamagedDisks lists the directories that are in service, and have had read errors within a day.
+func (c *Cache) DamagedDisks() (faults []DiskFault) {
+	for _, d := range c.dirs {
+		s, failed := &d.badSectors, d.isFailed()
+		s.mu.Lock()
+		if !failed && time.Since(s.at) < badSectorsFor {
+			detail := fmt.Sprintf("%d read error(s), the last at %s: %v", s.count, s.at.UTC().Format(time.RFC3339), s.err)
+			faults = append(faults, DiskFault{Path: d.path, Spool: d == c.spool, Detail: detail})
+		}
+		s.mu.Unlock()
+	}
+	return faults
+}
+
+// salvage continues a read of a span that failed after got bytes. It returns how many there are before the first unreadable chunk.
+func (c *Cache) salvage(s span, buf []byte, got int) int {
+	disk := directReader(func(p []byte, off int64) (int, error) { return c.readDisk(s.body, p, off) })
+	for got -= got % ChunkSize; got < len(buf); got += ChunkSize {
+		if _, err := disk.ReadAt(buf[got:min(got+ChunkSize, len(buf))], s.first*ChunkSize+int64(got)); err != nil {
+			return got
+		}
+	}
+	return len(buf)
+}
+
+// directReader reads any range by a function that needs aligned, whole pages.
+type directReader func(p []byte, off int64) (int, error)
+
+// ReadAt implements [io.ReaderAt].
+func (read directReader) ReadAt(p []byte, off int64) (int, error) {
+	before := int(off % pageSize)
+	buf := alignedBuffer((before + len(p) + pageSize - 1) / pageSize * pageSize)
+	n, err := read(buf, off-int64(before))
+	if n = copy(p, buf[min(before, n):n]); n == len(p) {
+		err = nil
+	}
+	return n, err
 }

@@ -3,10 +3,13 @@ package operator
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -291,4 +294,270 @@ func (b buckets) isUsed(ctx context.Context, runtime *unstructured.Unstructured)
 		}
 		return demand.Needs(u.Pod) && mounts[u.Spec.NodeName]
 	}), err
+}
+
+// grant lets the drivers show a dataset to the pods of a volume, and to no others. Without a dataset no further pod gets the volume.
+func (b buckets) grant(ctx context.Context, volume, dataset string, pods []user) error {
+	var drivers corev1.PodList
+	err := b.cached().List(ctx, &drivers, client.InNamespace(b.namespace()), client.MatchingLabels{"app": demand.DriverApp}, client.UnsafeDisableDeepCopy)
+	byNode := map[string][]string{}
+	for _, u := range pods {
+		if u.needsDriver() {
+			byNode[u.Spec.NodeName] = append(byNode[u.Spec.NodeName], string(u.UID))
+		}
+	}
+	key := manifest.VolumeGrantKey(volume)
+	for _, driver := range drivers.Items {
+		text := manifest.VolumeGrant{Dataset: dataset, Pods: byNode[driver.Spec.NodeName]}.String()
+		if driver.Annotations[key] == text {
+			continue
+		}
+		value := &text
+		if text == "" {
+			value = nil
+		}
+		patch, _ := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": map[string]*string{key: value}}}) // strings cannot fail
+		pod := &corev1.Pod{}
+		pod.Namespace, pod.Name = driver.Namespace, driver.Name
+		err = errors.Join(err, client.IgnoreNotFound(b.Patch(ctx, pod, client.RawPatch("application/merge-patch+json", patch))))
+	}
+	return err
+}
+
+// bucketsOf maps a pod to its volumes that name a bucket. A new driver gets the grants of its predecessor with the next round of each volume.
+func (o *Operator) bucketsOf(ctx context.Context, object client.Object) (requests []ctrl.Request) {
+	pod := object.(*corev1.Pod)
+	for _, v := range pod.Spec.Volumes {
+		if volume := o.volumeOf(ctx, pod, v); volume != nil && namesBucket(volume) {
+			requests = append(requests, ctrl.Request{NamespacedName: client.ObjectKey{Name: volume.Name}})
+		}
+	}
+	return requests
+}
+
+// The cache of a volume that names none.
+const (
+	bucketCacheFolder = "/var/lib/goosefs-cache" // which plan allows in the operator's namespace
+	bucketCacheSize   = 10 << 30
+)
+
+// keysOf is the name of the operator's copy of a volume's Secret.
+func keysOf(dataset string) string { return dataset + "-keys" }
+
+type fields = map[string]any
+
+func texts(m map[string]string) fields {
+	all := fields{}
+	for name, value := range m {
+		all[name] = value
+	}
+	return all
+}
+
+func accessMode(b manifest.BucketVolume) string {
+	if b.ReadOnly {
+		return "ReadOnlyMany"
+	}
+	return "ReadWriteMany"
+}
+
+// bucketMount is the only entry in spec.mounts of a volume's Dataset.
+func bucketMount(b manifest.BucketVolume, keys []string) fields {
+	secrets := []any{}
+	for _, key := range keys {
+		secrets = append(secrets, fields{"name": key, "valueFrom": fields{"secretKeyRef": fields{"name": keysOf(b.Dataset), "key": key}}})
+	}
+	return fields{"name": "bucket", "path": "/", "mountPoint": b.Source, "options": texts(b.Options), "encryptOptions": secrets}
+}
+
+// bucketObjects returns the Dataset and the runtime of a volume. keys are the options that are in its Secret.
+func bucketObjects(b manifest.BucketVolume, namespace, volume string, keys []string) (dataset, runtime *unstructured.Unstructured) {
+	named := func(kind string, spec fields) *unstructured.Unstructured {
+		u := object(kind)
+		u.SetNamespace(namespace)
+		u.SetName(b.Dataset)
+		u.SetAnnotations(map[string]string{volumeNote: volume, supersededAt: ""})
+		u.Object["spec"] = spec
+		return u
+	}
+	access := "rw"
+	if b.ReadOnly {
+		access = "ro"
+	}
+	dataset = named("Dataset", fields{"accessModes": []any{accessMode(b)}, "mounts": []any{bucketMount(b, keys)}})
+
+	spec := fields{
+		"properties": texts(b.Properties),
+		"fuse": fields{
+			"cleanPolicy": string(demand.OnDemand), "args": []any{"--fuse-opts=" + strings.Join(slices.Concat([]string{access}, b.Fuse), ",")},
+			"annotations": fields{mountNote: b.MountSum()},
+		},
+		"tieredstore": fields{"levels": []any{fields{
+			"mediumtype": "SSD", "path": cmp.Or(b.CacheFolder, bucketCacheFolder), "quota": strconv.FormatInt(cmp.Or(b.CacheSize, bucketCacheSize), 10),
+		}}},
+	}
+	if b.Workers > 0 { // otherwise the runtime can be scaled
+		spec["replicas"] = int64(b.Workers)
+	}
+	if b.Masters > 0 {
+		spec["master"] = fields{"replicas": int64(b.Masters)}
+	}
+	if b.Account != "" {
+		spec["serviceAccountName"] = b.Account
+	}
+	return dataset, named("GooseFSRuntime", spec)
+}
+
+// Annotations that say how far a volume's edit has come.
+const (
+	// currentNote, of a volume, names the runtime for its new pods.
+	currentNote = "goosefs.io/runtime"
+	// wantedNote, of that runtime, has a hash of the volume's options and the version of its Secret. It is written after the Dataset and the keys.
+	wantedNote = "goosefs.io/wanted"
+	// acceptedNote has the value of wantedNote with which the masters have last taken the source.
+	acceptedNote = "goosefs.io/accepted"
+	// mountNote, of the pod of a mount, has the [manifest.BucketVolume.MountSum] that it began with.
+	mountNote = "goosefs.io/mount-options"
+)
+
+// A bucketRequest is what a volume and its Secret ask for.
+type bucketRequest struct {
+	manifest.BucketVolume // its Dataset is the runtime that was chosen
+	keys                  map[string][]byte
+	unused                []string // keys of the Secret
+	version               string   // see [wantedNote]
+}
+
+// request reads a volume and its Secret, and chooses its runtime.
+func (b buckets) request(ctx context.Context, volume *corev1.PersistentVolume) (r bucketRequest, err error) {
+	if r.BucketVolume, err = parseBucket(volume); err != nil {
+		return r, refusal(err.Error())
+	}
+	secret, err := b.secretOf(ctx, volume)
+	if err != nil {
+		return r, err
+	}
+	if secret.Name != "" {
+		if r.keys, r.unused, err = r.Credentials(secret.Data); err != nil {
+			return r, refusal(fmt.Sprintf("Secret %s in namespace %s: %s", secret.Name, secret.Namespace, err))
+		}
+	}
+	sum := sha256.Sum256(fmt.Append(nil, volume.UID, r.BucketVolume, secret.UID, secret.ResourceVersion))
+	r.version = fmt.Sprintf("%x", sum[:8])
+	r.Dataset, err = b.chooseRuntime(ctx, volume, r.BucketVolume)
+	return r, err
+}
+
+// secretOf returns the Secret of a volume. It has no name if the volume has none.
+func (b buckets) secretOf(ctx context.Context, volume *corev1.PersistentVolume) (secret corev1.Secret, err error) {
+	ref := cmp.Or(volume.Spec.CSI.NodePublishSecretRef, volume.Spec.CSI.NodeStageSecretRef)
+	if ref == nil {
+		return secret, nil
+	}
+	if err = b.Fresh.Get(ctx, client.ObjectKey{Namespace: ref.Namespace, Name: ref.Name}, &secret); apierrors.IsNotFound(err) {
+		err = refusal(fmt.Sprintf("waits for the Secret %s: create it in namespace %s", ref.Name, ref.Namespace))
+	}
+	return secret, err
+}
+
+// chooseRuntime returns the name of a runtime of the volume that can follow its options, or else the name for a new one.
+func (b buckets) chooseRuntime(ctx context.Context, volume *corev1.PersistentVolume, bucket manifest.BucketVolume) (string, error) {
+	datasets := &unstructured.UnstructuredList{}
+	datasets.SetGroupVersionKind(kind("DatasetList"))
+	if err := b.cached().List(ctx, datasets, client.InNamespace(b.namespace())); err != nil {
+		return "", err
+	}
+	names, free := bucket.Names(), ""
+	if current := volume.Annotations[currentNote]; slices.Contains(names, current) {
+		names = slices.Insert(names, 0, current)
+	}
+	for _, name := range names {
+		i := slices.IndexFunc(datasets.Items, func(d unstructured.Unstructured) bool { return d.GetName() == name })
+		if i < 0 && free == "" {
+			free = name
+		}
+		if i < 0 {
+			continue
+		}
+		if b.bucketOf(&datasets.Items[i]) != volume.Name {
+			return "", notMadeForVolume(&datasets.Items[i])
+		}
+		if fits, err := b.canFollow(ctx, &datasets.Items[i], bucket); fits || err != nil {
+			return name, err
+		}
+	}
+	if free == "" {
+		return "", refusal("pods with too many earlier options of the volume still run: end some of them")
+	}
+	return free, nil
+}
+
+func notMadeForVolume(there *unstructured.Unstructured) refusal {
+	return refusal(fmt.Sprintf("%s %s in namespace %s was not made for this volume, so it stays as it is: give the volume another volumeHandle",
+		there.GetKind(), there.GetName(), there.GetNamespace()))
+}
+
+// canFollow reports whether a dataset can take the options of a volume. A mount keeps those that it began with, and all pods of its node share it.
+func (b buckets) canFollow(ctx context.Context, dataset *unstructured.Unstructured, bucket manifest.BucketVolume) (bool, error) {
+	if modes, _, _ := unstructured.NestedStringSlice(dataset.Object, "spec", "accessModes"); !slices.Equal(modes, []string{accessMode(bucket)}) {
+		return false, nil
+	}
+	pods, err := b.podsOf(ctx, dataset)
+	for _, mount := range pods["fuse"] {
+		switch sum := mount.Annotations[mountNote]; sum {
+		case bucket.MountSum():
+		case "": // an earlier operator has made it, of the options that the volume has now
+			err = errors.Join(err, client.IgnoreNotFound(b.annotate(ctx, &mount, mountNote, bucket.MountSum())))
+		default:
+			return false, err
+		}
+	}
+	return true, err
+}
+
+// accepts reports whether a runtime serves a version of its volume, so that new pods may have it.
+func accepts(runtime *unstructured.Unstructured, version string) bool {
+	reason, _ := readiness(runtime)
+	return runtime.GetAnnotations()[acceptedNote] == version && runtime.GetDeletionTimestamp().IsZero() && reason != "Refused" && reason != "NotMounted"
+}
+
+// accept records that the masters have the source as the runtime of a volume wants it.
+func (o *Operator) accept(ctx context.Context, runtime *unstructured.Unstructured, wanted string, bound bool) error {
+	if wanted == "" || !bound && runtime.GetAnnotations()[acceptedNote] == "" { // the first pod also waits for a worker
+		return nil
+	}
+	return o.annotate(ctx, runtime, acceptedNote, wanted)
+}
+
+// passKeys gives a dataset that no longer follows its volume the volume's present keys, and its options if it has the same source. It may
+// have pods or pending changes. Its masters keep their keys if the new ones do not open its source.
+func (b buckets) passKeys(ctx context.Context, volume *corev1.PersistentVolume, dataset *unstructured.Unstructured) error {
+	mounts, _, _ := unstructured.NestedSlice(dataset.Object, "spec", "mounts")
+	if volume.Spec.CSI == nil || len(mounts) == 0 {
+		return nil
+	}
+	mount, _ := mounts[0].(map[string]any)
+	bucket, err := parseBucket(volume)
+	if err != nil || !slices.Contains(bucket.Names(), dataset.GetName()) {
+		bucket = manifest.BucketVolume{}
+		bucket.Source, _ = mount["mountPoint"].(string)
+		bucket.Options, _, _ = unstructured.NestedStringMap(mount, "options")
+	}
+	secret, err := b.secretOf(ctx, volume)
+	if _, missing := err.(refusal); missing || err == nil && secret.Name == "" {
+		return nil // the copy stays, and an administrator can correct that
+	}
+	keys, _, wrong := bucket.Credentials(secret.Data)
+	if err != nil || wrong != nil {
+		return err
+	}
+	if bucket.Dataset = dataset.GetName(); len(keys) > 0 {
+		if err := b.copyKeys(ctx, volume, dataset, keys); err != nil {
+			return err
+		}
+	}
+	return b.patchExactly(ctx, dataset, func() {
+		mounts[0] = bucketMount(bucket, slices.Sorted(maps.Keys(keys)))
+		_ = unstructured.SetNestedSlice(dataset.Object, mounts, "spec", "mounts") // it was read from there
+	})
 }

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 
@@ -9,8 +10,11 @@ import (
 	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/kubernetes/plan"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
@@ -120,4 +124,118 @@ func holdsAll(ctx context.Context, masters workerLister, pods []corev1.Pod) bool
 	}
 	_, lost, err := masters.LostFiles(ctx, 0)
 	return err == nil && lost == 0
+}
+
+// labelNodes marks the nodes whose workers have cached something of a dataset, and no others.
+func (o *Operator) labelNodes(ctx context.Context, namespace, name string, workers []goosefs.Worker) error {
+	var pods corev1.PodList
+	if err := o.Fresh.List(ctx, &pods, client.InNamespace(namespace), client.MatchingLabels{"release": name, "role": "goosefs-worker"}); err != nil {
+		return err
+	}
+	cached := map[string]bool{} // by the worker's host
+	for _, w := range workers {
+		for _, t := range w.Tiers {
+			cached[w.Host] = cached[w.Host] || w.Live && t.Used > 0 && w.Blocks > 0
+		}
+	}
+	wanted := map[string]bool{}
+	for _, p := range pods.Items {
+		if p.Status.PodIP != "" && cached[p.Status.PodIP] {
+			wanted[p.Spec.NodeName] = true
+		}
+	}
+	return o.setLabel(ctx, plan.CacheLabel(namespace, name), wanted)
+}
+
+// unlabelNodes removes all labels of a dataset.
+func (o *Operator) unlabelNodes(ctx context.Context, dataset client.ObjectKey) error {
+	homes, err := o.homesOf(ctx, dataset)
+	homes.ForgetAll()
+	return errors.Join(err, o.changeLabels(ctx, homes.Changes()), o.setLabel(ctx, nodelabel.Cache(dataset), nil), o.setLabel(ctx, nodelabel.Mount(dataset), nil))
+}
+
+// nodesWith returns the names of the nodes that have a label.
+func (o *Operator) nodesWith(ctx context.Context, label string) (map[string]bool, error) {
+	var nodes corev1.NodeList
+	err := o.Fresh.List(ctx, &nodes, client.HasLabels{label})
+	names := map[string]bool{}
+	for _, n := range nodes.Items {
+		names[n.Name] = true
+	}
+	return names, err
+}
+
+// setLabel gives a label to the wanted nodes, and takes it from all others.
+func (o *Operator) setLabel(ctx context.Context, label string, wanted map[string]bool) error {
+	labeled, err := o.nodesWith(ctx, label)
+	if err != nil {
+		return err
+	}
+	changes := nodelabel.Changes{}
+	for node := range labeled {
+		if !wanted[node] {
+			changes.Set(node, label, "")
+		}
+	}
+	for node := range wanted {
+		if !labeled[node] {
+			changes.Set(node, label, "true")
+		}
+	}
+	return o.changeLabels(ctx, changes)
+}
+
+func (o *Operator) changeLabels(ctx context.Context, changes nodelabel.Changes) (err error) {
+	for name, labels := range changes {
+		values := map[string]any{}
+		for label, value := range labels {
+			if values[label] = value; value == "" {
+				values[label] = nil
+			}
+		}
+		patch, _ := json.Marshal(map[string]any{"metadata": map[string]any{"labels": values}}) // strings cannot fail
+		node := &corev1.Node{}
+		node.Name = name
+		err = errors.Join(err, client.IgnoreNotFound(o.Patch(ctx, node, client.RawPatch(types.MergePatchType, patch))))
+	}
+	return err
+}
+
+// clean removes the cache from the nodes, and says what is left. Its pods run in the operator's namespace: the runtime's own may be
+// on its way out, and take no new ones.
+func (o *Operator) clean(ctx context.Context, runtime *unstructured.Unstructured) (left string, err error) {
+	stored, record, err := o.findRecord(ctx, runtime)
+	if err != nil {
+		return "", err
+	}
+	cluster, err := o.read(ctx, runtime, standIn(runtime))
+	if err != nil && stored == nil {
+		return "", nil // such a runtime never ran
+	}
+	if err != nil { // its last edit was refused
+		cluster = plan.Cluster{Options: o.Options, Owner: *metav1.NewControllerRef(runtime, runtime.GroupVersionKind())}
+		cluster.Runtime.Name, cluster.Runtime.Namespace = runtime.GetName(), runtime.GetNamespace()
+	}
+	if cluster.Record = record; stored == nil {
+		if stored, err = o.keepRecord(ctx, runtime, record); err != nil {
+			return "", err
+		}
+	}
+	if cluster.Environment, err = o.environment(ctx, o.namespace()); err != nil {
+		return "", err
+	}
+	cleaner := cluster.Cleaner()
+	cleaner.OwnerReferences = ownedBy(stored)
+	running, err := o.findOwn(ctx, stored, cleaner)
+	if err != nil {
+		return "", err
+	}
+	if running == nil {
+		return cacheOn + "the nodes", o.apply(ctx, nil, cleaner)
+	}
+	s := running.(*appsv1.DaemonSet).Status
+	if s.ObservedGeneration == 0 || s.NumberReady < s.DesiredNumberScheduled {
+		return cacheOn + "some nodes", nil
+	}
+	return "", o.deleteExactly(ctx, running, client.PropagationPolicy(metav1.DeletePropagationBackground))
 }

@@ -1,17 +1,27 @@
 package operator
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/defaults"
 	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/plan"
 
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -244,4 +254,223 @@ func (o *Operator) stopAt(ctx context.Context, runtime, dataset *unstructured.Un
 	}
 	seen.Problem, seen.NotStored = string(refused), o.renewKeys(ctx, runtime, dataset)
 	return ctrl.Result{RequeueAfter: retry}, o.writeStatuses(ctx, runtime, dataset, c.Dataset, seen)
+}
+
+// read understands the two objects, and the Secrets that the Dataset refers to.
+func (o *Operator) read(ctx context.Context, runtime, dataset *unstructured.Unstructured) (plan.Cluster, error) {
+	if uri := plan.ReferenceURI(dataset); uri != "" {
+		return plan.Cluster{}, fmt.Errorf("a Dataset that mounts %s uses the runtime of that Dataset: delete the GooseFSRuntime %s", uri, runtime.GetName())
+	}
+	datasetDoc, ignored, err := parse(dataset, dataset.Object["spec"])
+	if err != nil {
+		return plan.Cluster{}, err
+	}
+	spec, noWorkers := plan.WithoutZeroReplicas(runtime.Object["spec"])
+	runtimeDoc, ignoredOfRuntime, err := parse(runtime, spec)
+	if err != nil {
+		return plan.Cluster{}, err
+	}
+	if noWorkers {
+		runtimeDoc.Runtime.Replicas = 0
+	}
+	ignored = append(ignored, ignoredOfRuntime...)
+	secrets, err := o.secrets(ctx, dataset)
+	if err != nil {
+		return plan.Cluster{}, err
+	}
+	d, r, _, err := manifest.Bind(append(secrets, datasetDoc, runtimeDoc), "")
+	if err != nil {
+		return plan.Cluster{}, plainly(err)
+	}
+	pods, err := plan.PodsOf(runtime.Object["spec"], dataset.Object["spec"])
+	if len(ignored) > 0 {
+		o.note(runtime, "Ignored", "%s", plan.IgnoredText(ignored))
+	}
+	var native plan.Native
+	d.Mounts, native = plan.SourcesOf(d, r)
+	return plan.Cluster{
+		Dataset: d, Runtime: r, Pods: pods, Native: native, Options: o.Options,
+		Owner: *metav1.NewControllerRef(runtime, runtime.GroupVersionKind()),
+	}, err
+}
+
+// parse reads an object with the given spec as a manifest. ignored are its fields that have no effect.
+func parse(u *unstructured.Unstructured, spec any) (doc manifest.Document, ignored []string, err error) {
+	text, err := json.Marshal(map[string]any{
+		"apiVersion": u.GetAPIVersion(), "kind": u.GetKind(), "spec": spec,
+		"metadata": map[string]any{"name": u.GetName(), "namespace": u.GetNamespace()},
+	})
+	if err != nil {
+		return doc, nil, err
+	}
+	docs, warnings, err := manifest.Parse(u.GetKind()+" "+u.GetName(), bytes.NewReader(text))
+	if err != nil {
+		return doc, nil, plainly(err)
+	}
+	return docs[0], plan.Ignored(docs[0], warnings), nil
+}
+
+// plainly is an error of a manifest without lines and columns: the object has none.
+func plainly(err error) error {
+	var refused *manifest.Error
+	if !errors.As(err, &refused) {
+		return err
+	}
+	short := *refused
+	short.Line, short.Column = 0, 0
+	return &short
+}
+
+// secrets are those that the mounts' encryptOptions refer to. They go to the masters, and nowhere else.
+func (o *Operator) secrets(ctx context.Context, dataset *unstructured.Unstructured) (docs []manifest.Document, err error) {
+	for _, name := range plan.SecretsOf(dataset.Object["spec"]) {
+		var secret corev1.Secret
+		err := o.Fresh.Get(ctx, client.ObjectKey{Namespace: dataset.GetNamespace(), Name: name}, &secret)
+		if apierrors.IsNotFound(err) {
+			return nil, fmt.Errorf("waits for the Secret %s, which the Dataset refers to: create it in namespace %s", name, dataset.GetNamespace())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("secret %s, which the Dataset refers to: %w", name, err)
+		}
+		data := map[string]string{}
+		for key, value := range secret.Data {
+			data[key] = strings.TrimRight(string(value), "\r\n")
+		}
+		docs = append(docs, manifest.Document{Secret: &manifest.Secret{Name: name, Namespace: dataset.GetNamespace(), Data: data}})
+	}
+	return docs, nil
+}
+
+// admit decides whether a cluster may be as its objects say, before anything changes.
+func (o *Operator) admit(ctx context.Context, runtime client.Object, c *plan.Cluster, objects []plan.Object) (err error) {
+	var runs bool
+	if c.Record, runs, err = o.recall(ctx, runtime); err != nil {
+		return err
+	}
+	var name error
+	if !runs {
+		name = plan.CheckName(runtime.GetName())
+	}
+	if err := cmp.Or(name, c.CheckHostPaths(), c.CheckJournal()); err != nil {
+		return refusal(err.Error())
+	}
+	if err := o.checkSources(ctx, runtime, *c); err != nil {
+		return err
+	}
+	volume, claim := c.Volume()
+	return o.tryAll(ctx, runtime, append([]plan.Object{claim, volume}, objects...)...)
+}
+
+// checkSources lets an edit pass while pods are missing: it may take back the volume that keeps them from starting.
+func (o *Operator) checkSources(ctx context.Context, runtime client.Object, c plan.Cluster) error {
+	why := c.CheckSources()
+	if why == nil || runtime.GetAnnotations()[discardPending] == "true" {
+		return nil
+	}
+	seen, err := o.look(ctx, runtime)
+	if err != nil || seen.Masters.Ready < seen.Masters.Desired || seen.Workers.Ready < seen.Workers.Desired {
+		return err
+	}
+	return refusal(why.Error())
+}
+
+// recall reads the record of a runtime. Without one it is made from what Fluid or an earlier operator has left. runs says whether the
+// runtime has been given pods.
+func (o *Operator) recall(ctx context.Context, runtime client.Object) (r plan.Record, runs bool, err error) {
+	stored, r, err := o.findRecord(ctx, runtime)
+	if stored != nil || err != nil {
+		return r, true, err
+	}
+	namespace, name := runtime.GetNamespace(), runtime.GetName()
+	at := func(suffix string) metav1.ObjectMeta {
+		return metav1.ObjectMeta{Namespace: namespace, Name: name + suffix}
+	}
+	r.Volume, r.Bounds = plan.UniqueVolumeName(namespace, name), map[string]string{}
+	for _, like := range []plan.Object{
+		&appsv1.StatefulSet{ObjectMeta: at("-master")}, &appsv1.StatefulSet{ObjectMeta: at("-worker")}, &appsv1.DaemonSet{ObjectMeta: at("-fuse")},
+		volumeNamed(plan.VolumeName(namespace, name)), &corev1.PersistentVolumeClaim{ObjectMeta: at("")},
+	} {
+		there, err := o.findIfOwn(ctx, runtime, like)
+		if err != nil {
+			return r, false, err
+		}
+		switch there := there.(type) {
+		case *appsv1.StatefulSet, *appsv1.DaemonSet:
+			r.HostPaths, runs = append(r.HostPaths, plan.HostPathsOf(there)...), true
+			maps.Copy(r.Bounds, plan.BoundsOf(there))
+		case *corev1.PersistentVolume:
+			r.Volume = there.Name
+		case *corev1.PersistentVolumeClaim:
+			if there.Spec.VolumeName == plan.VolumeName(namespace, name) {
+				r.Volume = there.Spec.VolumeName
+			}
+		}
+	}
+	return r, runs, nil
+}
+
+// findRecord reads the record of a runtime, and the ConfigMap that holds it: nil if there is none.
+func (o *Operator) findRecord(ctx context.Context, runtime client.Object) (*corev1.ConfigMap, plan.Record, error) {
+	there, err := o.find(ctx, o.Options.RecordMap(runtime, plan.Record{}))
+	if there == nil {
+		return nil, plan.Record{}, err
+	}
+	r, err := plan.RecordIn(there.(*corev1.ConfigMap), runtime)
+	if err != nil {
+		return nil, r, refusal(err.Error())
+	}
+	return there.(*corev1.ConfigMap), r, nil
+}
+
+// keepRecord writes the record of a runtime, if it has changed.
+func (o *Operator) keepRecord(ctx context.Context, runtime client.Object, r plan.Record) (*corev1.ConfigMap, error) {
+	wanted := o.Options.RecordMap(runtime, r)
+	stored, _, err := o.findRecord(ctx, runtime)
+	switch {
+	case err != nil:
+		return nil, err
+	case stored == nil:
+		stored, err = wanted, o.Create(ctx, wanted)
+	default:
+		err = o.patchExactly(ctx, stored, func() { stored.Data = wanted.Data })
+	}
+	if err != nil {
+		return nil, fmt.Errorf("write the record of the runtime to namespace %s: %w", wanted.Namespace, err)
+	}
+	return stored, nil
+}
+
+// dropRecord is the last step of a removal. The cleaner goes with the record.
+func (o *Operator) dropRecord(ctx context.Context, runtime client.Object) error {
+	stored, _, err := o.findRecord(ctx, runtime)
+	if _, others := err.(refusal); others {
+		return nil
+	}
+	if stored == nil {
+		return err
+	}
+	return o.deleteExactly(ctx, stored, client.PropagationPolicy(metav1.DeletePropagationBackground))
+}
+
+// isolateNote, with the value true, isolates a runtime that began without.
+const isolateNote = "goosefs.io/isolate"
+
+// isolate decides [plan.Cluster.Isolated]. Once a runtime is isolated, it stays so. runs says whether it has been given pods.
+func (o *Operator) isolate(ctx context.Context, runtime client.Object, c *plan.Cluster, runs bool) error {
+	c.Isolated = c.Record.Isolated || !runs || runtime.GetAnnotations()[isolateNote] == "true"
+	if !c.Isolated { // the record may have gone with an earlier installation
+		at := metav1.ObjectMeta{Namespace: runtime.GetNamespace(), Name: plan.NetworkPolicyName(runtime.GetName())}
+		policy, err := o.findIfOwn(ctx, runtime, &networkingv1.NetworkPolicy{ObjectMeta: at})
+		if apierrors.IsForbidden(err) { // the rights of an earlier operator do for its runtimes
+			return nil
+		}
+		if c.Isolated = policy != nil && metav1.IsControlledBy(policy, runtime); !c.Isolated {
+			return err
+		}
+	}
+	var own corev1.Namespace
+	name := o.Options.RecordMap(runtime, c.Record).Namespace
+	err := o.Fresh.Get(ctx, client.ObjectKey{Name: name}, &own)
+	c.UnlabelledOperator = own.Labels[corev1.LabelMetadataName] != name
+	return client.IgnoreNotFound(err)
 }

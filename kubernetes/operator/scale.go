@@ -20,6 +20,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
@@ -214,4 +215,143 @@ func (o *Operator) dropServices(ctx context.Context, c plan.Cluster, runtime *un
 			return err
 		}
 	}
+}
+
+// membersAreFree refuses a StatefulSet that would take a pod or a claim of others. old is the one that runs, or nil.
+func (o *Operator) membersAreFree(ctx context.Context, old, set *appsv1.StatefulSet) error {
+	from := 0
+	if old != nil && slices.EqualFunc(old.Spec.VolumeClaimTemplates, set.Spec.VolumeClaimTemplates, func(a, b corev1.PersistentVolumeClaim) bool { return a.Name == b.Name }) {
+		from = int(*old.Spec.Replicas)
+	}
+	for i := from; i < int(*set.Spec.Replicas); i++ {
+		pod, err := o.find(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: set.Namespace, Name: plan.PodName(set, i)}})
+		switch {
+		case err != nil:
+			return err
+		case pod != nil && !plan.MadeBySet(pod, set):
+			return taken(pod)
+		}
+		for _, template := range set.Spec.VolumeClaimTemplates {
+			claim, err := o.claimOf(ctx, set, template.Name, i)
+			if err != nil {
+				return err
+			}
+			if claim != nil && !plan.MadeBySet(claim, set) && !uses(pod, claim) {
+				return taken(claim)
+			}
+		}
+	}
+	return nil
+}
+
+func uses(object client.Object, claim *corev1.PersistentVolumeClaim) bool {
+	pod, ok := object.(*corev1.Pod)
+	return ok && slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool {
+		return v.PersistentVolumeClaim != nil && v.PersistentVolumeClaim.ClaimName == claim.Name
+	})
+}
+
+// claimOf is the claim with the name that a StatefulSet uses for a pod, or nil.
+func (o *Operator) claimOf(ctx context.Context, set *appsv1.StatefulSet, template string, i int) (*corev1.PersistentVolumeClaim, error) {
+	there, err := o.find(ctx, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: set.Namespace, Name: plan.ClaimName(set, template, i)}})
+	claim, _ := there.(*corev1.PersistentVolumeClaim)
+	return claim, err
+}
+
+// createSet makes a StatefulSet with room for all pods that its predecessor has left: only scaling may end one.
+func (o *Operator) createSet(ctx context.Context, set *appsv1.StatefulSet) error {
+	var pods corev1.PodList
+	if err := o.Fresh.List(ctx, &pods, client.InNamespace(set.Namespace), client.MatchingLabels(set.Spec.Selector.MatchLabels)); err != nil {
+		return err
+	}
+	for _, pod := range pods.Items {
+		if i, ok := numberOf(pod.Name); ok && pod.Name == plan.PodName(set, i) && pod.DeletionTimestamp.IsZero() && i >= int(*set.Spec.Replicas) {
+			set.Spec.Replicas = new(int32(i + 1))
+		}
+	}
+	return refusedBy(set, o.apply(ctx, nil, set))
+}
+
+// resized says whether two objects are a StatefulSet of the operator and its successor with claims of another size.
+func resized(runtime, there, wanted client.Object) (old, set *appsv1.StatefulSet, ok bool) {
+	old, _ = there.(*appsv1.StatefulSet)
+	set, _ = wanted.(*appsv1.StatefulSet)
+	return old, set, old != nil && plan.MakerOf(old, runtime) == plan.ByOperator && plan.Resized(old, set)
+}
+
+// orphanWithin is how long a round waits until Kubernetes has let go of a StatefulSet's pods. After that a later round goes on.
+const orphanWithin = 10 * time.Second
+
+// resize expands the claims of a StatefulSet, and replaces it by one with the new templates. Pods and claims stay. Each step can be
+// done again.
+func (o *Operator) resize(ctx context.Context, old, set *appsv1.StatefulSet) error {
+	if err := o.resizeClaims(ctx, old, set); err != nil {
+		return err
+	}
+	if err := o.releaseClaims(ctx, old); err != nil {
+		return err
+	}
+	if err := o.deleteExactly(ctx, old, client.PropagationPolicy(metav1.DeletePropagationOrphan)); err != nil {
+		return err
+	}
+	err := wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, orphanWithin, true, func(ctx context.Context) (bool, error) {
+		there, err := o.find(ctx, old)
+		return there == nil, err
+	})
+	switch {
+	case wait.Interrupted(err):
+		return nil
+	case err != nil:
+		return err
+	}
+	return refusedBy(set, o.apply(ctx, nil, set))
+}
+
+// resizeClaims asks for the new sizes. Whether a claim can grow, or shrink, is for the API server to say.
+func (o *Operator) resizeClaims(ctx context.Context, old, set *appsv1.StatefulSet, options ...client.PatchOption) error {
+	for t, template := range set.Spec.VolumeClaimTemplates {
+		size, was := *template.Spec.Resources.Requests.Storage(), *old.Spec.VolumeClaimTemplates[t].Spec.Resources.Requests.Storage()
+		for i := range int(*old.Spec.Replicas) {
+			claim, err := o.claimOf(ctx, old, template.Name, i)
+			if err != nil {
+				return err
+			}
+			if claim == nil || size.Cmp(was) >= 0 && size.Cmp(*claim.Spec.Resources.Requests.Storage()) <= 0 {
+				continue
+			}
+			if !plan.MadeBySet(claim, old) {
+				return refusal(fmt.Sprintf("PersistentVolumeClaim %s was not made for this runtime, so it stays as it is: set its size to %s yourself", claim.Name, &size))
+			}
+			if err := o.patchExactly(ctx, claim, func() { claim.Spec.Resources.Requests[corev1.ResourceStorage] = size }, options...); err != nil {
+				return refusedBy(claim, err)
+			}
+		}
+	}
+	return nil
+}
+
+// releaseClaims makes sure that no claim goes with a StatefulSet. Orphaning alone would miss a claim that the garbage collector has not
+// seen yet.
+func (o *Operator) releaseClaims(ctx context.Context, set *appsv1.StatefulSet) error {
+	if plan.TakesClaimsAlong(set) {
+		err := o.patchExactly(ctx, set, func() {
+			set.Spec.PersistentVolumeClaimRetentionPolicy.WhenDeleted = appsv1.RetainPersistentVolumeClaimRetentionPolicyType
+		})
+		if err != nil {
+			return err
+		}
+	}
+	var claims corev1.PersistentVolumeClaimList
+	if err := o.Fresh.List(ctx, &claims, client.InNamespace(set.Namespace)); err != nil {
+		return err
+	}
+	for _, claim := range claims.Items {
+		err := o.patchExactly(ctx, &claim, func() {
+			claim.OwnerReferences = slices.DeleteFunc(claim.OwnerReferences, func(r metav1.OwnerReference) bool { return r.UID == set.UID })
+		})
+		if client.IgnoreNotFound(err) != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -13,10 +13,13 @@ import (
 	"goosefs/internal/manifest"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
+	"goosefs/kubernetes/internal/rollout"
 	"goosefs/kubernetes/plan"
 	"goosefs/roles/apply"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 const (
@@ -192,4 +195,15 @@ func (s *session) add(ctx context.Context, folder string, total *plan.Facts) err
 		}
 	}
 	return nil
+}
+
+// isOldMaster reports whether a master's pod has the journal, and that hash of the spec as it is now. One of release 0.5 has no hash.
+func isOldMaster(pod *corev1.Pod, runtime client.Object, c plan.Cluster) bool {
+	c.OldMaster = true
+	objects, err := c.Processes() // the caller reports the error
+	if err != nil || c.Durable != nil {
+		return false
+	}
+	spec, known := pod.Annotations[rollout.SpecAnnotation]
+	return !known || spec == templateOf(objects, runtime, "master").Annotations[rollout.SpecAnnotation]
 }

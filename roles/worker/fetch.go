@@ -2,13 +2,129 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"io"
+	"log/slog"
 	"syscall"
 
+	"goosefs/blockcache"
+	"goosefs/internal/client"
+	"goosefs/internal/wire"
 	"goosefs/roles/worker/fill"
 	"goosefs/ufs"
+	"goosefs/ufs/frozen"
 	"goosefs/ufs/link"
 )
+
+const chunk = blockcache.ChunkSize
+
+// fetcher tells the scheduler where missing bytes come from, and fetches them for its flights: from a source (fetch.go), from other workers
+// (near.go), or from the parts of a patched version (assemble.go).
+type fetcher struct {
+	*fill.Scheduler
+	cache     *blockcache.Cache
+	sources   *sources
+	counts    *counts
+	shares    *cacheShares // nil: there are none
+	assembler *client.FS   // reads the parts of patched versions
+	log       *slog.Logger
+
+	self       int64  // this worker's id
+	node       string // the host that it is on
+	neighbours neighbours
+}
+
+// file is a file as one call reads it. The caller releases Cached.
+type file struct {
+	fill.File
+	src *source // nil until something is missing
+}
+
+func newFetcher(ctx context.Context, counts *counts, sources *sources, o Options) *fetcher {
+	limits := fill.Options{
+		Range: o.FillRange, Requests: min(o.FillConcurrency, descriptorShare(4)), Memory: o.budget().Fetches, Patience: o.UFSWait,
+	}
+	return &fetcher{Scheduler: fill.New(ctx, counts.cache, limits), cache: counts.cache, counts: counts, sources: sources, log: o.Log}
+}
+
+// descriptorShare returns a part of the descriptors that the process may have open.
+func descriptorShare(part uint64) int {
+	limit := syscall.Rlimit{Cur: 1024}
+	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) // or the traditional one
+	return int(max(2, min(limit.Cur, 1<<20)/part))
+}
+
+// open opens the file that a block belongs to. The masters are asked only if nothing of it is cached.
+func (f *fetcher) open(ctx context.Context, block int64, store bool) (x *file, err error) {
+	if block <= 0 {
+		return nil, invalid(block)
+	}
+	x = &file{File: fill.File{Store: store, Opened: f.Clock()}}
+	x.Origin = func(ctx context.Context, off int64) (fill.Origin, error) { return f.origin(ctx, x, off) }
+	var known bool
+	if x.Info, known = f.cache.Info(wire.FileID(block)); !known || !f.cache.Has(x.Info.ID) { // it may be known only because another call has it open
+		if x.src, err = f.sources.of(ctx, wire.FileID(block)); err != nil {
+			return nil, err
+		}
+		x.Info = x.src.info()
+	}
+	x.Cached, err = f.cache.Acquire(x.Info)
+	return x, err
+}
+
+// openCached opens what the cache has under an id, or returns nil. What is neither there nor on its way fails with errNotHeld.
+func (f *fetcher) openCached(id int64) *file {
+	nowhere := func(context.Context, int64) (fill.Origin, error) { return fill.Origin{}, errNotHeld }
+	opened := f.Clock()
+	if info, known := f.cache.Info(id); known {
+		if cached, err := f.cache.Acquire(info); err == nil {
+			return &file{File: fill.File{Info: info, Cached: cached, Opened: opened, Near: true, Origin: nowhere}}
+		}
+	}
+	return nil
+}
+
+// origin says how the bytes at an offset are fetched.
+func (f *fetcher) origin(ctx context.Context, x *file, off int64) (fill.Origin, error) {
+	src, err := f.sourceOf(ctx, x)
+	if err != nil {
+		return fill.Origin{}, err
+	}
+	owner := f.ownerOf(src, x, off)
+	o := fill.Origin{Route: &src.toSource, Fetch: func(ctx context.Context, fl *fill.Flight) error {
+		f.shares.assign(src.GetFileId(), src.GetPath())
+		if owner != nil {
+			return f.fetchNear(ctx, src, owner, fl)
+		}
+		return f.sources.health.noteRead(src, f.fetch(ctx, src, fl))
+	}}
+	switch sequential, _ := src.UFS().(ufs.Sequential); {
+	case owner != nil:
+		o.Route = &src.toPeers
+	case src.patched(), frozen.Is(src.uri):
+		o.Route = &src.toParts
+	case sequential != nil:
+		o.Rangeless = sequential.Sequential()
+	}
+	return o, nil
+}
+
+// ensure returns when a range is cached.
+func (f *fetcher) ensure(ctx context.Context, x *file, off, n int64, p fill.Priority) error {
+	return x.explain(f.Ensure(ctx, &x.File, off, n, p))
+}
+
+// explain adds the file's path and an errno to an error of the scheduler.
+func (x *file) explain(err error) error {
+	switch {
+	case x.src == nil:
+	case err == fill.ErrNotStored:
+		return readErrorf(x.src.GetPath(), syscall.ENOSPC, "cannot cache %s: the worker's cache has no room for its bytes, or the file was freed meanwhile", x.src.GetPath())
+	case errors.Is(err, fill.ErrCrowded):
+		return readErrorf(x.src.GetPath(), syscall.EIO, "cannot read from the under file system: %s: %v", x.src.GetPath(), err)
+	}
+	return err
+}
 
 // fetch fetches the bytes of a flight. If the source lacks or denies them, the masters are asked once for another name or other credentials.
 func (f *fetcher) fetch(ctx context.Context, src *source, fl *fill.Flight) error {

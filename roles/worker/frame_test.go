@@ -16,6 +16,7 @@ import (
 	"goosefs/test/wait"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 )
@@ -147,3 +148,25 @@ func TestSlowReader(t *testing.T) {
 }
 
 type readClient = grpc.BidiStreamingClient[pb.ReadRequest, pb.ReadResponse]
+
+// BenchmarkFrame is what a worker does to send 1 MiB, and what gRPC's own codec does.
+func BenchmarkFrame(b *testing.B) {
+	data := make([]byte, wire.MaxFrame)
+	for name, codec := range map[string]encoding.CodecV2{"ours": lane.NewCodec(), "grpc": encoding.GetCodecV2("proto")} {
+		var message any = lane.Chunk{In: lane.ReadResponse, Data: mem.SliceBuffer(data)}
+		if name == "grpc" {
+			message = &pb.ReadResponse{Chunk: &pb.Chunk{Data: data}}
+		}
+		b.Run(name, func(b *testing.B) {
+			b.SetBytes(wire.MaxFrame)
+			b.ReportAllocs()
+			for b.Loop() {
+				out, err := codec.Marshal(message)
+				if err != nil {
+					b.Fatal(err)
+				}
+				out.Free()
+			}
+		})
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"goosefs/blockcache"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/ufs"
 
 	"google.golang.org/grpc"
@@ -343,3 +344,157 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 		}
 	}
 }
+
+const (
+	diskCheckEvery = 400 * time.Millisecond // several times within a client's hedge delay
+	diskChecks     = 50                     // for one read: it may be stuck while the disk serves others
+)
+
+// heartbeat sends empty messages, which tell a client to keep waiting for a read. A client that hears nothing asks another worker, and that
+// one fetches the bytes from the source. This is right if the disk hangs, and a waste if its queue is only long.
+//
+// Nothing else may send on the stream until stop has returned. mu is taken before the locks of the cache.
+type heartbeat struct {
+	stream readStream
+
+	mu     sync.Mutex
+	timer  *time.Timer
+	checks int // that are left
+}
+
+// startHeartbeat sends a message whenever diskBusy reports true.
+func startHeartbeat(stream readStream, diskBusy func() bool) *heartbeat {
+	h := &heartbeat{stream: stream, checks: diskChecks}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.timer = time.AfterFunc(diskCheckEvery, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.checks > 0 && (!diskBusy() || h.sendLocked() == nil) {
+			h.checks--
+			h.timer.Reset(diskCheckEvery)
+		}
+	})
+	return h
+}
+
+// send sends a message now.
+func (h *heartbeat) send() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.sendLocked()
+}
+
+func (h *heartbeat) sendLocked() error { return h.stream.Send(&pb.ReadResponse{Chunk: &pb.Chunk{}}) }
+
+func (h *heartbeat) stop() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.checks = 0
+	h.timer.Stop()
+}
+
+// masterAcks tracks which reports one master has acknowledged. A caller that needs the master to know something requests a
+// report, gets a ticket, and can wait until the master acknowledges a report with that ticket.
+type masterAcks struct {
+	master string
+	wake   chan struct{} // a token: report now
+
+	mu struct {
+		sync.Mutex
+		connected bool          // a stream is up and everything has been taken in on it
+		tickets   uint64        // given out; from 1 on
+		acked     uint64        // reports that were taken in cover tickets up to this one
+		changed   chan struct{} // closed and replaced when up or taken change
+	}
+}
+
+func newMasterAcks(master string) *masterAcks {
+	a := &masterAcks{master: master, wake: make(chan struct{}, 1)}
+	a.mu.changed, a.mu.tickets = make(chan struct{}), 1
+	return a
+}
+
+// request asks for a report now.
+func (a *masterAcks) request() (ticket uint64) {
+	a.mu.Lock()
+	a.mu.tickets++
+	ticket = a.mu.tickets
+	a.mu.Unlock()
+	select {
+	case a.wake <- struct{}{}:
+	default:
+	}
+	return ticket
+}
+
+// wait returns when the master has acknowledged the ticket or is disconnected, or when ctx ends.
+func (a *masterAcks) wait(ctx context.Context, ticket uint64) {
+	for {
+		a.mu.Lock()
+		done, changed := !a.mu.connected || a.mu.acked >= ticket, a.mu.changed
+		a.mu.Unlock()
+		if done {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// lastTicket returns the latest ticket. A report that is made after this call covers it.
+func (a *masterAcks) lastTicket() uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.tickets
+}
+
+// acked records that the master acknowledged a ticket. first is true for the first acknowledgement of a connection.
+func (a *masterAcks) acked(ticket uint64) (first bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	first = !a.mu.connected
+	a.mu.connected, a.mu.acked = true, max(a.mu.acked, ticket)
+	a.announceLocked()
+	return first
+}
+
+// disconnected records that the stream ended, and returns whether it was connected.
+func (a *masterAcks) disconnected() (was bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	was, a.mu.connected = a.mu.connected, false
+	a.announceLocked()
+	return was
+}
+
+func (a *masterAcks) announceLocked() {
+	close(a.mu.changed)
+	a.mu.changed = make(chan struct{})
+}
+
+// registeredPoll is the time between two looks at the streams to the masters.
+const registeredPoll = 50 * time.Millisecond
+
+// AwaitRegistration returns when a master has taken in what this worker holds. It fails when ctx ends.
+func (w *Worker) AwaitRegistration(ctx context.Context) error {
+	for !slices.ContainsFunc(w.reports.masters(), (*masterAcks).isConnected) {
+		if !ufs.Sleep(ctx, registeredPoll) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// isConnected says whether the master knows this worker and what it holds.
+func (a *masterAcks) isConnected() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.connected
+}
+
+// Alive goes through the cache, and returns unless it is stuck.
+func (w *Worker) Alive() { w.Used() }

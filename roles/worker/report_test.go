@@ -3,8 +3,11 @@ package worker
 import (
 	"bytes"
 	"fmt"
+	"io"
+	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"goosefs/blockcache"
 	"goosefs/internal/wire"
@@ -169,5 +172,55 @@ func testBlocks(t *testing.T) {
 	check(nil)
 	if got, _, err := read(t.Context(), c, request(block, 0, 5)); err != nil || len(got) != 5 || bytes.Equal(got, make([]byte, 5)) {
 		t.Errorf("and cannot be read: %v", err)
+	}
+}
+
+func TestShortFormOfAReport(t *testing.T) {
+	var page clusterpb.WorkerReport
+	var last int64
+	for i, file := range []int64{5, 3, 4} {
+		state := blockcache.BlockState{FileID: file<<24 | wire.BlockMask, Index: int64(i), Bytes: file}
+		last = appendToList(&page, last, blockcache.BlockDetail{BlockState: state, Tier: i / 2})
+	}
+	l := page.GetLists()
+	if len(l) != 2 || !slices.Equal(l[0].Steps, []int64{5 << 24, -2<<24 + 1}) || !slices.Equal(l[0].Bytes, []int64{5, 3}) ||
+		l[1].Tier != 1 || !slices.Equal(l[1].Steps, []int64{4<<24 + 2}) {
+		t.Error(l)
+	}
+}
+
+type heartbeatCounter struct {
+	readStream
+	sent int
+	err  error
+}
+
+func (c *heartbeatCounter) Send(*pb.ReadResponse) error {
+	c.sent++
+	return c.err
+}
+
+func TestHeartbeatOnlyForABusyDisk(t *testing.T) {
+	for name, c := range map[string]struct {
+		read, busy time.Duration
+		err        error
+		want       int
+	}{
+		"quick read":     {time.Millisecond, time.Hour, nil, 0},
+		"long queue":     {3 * time.Second, time.Hour, nil, 7},
+		"hung disk":      {time.Minute, 0, nil, 0},
+		"hangs later":    {time.Minute, time.Second, nil, 2},
+		"stuck read":     {time.Minute, time.Hour, nil, diskChecks},
+		"client is gone": {time.Minute, time.Hour, io.EOF, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			stream, began := &heartbeatCounter{err: c.err}, time.Now()
+			h := startHeartbeat(stream, func() bool { return time.Since(began) < c.busy })
+			time.Sleep(c.read)
+			h.stop()
+			if time.Sleep(time.Minute); stream.sent != c.want {
+				t.Errorf("%s: %d messages, want %d", name, stream.sent, c.want)
+			}
+		})
 	}
 }

@@ -3,6 +3,8 @@ package worker
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"slices"
@@ -168,4 +170,126 @@ func (s failoverService) NoteFailover(_ context.Context, req *clusterpb.Failover
 		s.worker.sources.health.noteFailover(src.GetMountId())
 	}
 	return &clusterpb.FailoverNoted{}, nil
+}
+
+// sourceProbeWithin is less than the leader waits for the results.
+const sourceProbeWithin = 8 * time.Second
+
+// probeSources sends one request to each source, and reports the results.
+func (w *Worker) probeSources(order *clusterpb.ProbeOrder) {
+	var all sync.WaitGroup
+	for _, m := range order.GetMounts() {
+		all.Go(func() { w.sources.health.noteProbe(m.GetMountId(), w.sources.probe(m, sourceProbeWithin, link.Ping)) })
+	}
+	all.Wait()
+	w.sources.health.endRound(order.GetRound())
+	w.reports.reportNow()
+}
+
+// probe sends a request to a source. It opens the source anew, so no cache answers and no counter moves.
+func (s *sources) probe(m *clusterpb.FileSource, within time.Duration, request func(context.Context, ufs.UFS) error) error {
+	ctx, cancel := context.WithTimeout(s.ctx, within)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { // a folder on a hung file system ignores ctx
+		u, _, err := s.open(m.GetUfs(), m.GetOptions())
+		if err == nil {
+			err = request(ctx, u)
+			if closer, ok := u.(io.Closer); ok {
+				_ = closer.Close() // nothing was written
+			}
+		}
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		if ctx.Err() == nil {
+			return err
+		}
+	case <-ctx.Done():
+	}
+	return fmt.Errorf("no answer within %v", within)
+}
+
+const (
+	outageCheckEvery = time.Second
+	outageProbeEvery = 5 * time.Second // of a source that nobody reads
+	readProbeWithin  = 3 * time.Second
+	readProbeGather  = 250 * time.Millisecond // callers within this time share a probe
+)
+
+// watchOutages logs the outages of sources. A link learns of an outage's end only from a request, so one without readers gets probes.
+func (w *Worker) watchOutages() {
+	for ufs.Sleep(w.ctx, outageCheckEvery) {
+		for _, m := range w.sources.mounts() {
+			status, src, now := m.link.Status(), m.lastFetched.Load(), time.Now()
+			m.outageLog.Observe(w.log, m.uri, status)
+			if status.Err == nil || src == nil || !m.IdleSince(now.Add(-outageCheckEvery)) || now.Sub(m.probed) < outageProbeEvery {
+				continue
+			}
+			m.probed = now
+			w.wg.Go(func() {
+				if w.sources.probeRead(src) == nil {
+					m.link.Note(now, nil)
+				}
+			})
+		}
+	}
+}
+
+// mounts returns the open sources by mount id.
+func (s *sources) mounts() map[int64]*mounted {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.mu.ufs)
+}
+
+// outages returns the causes of the present outages by mount id.
+func (s *sources) outages() map[int64]string {
+	causes := make(map[int64]string)
+	for id, m := range s.mounts() {
+		if cause := link.OutageCause(m.link.Status()); cause != "" {
+			causes[id] = cause
+		}
+	}
+	return causes
+}
+
+// probeRead reads one byte of the file, or of another one in its source. The request begins after the call: an earlier one may have been
+// lost in an outage that is over.
+func (s *sources) probeRead(src *source) error {
+	_, err, _ := src.probes.Do("", func() (any, error) {
+		ufs.Sleep(s.ctx, readProbeGather)
+		src.probes.Forget("")
+		return nil, s.probe(src.FileSource, readProbeWithin, func(ctx context.Context, u ufs.UFS) error {
+			r, err := u.Open(ctx, src.GetName(), ufs.Version(src.GetVersion()), 0, 1)
+			if err != nil {
+				return err
+			}
+			defer r.Close()
+			_, err = io.Copy(io.Discard, r)
+			return err
+		})
+	})
+	return err
+}
+
+// CheckSource reports whether this worker reaches the source of a block.
+func (s failoverService) CheckSource(ctx context.Context, req *clusterpb.SourceCheck) (*clusterpb.SourceState, error) {
+	if req.GetBlockId() <= 0 {
+		return nil, invalid(req.GetBlockId())
+	}
+	src, err := s.worker.sources.of(ctx, wire.FileID(req.GetBlockId()))
+	if err != nil {
+		return nil, err
+	}
+	if src.link == nil || !src.fromUFS() {
+		return &clusterpb.SourceState{}, nil
+	}
+	if req.GetProbe() && s.worker.sources.probeRead(src) == nil {
+		return &clusterpb.SourceState{Readable: true}, nil
+	}
+	status := src.link.Status()
+	timedOut := errors.Is(status.Err, syscall.ETIMEDOUT) // which has taken its seconds before the link counts them
+	return &clusterpb.SourceState{Outage: timedOut || link.OutageCause(status) != ""}, nil
 }

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/history"
 
@@ -131,3 +133,18 @@ func (w *Worker) switchCluster(cluster string) error {
 	}
 	return err
 }
+
+// knownAddresses are those of the masters and workers. Without a leader it knows only the masters.
+func (w *Worker) knownAddresses(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, askWorkersWithin)
+	defer cancel()
+	addrs := slices.Clone(w.masters.Masters())
+	workers, _ := w.masters.Workers(ctx)
+	for _, other := range workers {
+		addrs = append(addrs, wire.HostPort(other.Host, other.Port))
+	}
+	return addrs
+}
+
+// askWorkersWithin leaves the time to check the ports before doctor gives up.
+const askWorkersWithin = time.Second

@@ -7,16 +7,26 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"net"
 	"os"
+	"runtime/debug"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/client"
+	"goosefs/internal/conf"
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/lane"
 	"goosefs/internal/wire/pb"
+	"goosefs/roles/daemon/metrics"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
 )
 
 type writeStream = grpc.BidiStreamingServer[pb.WriteRequest, pb.WriteResponse]
@@ -226,4 +236,211 @@ func (s *blockService) copyStream(ctx context.Context, stream writeStream, to si
 
 func writeErrorf(path string, errno syscall.Errno, format string, args ...any) error {
 	return &readError{text: fmt.Sprintf(format, args...), at: &fs.PathError{Op: "write", Path: path, Err: errno}}
+}
+
+// writeFrame is a [pb.WriteRequest] as the codec of a worker receives it: its data has a buffer of the pool, which free gives back.
+type writeFrame struct {
+	pool    mem.BufferPool
+	command *pb.WriteRequestCommand
+	data    []byte
+	buf     *[]byte
+}
+
+func (f *writeFrame) free() {
+	if f.buf != nil {
+		f.pool.Put(f.buf)
+	}
+	f.command, f.data, f.buf = nil, nil, nil
+}
+
+// Decode implements [lane.Decoder].
+func (f *writeFrame) Decode(message mem.BufferSlice) error {
+	r := message.Reader()
+	defer r.Close()
+	if lane.SkipToData(r, lane.WriteRequest) {
+		f.buf = f.pool.Get(r.Remaining())
+		f.data = *f.buf
+		_, err := io.ReadFull(r, f.data)
+		return err
+	}
+	var req pb.WriteRequest // a command, an empty chunk, or one from a later version
+	if err := proto.Unmarshal(message.Materialize(), &req); err != nil {
+		return err
+	}
+	f.command, f.data = req.GetCommand(), req.GetChunk().GetData()
+	return nil
+}
+
+// storeStep is how many bytes are read at once: they stay in the processor's cache for the checksum and the write.
+const storeStep = 256 << 10
+
+// storeBlock is WriteBlock for a client on this host that lends the file which has the bytes. It reads them even if the cache adopts the
+// file, so that damage on the writer's disk fails the write instead of losing an acknowledged file.
+func (w *Worker) storeBlock(conn *net.UnixConn, req *clusterpb.StoreBlock, from *os.File) error {
+	if st, err := from.Stat(); err != nil || !st.Mode().IsRegular() || req.GetWorkerId() != w.ID() {
+		return fmt.Errorf("block %d came without a regular file, or is for another worker", req.GetBlockId())
+	}
+	if !w.activeWrites.begin() {
+		return errStopping
+	}
+	defer w.activeWrites.end()
+	var adopt *os.File
+	if req.GetImmutable() && req.GetOffset() == 0 {
+		adopt = from
+	}
+	return w.writeBlock(w.ctx, req.GetBlockId(), req.GetLength(), adopt, func(ctx context.Context, to sink) error {
+		checked := &checkingWriter{to: to, off: req.GetOffset(), end: req.GetOffset() + req.GetLength(), sums: req.GetChecksums()}
+		buf := w.frames.Get(storeStep)
+		defer w.frames.Put(buf)
+		n, err := io.CopyBuffer(checked, io.NewSectionReader(from, req.GetOffset(), req.GetLength()), *buf)
+		if err != nil {
+			return err
+		}
+		if n != req.GetLength() {
+			return io.ErrUnexpectedEOF
+		}
+		if wire.HungUp(conn) {
+			return errors.New("the client stopped waiting, and may have changed the bytes")
+		}
+		return to.commit(ctx)
+	})
+}
+
+// checkingWriter compares the bytes of a lent file with the checksums that its writer made.
+type checkingWriter struct {
+	to       io.Writer
+	off, end int64    // in the file
+	sums     []uint32 // of the piece at off, and those that follow; 0: not known
+	crc      uint32   // of that piece up to off
+}
+
+func (c *checkingWriter) Write(p []byte) (int, error) {
+	for rest := p; len(rest) > 0 && len(c.sums) > 0; {
+		part := rest[:min(int64(len(rest)), client.ChecksumPiece-c.off%client.ChecksumPiece)]
+		c.crc, c.off, rest = client.Checksum(c.crc, part), c.off+int64(len(part)), rest[len(part):]
+		if c.off%client.ChecksumPiece != 0 && c.off != c.end {
+			continue
+		}
+		if want := c.sums[0]; want != 0 && want != c.crc {
+			return 0, fmt.Errorf("the lent file has other bytes before %d than were written: %w", c.off, syscall.EIO)
+		}
+		c.crc, c.sums = 0, c.sums[1:]
+	}
+	return c.to.Write(p)
+}
+
+// Spool is the folder for unpersisted bytes of a worker whose tiers are all in memory. Its path is empty if there is to be none.
+func Spool(c *conf.Conf) blockcache.Dir {
+	return blockcache.Dir{Path: c.String("goosefs.worker.spool.folder"), Quota: c.Bytes("goosefs.worker.spool.quota")}
+}
+
+// createBlock begins a block that a client writes. It goes to a disk, unless the store gets the same bytes or is never to get them.
+func (w *Worker) createBlock(ctx context.Context, src *source, block, about int64, adopt *os.File) (*blockcache.Writer, error) {
+	if src.GetThrough() || wire.IsCacheOnly(ctx) {
+		return w.cache.Create(block, about, !src.GetThrough())
+	}
+	if adopt != nil {
+		return w.cache.Adopt(block, about, adopt)
+	}
+	return w.cache.CreateDurable(block, about)
+}
+
+func (w *Worker) spoolMetrics(p *metrics.Page) {
+	u, open := w.cache.SpoolUsage()
+	if !open {
+		return
+	}
+	failed := 0.0
+	if u.Failed != nil {
+		failed = 1
+	}
+	p.Gauge("goosefs_spool_capacity_bytes", "Bytes that the spool may hold. A worker has one if all its tiers are in memory.", float64(u.Quota))
+	p.Gauge("goosefs_spool_used_bytes", "Bytes in the spool, which are not persisted yet.", float64(u.Used))
+	p.Gauge("goosefs_spool_failed", "1 if the spool is out of service.", failed)
+}
+
+// roomPatience is how long a write waits for room at one place. S3 clients give up after a minute of silence.
+const roomPatience = 25 * time.Second
+
+// withRoom calls write, and again while the cache is full and room may come, if the writer has asked for that: see [wire.WaitForRoom].
+// Meanwhile the stream is not read, which slows the writer down.
+func (w *Worker) withRoom(ctx context.Context, needed int64, write func() error) error {
+	full := func(err error) bool { return errnoOf(err) == syscall.ENOSPC && !errors.Is(err, blockcache.ErrNoDisk) }
+	err := write()
+	if !full(err) || !wire.WaitsForRoom(ctx) {
+		return err
+	}
+	waiting, cancel := context.WithTimeout(ctx, roomPatience)
+	defer cancel()
+	var short wire.RoomShortage
+	for full(err) && short.Await(waiting, w.masters, needed, false) {
+		err = write()
+	}
+	return err
+}
+
+// unlessHung runs work that may wait for a disk, in a goroutine of its own. It stops waiting when a disk begins to hang and concerned
+// reports true. The work goes on when the disk recovers.
+func (w *Worker) unlessHung(concerned func() bool, work func() error) error {
+	hang, done := w.cache.NextHang(), make(chan error, 1)
+	w.wg.Go(func() {
+		defer func() {
+			if p := recover(); p != nil { // as for the handler of a call
+				w.log.Error("panic in work on the cache", "panic", p, "stack", string(debug.Stack()))
+				done <- fmt.Errorf("internal error: %v", p)
+			}
+		}()
+		done <- work()
+	})
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-hang:
+			hang = w.cache.NextHang()
+			if concerned() {
+				return wire.DiskHung()
+			}
+		}
+	}
+}
+
+// writeBlock has fill write and commit a block of about this length. It fails with [wire.DiskHung] if the block's disk hangs, so that the
+// client writes it to another worker. A write that was given up so commits nothing that it has not begun to commit.
+// adopt is nil, or the immutable file from which fill reads the block.
+func (w *Worker) writeBlock(ctx context.Context, block, about int64, adopt *os.File, fill func(context.Context, sink) error) error {
+	if w.cache.WritesHang() {
+		return wire.DiskHung()
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var to atomic.Pointer[blockcache.Writer]
+	concerned := func() bool { return to.Load() == nil || to.Load().Hangs() }
+	return w.unlessHung(concerned, func() error { return w.writeToCache(ctx, block, about, adopt, &to, fill) })
+}
+
+// release obeys the orders that free space, without letting a hung disk hold up later orders.
+func (w *Worker) release(files, blocks, persisted []int64) {
+	if len(files)+len(blocks)+len(persisted) == 0 {
+		return
+	}
+	_ = w.unlessHung(func() bool { return true }, func() error {
+		if len(files) > 0 {
+			w.retained.forget(files...)
+			w.fills.Forget(files)
+			for _, id := range files {
+				w.dropFile(id)
+			}
+			w.sources.forget(files)
+		}
+		for _, block := range blocks {
+			w.dropBlock(block)
+		}
+		for _, id := range persisted {
+			for _, block := range w.writtenBlocks.of(id) {
+				w.cache.LetGo(block)
+			}
+		}
+		return nil
+	})
 }

@@ -2,10 +2,16 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"io/fs"
+	"maps"
+	"slices"
+	"sync"
 	"syscall"
 
+	"goosefs/blockcache"
 	"goosefs/internal/host/memory"
+	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 	"goosefs/ufs"
@@ -101,4 +107,161 @@ func unknownPlace(place string, err error) error {
 type masters interface {
 	Source(ctx context.Context, file int64) (*clusterpb.FileSource, error)
 	BeginUpload(ctx context.Context, mount int64, place string) (*clusterpb.FileSource, error)
+}
+
+// errSuperseded ends a stream whose block another stream started again.
+var errSuperseded = errors.New("another stream started the block again")
+
+// openWrites lists the files that are being written or persisted on this worker, and the stream that writes each block. A
+// client that lost its stream may start the block again before the worker notices that the first stream is dead.
+type openWrites struct {
+	mu struct {
+		sync.Mutex
+		blocks map[int64]*openWrite
+		files  map[int64]int // streams
+	}
+}
+
+// openWrite is one stream that writes a block.
+type openWrite struct {
+	context.Context // ends when another stream starts the block again
+	end             context.CancelCauseFunc
+	committing      sync.Mutex // held while the block is committed
+}
+
+func newOpenWrites() *openWrites {
+	w := &openWrites{}
+	w.mu.blocks = make(map[int64]*openWrite)
+	w.mu.files = make(map[int64]int)
+	return w
+}
+
+// start makes a stream the one that writes a block. An earlier stream for the block is cancelled; if it is committing, it
+// finishes first. The caller calls done.
+func (w *openWrites) start(ctx context.Context, block, file int64) (turn *openWrite, done func()) {
+	turn = &openWrite{}
+	turn.Context, turn.end = context.WithCancelCause(ctx)
+	w.mu.Lock()
+	before := w.mu.blocks[block]
+	w.mu.blocks[block] = turn
+	w.mu.Unlock()
+	if before != nil {
+		before.committing.Lock()
+		before.end(errSuperseded)
+		before.committing.Unlock()
+	}
+	fileDone := w.add(file)
+	return turn, func() {
+		fileDone()
+		turn.end(nil)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.mu.blocks[block] == turn {
+			delete(w.mu.blocks, block)
+		}
+	}
+}
+
+// commit runs do, which commits the block, unless the stream was cancelled.
+func (t *openWrite) commit(do func() error) error {
+	t.committing.Lock()
+	defer t.committing.Unlock()
+	if t.Err() != nil {
+		return context.Cause(t)
+	}
+	return do()
+}
+
+// add notes that a file is being written, until done is called.
+func (w *openWrites) add(file int64) (done func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.files[file]++
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.mu.files[file]--; w.mu.files[file] == 0 {
+			delete(w.mu.files, file)
+		}
+	}
+}
+
+// files lists the files that are being written.
+func (w *openWrites) files() []int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Sorted(maps.Keys(w.mu.files))
+}
+
+// writtenBlocks lists the cached blocks that clients wrote. Each is a cached file of its own, under the block's id, because a
+// file's length is unknown while it is written and its blocks are on several workers. Data that was fetched from an under
+// file system is cached by file. The list may still hold blocks that were evicted.
+type writtenBlocks struct {
+	mu struct {
+		sync.Mutex
+		blocks map[int64][]int64 // by file
+	}
+}
+
+// newWrittenBlocks finds the written blocks in a cache.
+func newWrittenBlocks(cache *blockcache.Cache) *writtenBlocks {
+	w := &writtenBlocks{}
+	w.mu.blocks = make(map[int64][]int64)
+	w.find(cache)
+	return w
+}
+
+func (w *writtenBlocks) find(cache *blockcache.Cache) {
+	for b := range cache.Blocks() {
+		if isBlock(b.FileID) {
+			w.add(b.FileID)
+		}
+	}
+}
+
+// isBlock reports whether the id of a cached file is a block id.
+func isBlock(id int64) bool { return wire.BlockIndex(id) != wire.BlockMask }
+
+func (w *writtenBlocks) add(block int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	file := wire.FileID(block)
+	if !slices.Contains(w.mu.blocks[file], block) {
+		w.mu.blocks[file] = append(w.mu.blocks[file], block)
+	}
+}
+
+// of lists the written blocks of a file.
+func (w *writtenBlocks) of(file int64) []int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.mu.blocks[file])
+}
+
+func (w *writtenBlocks) forget(block int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	file := wire.FileID(block)
+	left := slices.DeleteFunc(w.mu.blocks[file], func(b int64) bool { return b == block })
+	if len(left) == 0 {
+		delete(w.mu.blocks, file)
+		return
+	}
+	w.mu.blocks[file] = left
+}
+
+// dropFile drops all cached data of a file.
+func (w *Worker) dropFile(id int64) {
+	w.cache.Drop(id)
+	for _, block := range w.writtenBlocks.of(id) {
+		w.cache.Drop(block)
+		w.writtenBlocks.forget(block)
+	}
+}
+
+// dropBlock drops a block, even if it is the only copy.
+func (w *Worker) dropBlock(block int64) {
+	w.cache.DropBlock(wire.FileID(block), wire.BlockIndex(block))
+	w.cache.Drop(block)
+	w.writtenBlocks.forget(block)
 }

@@ -3,6 +3,7 @@
 package apiservertest
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,6 +19,7 @@ import (
 
 	"goosefs/internal/host"
 
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/util/keyutil"
@@ -216,4 +219,86 @@ func check(t testing.TB, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// Spawn starts a program that ends with the test, even if the test's process is killed. The channel is closed when it has ended, and
+// c.ProcessState then says how.
+func Spawn(t testing.TB, c *exec.Cmd) <-chan struct{} {
+	t.Helper()
+	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	started, ended := make(chan error), make(chan struct{})
+	go func() {
+		defer close(ended)
+		// The kernel sends the signal when the thread ends that started the program. The lock keeps other goroutines from ending this
+		// thread. Without the unlock it would end here, and kill the programs that others have started on it before.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		started <- c.Start()
+		c.Wait()
+	}()
+	check(t, <-started)
+	t.Cleanup(func() {
+		c.Process.Kill()
+		<-ended
+	})
+	return ended
+}
+
+// Kubeconfig is the file for an administrator's programs.
+func (s *Server) Kubeconfig() string { return filepath.Join(s.folder, "kubeconfig") }
+
+// Kubectl runs the kubectl of the server's version with this standard input, and returns all that it prints.
+func (s *Server) Kubectl(input string, args ...string) (string, error) {
+	program := filepath.Join(s.Programs, "kubectl")
+	if _, err := exec.LookPath(program); err != nil {
+		program = "kubectl" // the build from source has none
+	}
+	// Its own limit for the schema is 32 s, which a new server on a busy machine exceeds.
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	defer cancel()
+	c := exec.CommandContext(ctx, program, append([]string{"--kubeconfig=" + s.Kubeconfig(), "--request-timeout=3m"}, args...)...)
+	c.Env = append(c.Environ(), "HOME="+s.folder) // for its cache
+	c.Stdin = strings.NewReader(input)
+	out, err := c.CombinedOutput()
+	return string(out), err
+}
+
+// Must runs a kubectl that has to succeed.
+func (s *Server) Must(t testing.TB, args ...string) string {
+	t.Helper()
+	out, err := s.Kubectl("", args...)
+	if err != nil {
+		t.Fatalf("kubectl %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return out
+}
+
+// Apply applies YAML documents, as kubectl apply does.
+func (s *Server) Apply(t testing.TB, documents ...string) {
+	t.Helper()
+	if out, err := s.Kubectl("---\n"+strings.Join(documents, "\n---\n"), "apply", "-f", "-"); err != nil {
+		t.Fatalf("kubectl apply: %v\n%s", err, out)
+	}
+}
+
+// AwaitCRDs waits until the project's kinds are served.
+func (s *Server) AwaitCRDs(t testing.TB) {
+	t.Helper()
+	for _, kind := range []string{"DatasetList", "GooseFSRuntimeList", "DataLoadList", "DataBackupList"} {
+		list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "data.fluid.io/v1alpha1", "kind": kind}}
+		Await(t, kind+" is served", func() error { return s.Client.List(t.Context(), list) })
+	}
+}
+
+// AsOperator installs the operator's rights, and returns a configuration that has no others.
+func (s *Server) AsOperator(t testing.TB) *rest.Config {
+	t.Helper()
+	s.Must(t, "apply", "-f", filepath.Join(s.Module, "namespace.yaml"), "-f", filepath.Join(s.Module, "chart/operator/rights.yaml"))
+	config := rest.CopyConfig(s.Config)
+	config.Impersonate.UserName = "system:serviceaccount:goosefs-system:goosefs-operator"
+	c, err := client.New(config, client.Options{})
+	check(t, err)
+	list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "data.fluid.io/v1alpha1", "kind": "DatasetList"}}
+	Await(t, "the rights hold", func() error { return c.List(t.Context(), list) })
+	return config
 }

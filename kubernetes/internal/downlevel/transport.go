@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"k8s.io/client-go/features"
 )
 
 // remember is how long a field is left out before the server is asked again: it may have been upgraded.
@@ -130,4 +132,13 @@ func remove(value any, path []string) (found bool) {
 		delete(value, path[0])
 	}
 	return found
+}
+
+// Gates are the feature gates of client-go, without streaming lists. Kubernetes 1.18 takes the request for one as a plain watch and never
+// marks the end of the list, so caches would never sync.
+type Gates struct{ features.Gates }
+
+// Enabled implements [features.Gates].
+func (g Gates) Enabled(feature features.Feature) bool {
+	return feature != features.WatchListClient && g.Gates.Enabled(feature)
 }

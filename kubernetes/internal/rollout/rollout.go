@@ -113,3 +113,18 @@ func (w *Wait) Over(bytes int64, known bool, now time.Time) bool {
 	w.bytes = bytes
 	return now.Sub(w.lastRead) >= Pause || now.Sub(w.began) >= LongestWait
 }
+
+// Adopt gives a pod of those releases the annotations of a template that it lacks, such as those for autoscalers.
+func Adopt(pod *corev1.Pod, template *corev1.PodTemplateSpec) {
+	if _, known := pod.Annotations[SpecAnnotation]; known {
+		return
+	}
+	if pod.Annotations == nil {
+		pod.Annotations = map[string]string{}
+	}
+	for name, value := range template.Annotations {
+		if _, has := pod.Annotations[name]; !has {
+			pod.Annotations[name] = value
+		}
+	}
+}

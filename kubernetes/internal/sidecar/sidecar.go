@@ -13,10 +13,21 @@
 package sidecar
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"os/signal"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
+
+	"goosefs/internal/conf"
 
 	"gomodules.xyz/jsonpatch/v2"
 	corev1 "k8s.io/api/core/v1"
@@ -128,4 +139,125 @@ func (in Injection) container(name string) corev1.Container {
 			{Name: name + "-drafts", MountPath: draftsFolder},
 		},
 	}
+}
+
+// settingsFile lies in the sidecar's Secret, beside the properties and the certificate of the runtime's mounts.
+const settingsFile = "mount.json"
+
+// Settings say what a sidecar mounts, and how.
+type Settings struct {
+	Path       string            `json:"path"` // in the dataset
+	Options    []string          `json:"options"`
+	Properties map[string]string `json:"properties,omitempty"` // they win over the runtime's
+	Env        map[string]string `json:"env,omitempty"`
+	Flush      bool              `json:"flush,omitempty"` // at its end it waits until the source has the pending changes
+}
+
+// WriteTypeProperty is left alone by [Settings.For] if Properties has it.
+const WriteTypeProperty = "goosefs.user.file.writetype.default"
+
+// For returns the settings of a runtime's mounts as they have to be in a pod. namespace is the runtime's.
+//
+// A pod that ends by itself, as that of a Job, writes through. Kubernetes ignores the exit code of a sidecar and kills it after the grace
+// period, so only the program's own calls can hold the pod up, or make it fail.
+func (s Settings) For(pod *corev1.Pod, namespace string, writable bool) Settings {
+	own := map[string]string{
+		"goosefs.security.tls.folder": configFolder, "goosefs.fuse.drafts.folder": draftsFolder, "goosefs.network.domain": namespace + ".svc",
+		"goosefs.fuse.web.port":       "0",  // the pod's ports are its own
+		"goosefs.fuse.umount.timeout": "2s", // the programs have ended, but the kubelet keeps its mounts of subPaths
+	}
+	s.Options = slices.Clone(s.Options)
+	if !writable {
+		s.Options = append(s.Options, "ro")
+	}
+	if all := pod.Spec.SecurityContext; writable && all != nil && all.FSGroup != nil {
+		s.Options = append(s.Options, fmt.Sprint("writer_group=", *all.FSGroup))
+	}
+	s.Flush = writable && pod.Spec.RestartPolicy != corev1.RestartPolicyAlways
+	if s.Flush && s.Properties[WriteTypeProperty] == "" {
+		own[WriteTypeProperty] = "CACHE_THROUGH"
+	}
+	if s.Flush {
+		s.Options = append(s.Options, "await_source")
+	}
+	given := s.Properties
+	s.Properties = map[string]string{}
+	maps.Copy(s.Properties, given)
+	maps.Copy(s.Properties, own)
+	return s
+}
+
+// Files returns the contents of the Secret. site is the runtime's file of properties, and certificate the Secret of its mounts.
+func (s Settings) Files(site string, certificate map[string][]byte) map[string][]byte {
+	text, _ := json.Marshal(s) // strings cannot fail
+	files := map[string][]byte{settingsFile: text, conf.SiteFile: []byte(site)}
+	maps.Copy(files, certificate)
+	return files
+}
+
+// Command is the subcommand of the operator's program that runs in a sidecar.
+const Command = "sidecar"
+
+// Run is the process of a sidecar, or its probe. args are "run" or "ready", and the mount point.
+func Run(ctx context.Context, args []string) error {
+	if len(args) == 2 && args[0] == "ready" {
+		return checkMounted(args[1])
+	}
+	if len(args) != 2 || args[0] != "run" {
+		return fmt.Errorf("%q is not a command as the operator writes it", args)
+	}
+	var s Settings
+	text, err := os.ReadFile(filepath.Join(configFolder, settingsFile))
+	if err == nil {
+		err = json.Unmarshal(text, &s)
+	}
+	if err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
+	return s.serve(ctx, args[1])
+}
+
+// serve mounts until ctx ends.
+func (s Settings) serve(ctx context.Context, point string) error {
+	mount := s.goosefs(ctx, "fuse", "-o", strings.Join(s.Options, ","), point, s.Path)
+	mount.Cancel = func() error { return mount.Process.Signal(syscall.SIGTERM) }
+	err := mount.Run()
+	if ctx.Err() == nil { // the kubelet starts the sidecar again, and shows the mount's last words
+		if err == nil {
+			err = errors.New("somebody has unmounted " + point)
+		}
+		return err
+	}
+	if errors.Is(err, context.Canceled) {
+		err = nil
+	}
+	_ = os.Remove(point) // it is empty, and a restart of the node removes it otherwise
+	if s.Flush {
+		err = errors.Join(err, s.goosefs(context.WithoutCancel(ctx), "fs", "flush", s.Path).Run())
+	}
+	return err
+}
+
+func (s Settings) goosefs(ctx context.Context, args ...string) *exec.Cmd {
+	for name, value := range s.Properties {
+		args = append(args, "-D"+name+"="+value)
+	}
+	c := exec.CommandContext(ctx, "goosefs", args...)
+	c.Stdout, c.Stderr, c.Env = os.Stdout, os.Stderr, os.Environ()
+	for name, value := range s.Env {
+		c.Env = append(c.Env, name+"="+value)
+	}
+	return c
+}
+
+// checkMounted fails unless a FUSE mount at a path answers.
+func checkMounted(point string) error {
+	const fuse = 0x65735546
+	var st syscall.Statfs_t
+	if err := syscall.Statfs(point, &st); err != nil || st.Type != fuse {
+		return errors.New("the dataset is not mounted yet")
+	}
+	return nil
 }

@@ -1,9 +1,0 @@
-package worker
-
-import (
-	"testing"
-
-	"goosefs/test/leaks"
-)
-
-func TestMain(m *testing.M) { leaks.Main(m) }

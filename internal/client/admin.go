@@ -3,14 +3,22 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
 	"time"
 
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/clusterpb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // AddMaster takes the master at addr, where other masters reach it, into the quorum. It must run, with empty folders. It
@@ -102,4 +110,163 @@ func (f *FS) LostFiles(ctx context.Context, most int64) (files []LostFile, count
 		files = append(files, file)
 	}
 	return files, list.GetCount(), err
+}
+
+// JournalState is what a surviving master knows of the journal of a master.
+type JournalState int
+
+// The states. The numbers are those of the wire.
+const (
+	JournalUnknown JournalState = iota // nobody answers at the master's address
+	JournalGone                        // a master without that journal answers there
+	JournalKept
+)
+
+// MasterJournal is the journal of one master.
+type MasterJournal struct {
+	JournalAddress string
+	State          JournalState
+	Last           uint64 // index of the last entry of a journal that is kept; 0: not known
+}
+
+// Recovery is a new start of a cluster that has lost a majority of its masters, from the one with the newest journal.
+type Recovery struct {
+	Survivor string          // where clients reach that master
+	Journals []MasterJournal // the survivor's is the first
+	Pending  int64           // changes that under file systems have yet to follow
+	Parked   int64           // those of them that the recovery parks: renames and removals
+	Began    time.Time       // see [Cluster.Recovered]; zero in a plan
+}
+
+// PlanRecovery says what [FS.Recover] would do, and changes nothing. It fails with EALREADY if the masters have or can elect a leader, and
+// with EHOSTUNREACH if no master with a journal answers.
+func (f *FS) PlanRecovery(ctx context.Context) (Recovery, error) {
+	addrs := f.masters.addresses()
+	plans, errs := make([]Recovery, len(addrs)), make([]error, len(addrs))
+	var asking sync.WaitGroup
+	for i, addr := range addrs {
+		asking.Go(func() { plans[i], errs[i] = f.askRecovery(ctx, addr, clusterpb.RecoverRequest_PLAN) })
+	}
+	asking.Wait()
+	if i := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, syscall.EALREADY) }); i >= 0 {
+		return Recovery{}, errs[i]
+	}
+	if i := slices.Index(errs, nil); i >= 0 {
+		if plans[i].Survivor != addrs[i] {
+			return f.askRecovery(ctx, plans[i].Survivor, clusterpb.RecoverRequest_PLAN)
+		}
+		return plans[i], nil
+	}
+	if i := slices.IndexFunc(errs, func(err error) bool { return !errors.Is(err, syscall.EHOSTUNREACH) }); i >= 0 {
+		return Recovery{}, errs[i]
+	}
+	return Recovery{}, noSurvivor(strings.Join(addrs, ", "))
+}
+
+// Recover has the survivor of a plan go on alone, and returns when that has begun. Changes that only other masters had are lost. Without
+// force it fails with EBUSY unless every other master answers, so that no journal is unaccounted for.
+func (f *FS) Recover(ctx context.Context, survivor string, force bool) (Recovery, error) {
+	mode := clusterpb.RecoverRequest_IF_GONE
+	if force {
+		mode = clusterpb.RecoverRequest_FORCE
+	}
+	r, err := f.askRecovery(ctx, survivor, mode)
+	if err == nil && r.Began.IsZero() {
+		err = unreachable("recover", survivor, syscall.ESTALE, r.Survivor+" has a newer journal than "+survivor+": recover from that master")
+	}
+	return r, err
+}
+
+// recoveryWithin is how long a master may take to ask the others and to answer.
+const recoveryWithin = 6 * time.Second
+
+func (f *FS) askRecovery(ctx context.Context, addr string, mode clusterpb.RecoverRequest_Mode) (Recovery, error) {
+	ctx, cancel := context.WithTimeout(ctx, recoveryWithin)
+	defer cancel()
+	plan, err := clusterpb.NewAdminClient(f.toMaster(addr)).Recover(ctx, &clusterpb.RecoverRequest{Mode: mode})
+	switch {
+	case wire.Unreached(err), status.Code(err) == codes.DeadlineExceeded:
+		return Recovery{}, noSurvivor(addr)
+	case err != nil:
+		return Recovery{}, wire.FromStatus("recover", addr, err)
+	}
+	r := Recovery{Survivor: addr, Pending: plan.GetPending(), Parked: plan.GetParked(), Began: epochTime(plan.GetEpoch())}
+	if plan.GetBetter() != "" {
+		r.Survivor = plan.GetBetter()
+	}
+	for _, m := range plan.GetMembers() {
+		r.Journals = append(r.Journals, MasterJournal{m.GetJournalAddress(), JournalState(m.GetJournal()), m.GetLast().GetIndex()})
+	}
+	return r, nil
+}
+
+func epochTime(epoch uint64) time.Time {
+	if epoch == 0 {
+		return time.Time{}
+	}
+	return millis(int64(epoch))
+}
+
+func noSurvivor(at string) error {
+	return unreachable("recover", at, syscall.EHOSTUNREACH, "no master with a journal answers at "+at)
+}
+
+// Rejoin has the master at an address for clients leave a cluster, set its journal aside, and join the masters that it lists. It returns
+// when the master has accepted. A master refuses if it is not in that cluster, or finds no other.
+func (f *FS) Rejoin(ctx context.Context, master, cluster string) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryWithin)
+	defer cancel()
+	_, err := clusterpb.NewMembershipClient(f.toMaster(master)).Rejoin(ctx, &clusterpb.RejoinRequest{ClusterId: cluster})
+	switch {
+	case err == nil:
+		return nil
+	case wire.Unreached(err):
+		return fmt.Errorf("no master answers at %s (%s): %w", master, wire.Reason(err), syscall.EHOSTUNREACH)
+	}
+	if err = wire.FromStatus("rejoin", master, err); errors.Is(err, errors.ErrUnsupported) {
+		return fmt.Errorf("%s is not a master's port for clients: %w", master, syscall.ENOTSUP)
+	}
+	return err
+}
+
+// Decommission has the worker at addr, host:port, leave the cluster, or stay after all. [FS.Workers] tells how far it is. A worker or
+// proxy that is lost is no longer listed afterwards.
+func (f *FS) Decommission(ctx context.Context, addr string, stay bool) error {
+	call := func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.DecommissionReply, error) {
+		return clusterpb.NewAdminClient(conn).Decommission(ctx, &clusterpb.DecommissionRequest{Worker: addr, Stay: stay})
+	}
+	if _, err := f.Workers(ctx); err != nil { // this finds the leader: a standby may have lost a worker that the leader has not
+		return err
+	}
+	reply, err := callLeader(ctx, f, "decommission", addr, call)
+	if reply.GetForgotten() {
+		f.callAllMasters(ctx, func(ctx context.Context, conn *grpc.ClientConn) { _, _ = call(ctx, conn) })
+	}
+	return err
+}
+
+// HandOver has another worker than the given one copy a block that only that has.
+func (f *FS) HandOver(ctx context.Context, from, block int64) error {
+	err := unreachable("hand over", "", syscall.ENOENT, "no other worker is there to take what only this one has")
+	f.workers.expireOlder(time.Second) // one may just have been started for it
+	for at := range f.workers.candidatesFor(ctx, byRank(f.workers.list(ctx), block), 0) {
+		if at.WorkerID == from {
+			continue
+		}
+		conn, failed := f.workers.conn(at)
+		if failed == nil {
+			failed = auth.LimitWait(ctx, f.cfg.Log, func() error {
+				_, err := clusterpb.NewPeersClient(conn).TakeBlock(ctx, &clusterpb.TakeBlockRequest{BlockId: block})
+				return err
+			})
+		}
+		if failed == nil || ctx.Err() != nil {
+			return failed
+		}
+		if wire.Unreached(failed) {
+			f.workers.markFailed(at)
+		}
+		err = fmt.Errorf("worker %s cannot take it: %w", at.address(), wire.FromStatus("copy", fmt.Sprint("block ", block), failed))
+	}
+	return err
 }

@@ -3,12 +3,18 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
+	"io"
 	"io/fs"
+	"os"
 	"path"
+	"slices"
 	"sync"
 	"syscall"
 
+	"goosefs/blockcache/pack"
 	"goosefs/internal/client/reader"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // File is an open file: one version of it, for reading. It is safe for concurrent use.
@@ -104,4 +110,162 @@ func (x *File) placedBlock(off int64) Block {
 		b.Locations = x.info.Blocks[index].Locations
 	}
 	return b
+}
+
+// readPiece is how much of a read is planned at once: the first of it is here while the rest is fetched.
+const readPiece = 4 << 20
+
+// ReadAt reads into p from off, like [io.ReaderAt]: a short count comes with an error, io.EOF at the end of the file.
+// All bytes are of the version that was opened; once they are not to be had any more it fails with ESTALE.
+func (x *File) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
+	if off < 0 {
+		return 0, &fs.PathError{Op: "read", Path: x.info.Path, Err: syscall.EINVAL}
+	}
+	if off >= x.info.Length {
+		return 0, io.EOF
+	}
+	for piece := range slices.Chunk(p[:min(int64(len(p)), x.info.Length-off)], readPiece) {
+		got, err := x.readPiece(ctx, piece, off+int64(n))
+		if n += got; err != nil {
+			return n, x.readError(ctx, err)
+		}
+	}
+	if n < len(p) {
+		return n, io.EOF
+	}
+	return n, nil
+}
+
+func (x *File) readPiece(ctx context.Context, p []byte, off int64) (int, error) {
+	if x.info.Patched {
+		if err := x.ReadParts(ctx, p, off); err == nil {
+			return len(p), nil
+		} else if !errors.Is(err, errPlain) {
+			return 0, err
+		}
+	}
+	return x.reader.ReadAt(ctx, p, off)
+}
+
+// View is [File.ReadAt] without a copy, for n bytes that the file has buffered in one piece; otherwise data is nil. The caller calls
+// release when it has used them.
+func (x *File) View(ctx context.Context, off int64, n int) (data []byte, release func()) {
+	return x.reader.View(ctx, off, int64(n))
+}
+
+// WillRead says that the caller is going to read exactly n bytes from off on, in sequence. Readahead then covers that range from the first
+// read on, and nothing behind it.
+func (x *File) WillRead(off, n int64) { x.reader.Expect(off, n) }
+
+// Prepare checks that the version of a file that is about to be read is readable. A small file comes whole, and waits for that read.
+func (x *File) Prepare(ctx context.Context) error {
+	if x.info.Length == 0 || x.Packed() {
+		return nil
+	}
+	return x.readError(ctx, x.reader.Prepare(ctx))
+}
+
+// readError names the cause of a read that was interrupted. When the source no longer has this version, it has the masters look there once, so
+// that the next open finds the new one.
+func (x *File) readError(ctx context.Context, err error) error {
+	switch {
+	case err == nil:
+	case x.ctx.Err() != nil:
+		return &fs.PathError{Op: "read", Path: x.info.Path, Err: syscall.EBADF}
+	case ctx.Err() != nil:
+		return &fs.PathError{Op: "read", Path: x.info.Path, Err: ctx.Err()}
+	case errors.Is(err, syscall.ESTALE):
+		x.stale.Do(func() {
+			x.fs.background(func(ctx context.Context) {
+				if _, err := x.fs.Stat(ctx, x.info.Path, StatOptions{Sync: true}); err != nil {
+					x.fs.cfg.Log.Debug("cannot refresh the metadata", "path", x.info.Path, "err", err)
+				}
+			})
+		})
+	}
+	return err
+}
+
+// workerSource is the [reader.Source] of a file.
+type workerSource struct{ *File }
+
+// Borrowed is bytes of a file on the disk of a worker on this host. They stay until File is closed, which is the caller's to do.
+type Borrowed struct {
+	File           *os.File // nil: no worker here lends the next Length bytes
+	Offset, Length int64    // in File
+}
+
+const (
+	borrowAgain = 4 << 20  // bytes after a miss, from which on the worker is asked again
+	borrowWhole = 16 << 20 // from so many on the whole file is asked for
+	// largestPage is the most that the kernel caches as one. A worker that evicts a smaller block may zero a page which a socket still sends.
+	largestPage = 2 << 20
+)
+
+// Borrow gets a descriptor for the first of n bytes from off on, for sendfile. Nobody verifies those bytes, so a worker on this host
+// lends only what it has cached in memory, unless it trusts its disks.
+// What is not lent is read by [File.ReadAt]. So are the small files in packs, whose bytes only a checksum proves.
+func (x *File) Borrow(ctx context.Context, off, n int64) Borrowed {
+	n = min(n, x.info.Length-off)
+	if !x.readsLocally() {
+		return Borrowed{Length: n}
+	}
+	if x.info.Patched {
+		return x.borrowPiece(ctx, off, n)
+	}
+	block := x.block(off)
+	inBlock := min(n, block.Offset+block.Length-off)
+	if pack.Fits(x.info.Length) {
+		if x.Packed() {
+			return Borrowed{Length: n}
+		}
+	} else if size := x.info.blockSize(); size%largestPage == 0 || size >= x.info.Length {
+		if n >= borrowWhole && x.info.Percent == 100 {
+			if f, err := x.Direct(ctx); err == nil {
+				return Borrowed{f, off, n}
+			}
+		}
+		if at := x.localWorker(ctx, block); at.socket != "" {
+			switch reply, f := x.requestRange(ctx, at, &clusterpb.HandoutRequest{Offset: off, Length: min(inBlock, borrowAgain)}); {
+			case f != nil:
+				x.reader.Note(off, min(inBlock, reply.GetReady()))
+				return Borrowed{f, off, min(inBlock, reply.GetReady())}
+			case reply.GetHeld():
+				return Borrowed{Length: inBlock}
+			case reply.GetPartial():
+				return Borrowed{Length: min(inBlock, borrowAgain)}
+			}
+		}
+	}
+	return x.borrowWritten(ctx, block, off, inBlock)
+}
+
+// borrowWritten borrows a block that a client has written: a worker keeps it as a file of its own, under the block's id.
+func (x *File) borrowWritten(ctx context.Context, block Block, off, n int64) Borrowed {
+	for _, at := range block.Locations {
+		for _, here := range x.fs.workers.here(ctx) {
+			if !at.Cached() || !at.is(here) {
+				continue
+			}
+			if f, err := x.fs.sockets.requestFile(ctx, here.Socket, Info{ID: block.ID, ClusterID: x.info.ClusterID, Length: block.Length}); err == nil {
+				return Borrowed{f, off - block.Offset, n}
+			}
+		}
+	}
+	return Borrowed{Length: n}
+}
+
+// borrowPiece borrows from the part that a patched version has at an offset.
+func (x *File) borrowPiece(ctx context.Context, off, n int64) Borrowed {
+	l, err := x.layoutAt(ctx, off)
+	if err != nil {
+		return Borrowed{Length: n}
+	}
+	piece, end := l.pieceAt(off)
+	if n = min(n, end-off); piece != nil && len(piece.GetContent()) == 0 {
+		if part, err := x.openPart(l, piece.GetSource()); err == nil {
+			return part.Borrow(ctx, piece.GetAt()+off-piece.GetOffset(), n)
+		}
+	}
+	return Borrowed{Length: n}
 }

@@ -10,6 +10,7 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/history"
+	"goosefs/internal/wire/pb"
 )
 
 const (
@@ -108,4 +109,138 @@ func (x *File) sendLastHints(complete bool) {
 	if len(hints) > 0 {
 		x.sendHints(x.fs.ctx, hints, lastHintTimeout)
 	}
+}
+
+const (
+	usesEvery   = time.Second
+	usesTimeout = 5 * time.Second
+	maxUses     = 1 << 18 // that wait for one worker; further ones are dropped
+)
+
+// uses are the files that were read without a worker's knowledge, from the kernel's pages or a pack, and wait to be reported. The zero
+// value has none.
+type uses struct {
+	mu    sync.Mutex
+	files map[useTarget][]int64
+}
+
+// useTarget is a worker's address, and the cluster that the ids belong to.
+type useTarget struct{ worker, cluster string }
+
+// NoteUse tells the workers that have a file, within a second, that a program has read it from the kernel's pages. That keeps it in
+// their caches as a read would. It is a hint, and does not wait.
+func (f *FS) NoteUse(info Info) {
+	var noted []int64
+	for _, b := range info.Blocks {
+		if len(b.Locations) > 0 && !slices.Contains(noted, b.Locations[0].WorkerID) && !f.workers.failedLately(b.Locations[0]) {
+			noted = append(noted, b.Locations[0].WorkerID)
+			f.unbound().noteUse(useTarget{b.Locations[0].address(), info.ClusterID}, info.ID)
+		}
+	}
+}
+
+func (f *FS) noteUse(to useTarget, file int64) {
+	f.uses.mu.Lock()
+	defer f.uses.mu.Unlock()
+	if f.uses.files == nil {
+		f.background(func(ctx context.Context) {
+			sleep(ctx, usesEvery)
+			f.reportUses(ctx, usesTimeout)
+		})
+	}
+	if waiting := f.uses.files[to]; len(waiting) < maxUses {
+		setKey(&f.uses.files, to, append(waiting, file))
+	}
+}
+
+// reportUses reports each waiting file once. After a failure they are only evicted a little sooner.
+func (f *FS) reportUses(ctx context.Context, timeout time.Duration) {
+	f.uses.mu.Lock()
+	all := f.uses.files
+	f.uses.files = nil
+	f.uses.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for to, files := range all {
+		calls.Go(func() {
+			conn, err := f.workers.connTo(to.worker)
+			slices.Sort(files)
+			for some := range slices.Chunk(slices.Compact(files), wire.MaxUses) {
+				if err == nil {
+					_, err = clusterpb.NewPrefetchClient(conn).NoteUses(history.Pin(ctx, to.cluster), &clusterpb.FileIDs{Ids: some})
+				}
+			}
+			if err != nil {
+				f.cfg.Log.Debug("cannot report which files were used", "worker", to.worker, "err", err)
+			}
+		})
+	}
+}
+
+// Bytes that programs read from the disk of a worker on their own host pass no worker. The client counts them, and reports
+// to the masters what came since its last report, under the name and as often as official clients do.
+const (
+	reportEvery      = 10 * time.Second
+	lastReportWithin = time.Second
+)
+
+// CountLocalRead counts bytes that were read through a descriptor of [File.Borrow]. [File.ReadAt] counts its own.
+func (f *FS) CountLocalRead(bytes int64) { cmp.Or(f.parent, f).localReads.Add(bytes) }
+
+// CountPassthrough counts an estimate of what the kernel has read through a descriptor of [File.Direct].
+func (f *FS) CountPassthrough(bytes int64) { cmp.Or(f.parent, f).passthrough.Add(bytes) }
+
+// ReportLocalReads reports until ctx ends, and then a last time.
+func (f *FS) ReportLocalReads(ctx context.Context) {
+	tick := time.NewTicker(reportEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			f.reportLocalReads(ctx)
+		case <-ctx.Done():
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastReportWithin)
+			defer cancel()
+			f.reportLocalReads(last)
+			return
+		}
+	}
+}
+
+func (f *FS) reportLocalReads(ctx context.Context) {
+	bytes, passed := f.localReads.Swap(0), f.passthrough.Swap(0)
+	if bytes+passed == 0 {
+		return
+	}
+	counter := func(name string, n int64) *pb.Metric {
+		return &pb.Metric{Instance: new("Client"), Source: &f.cfg.Host, Name: &name, Value: new(float64(n)), MetricType: pb.MetricType_COUNTER.Enum()}
+	}
+	request := &pb.MetricsHeartbeatPRequest{Options: &pb.MetricsHeartbeatPOptions{ClientMetrics: []*pb.ClientMetrics{{
+		Source: &f.cfg.Host, Metrics: []*pb.Metric{counter(wire.LocalMetric, bytes+passed), counter(wire.PassthroughMetric, passed)},
+	}}}}
+	_, err := pb.NewMetricsMasterClientServiceClient(f.toLeader("report metrics", "/")).MetricsHeartbeat(ctx, request)
+	if err != nil {
+		f.localReads.Add(bytes) // for the next report
+		f.passthrough.Add(passed)
+		f.cfg.Log.Debug("cannot report metrics", "err", err)
+	}
+}
+
+// LocalReads is how many such bytes all clients have reported to the leading master since it started.
+func (f *FS) LocalReads(ctx context.Context) (int64, error) {
+	all, err := f.MasterMetrics(ctx)
+	return all["Client."+wire.LocalMetric], err
+}
+
+// MasterMetrics are the numbers that the leading master knows, by GooseFS's names: what clients reported, with "Client." before it,
+// and what it did itself.
+func (f *FS) MasterMetrics(ctx context.Context) (map[string]int64, error) {
+	reply, err := pb.NewMetricsMasterClientServiceClient(f.toLeader("metrics", "/")).GetMetrics(ctx, &pb.GetMetricsPOptions{})
+	all := make(map[string]int64)
+	for name, m := range reply.GetMetrics() {
+		all[name] = int64(m.GetDoubleValue())
+	}
+	return all, err
 }

@@ -1,14 +1,19 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/paths"
 	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 )
 
 // Namespace is a mount directly below "/", with policies for the files in it.
@@ -177,4 +182,127 @@ func namespaceOf(p *pb.FileInfo) Namespace {
 		n.TTL = time.Duration(ms) * time.Millisecond
 	}
 	return n
+}
+
+// Mount makes the under file system at the URI ufs appear at path.
+func (f *FS) Mount(ctx context.Context, path, ufs string, o MountOptions) error {
+	req := &pb.MountPRequest{GoosefsPath: &path, UfsPath: &ufs, Options: &pb.MountPOptions{
+		ReadOnly: &o.ReadOnly, Shared: &o.Shared, Properties: o.Options, Secrets: o.Secrets, CommonOptions: newOperation(),
+	}}
+	return change(ctx, f.files("mount", path).Mount, req)
+}
+
+// UpdateMount gives the mount at path other settings, all of them. What is cached stays, and readers go on. An option keeps a
+// secret value that is given as [MountPoint] shows it.
+func (f *FS) UpdateMount(ctx context.Context, path string, o MountOptions) error {
+	req := &pb.UpdateMountPRequest{GoosefsPath: &path, Options: &pb.MountPOptions{
+		ReadOnly: &o.ReadOnly, Shared: &o.Shared, Properties: o.Options, Secrets: o.Secrets, CommonOptions: newOperation(),
+	}}
+	return change(ctx, f.files("update", path).UpdateMount, req)
+}
+
+// Unmount takes the mount at path away. The under file system is not touched.
+func (f *FS) Unmount(ctx context.Context, path string) error {
+	req := &pb.UnmountPRequest{GoosefsPath: &path, Options: &pb.UnmountPOptions{CommonOptions: newOperation()}}
+	return change(ctx, f.files("unmount", path).Unmount, req)
+}
+
+// Mounts is the mount table, by path.
+func (f *FS) Mounts(ctx context.Context) ([]MountPoint, error) {
+	resp, err := f.files("mounts", "/").GetMountTable(ctx, &pb.GetMountTablePRequest{})
+	if err != nil {
+		return nil, err
+	}
+	var mounts []MountPoint
+	for path, p := range resp.GetMountPoints() {
+		mounts = append(mounts, MountPoint{
+			Path: path, UFS: p.GetUfsUri(), Type: p.GetUfsType(), Capacity: p.GetUfsCapacityBytes(), Used: p.GetUfsUsedBytes(),
+			ReadOnly: p.GetReadOnly(), Shared: p.GetShared(), Options: p.GetProperties(), ID: p.GetMountId(),
+		})
+	}
+	slices.SortFunc(mounts, func(a, b MountPoint) int { return cmp.Compare(a.Path, b.Path) })
+	return mounts, nil
+}
+
+// UFSMode says what may be done with an under file system.
+type UFSMode = pb.UfsPMode
+
+// The modes.
+const (
+	UFSNoAccess  = pb.UfsPMode_NO_ACCESS
+	UFSReadOnly  = pb.UfsPMode_READ_ONLY
+	UFSReadWrite = pb.UfsPMode_READ_WRITE
+)
+
+// SetUFSMode says what may be done with the under file system at the URI ufs, through all of its mounts.
+func (f *FS) SetUFSMode(ctx context.Context, ufs string, mode UFSMode) error {
+	req := &pb.UpdateUfsModePRequest{UfsPath: &ufs, Options: &pb.UpdateUfsModePOptions{UfsMode: &mode}}
+	return change(ctx, f.files("ufs mode", ufs).UpdateUfsMode, req)
+}
+
+// StateLockHolders names what holds up all changes of the namespace.
+func (f *FS) StateLockHolders(ctx context.Context) (holders []string, err error) {
+	reply, err := f.files("state lock", "/").GetStateLockHolders(ctx, &pb.GetStateLockHoldersPRequest{})
+	return reply.GetThreads(), err
+}
+
+// PathSettings are what is set for all paths.
+type PathSettings = paths.Settings
+
+// SettingsChange is what to set for a path and all below it; nil leaves it as it is.
+type SettingsChange struct {
+	Pinned     *bool // whether workers keep what they have cached, whatever else needs room
+	Media      []string
+	TTL        *time.Duration // 0 for ever
+	Action     *TTLAction     // at the end of TTL; TTLFree by default
+	CopiesMin  *int           // workers that keep a block, which the masters see to; 0: none need to
+	CopiesMax  *int           // workers that keep a block; negative: any number
+	Quota      *int64         // bytes that files below the path may have together; 0: any number
+	Properties map[string]string
+	Remove     []string // properties
+}
+
+// Request is the change as masters take it.
+func (c SettingsChange) Request(path string) *clusterpb.ChangeSettingsRequest {
+	set := &clusterpb.PathSettings{Pinned: c.Pinned, Media: c.Media, Quota: c.Quota, Properties: c.Properties}
+	if c.TTL != nil {
+		set.TtlMs, set.TtlAction = proto.Int64(c.TTL.Milliseconds()), int32(TTLFree)
+		if c.Action != nil {
+			set.TtlAction = int32(*c.Action)
+		}
+	}
+	if c.CopiesMin != nil {
+		set.CopiesMin = proto.Int32(int32(*c.CopiesMin))
+	}
+	if c.CopiesMax != nil {
+		set.CopiesMax = proto.Int32(int32(*c.CopiesMax))
+	}
+	req := &clusterpb.ChangeSettingsRequest{Path: path, Set: set, RemoveProperties: c.Remove}
+	if c.Pinned == nil && c.TTL == nil && c.CopiesMin == nil && c.CopiesMax == nil && c.Quota == nil && len(c.Properties) == 0 {
+		req.Set = nil
+	}
+	return req
+}
+
+// ChangeSettings changes what is set for a path.
+func (f *FS) ChangeSettings(ctx context.Context, path string, c SettingsChange) error {
+	return change(ctx, clusterpb.NewPathsClient(f.toLeader("set", path)).ChangeSettings, c.Request(path))
+}
+
+// PathSettings tells what is set for all paths.
+func (f *FS) PathSettings(ctx context.Context) (PathSettings, error) {
+	list, err := clusterpb.NewPathsClient(f.toLeader("settings", "/")).ListSettings(ctx, &clusterpb.ListSettingsRequest{})
+	return paths.SettingsFrom(list), err
+}
+
+// Quota is how many bytes the files below a directory may have together, and how many they have. Bytes is 0 without a limit.
+type Quota struct{ Bytes, Used int64 }
+
+// Quota tells the quota that leaves the least room at a path: its own, or that of a directory above it.
+func (f *FS) Quota(ctx context.Context, path string) (Quota, error) { return f.QuotaFor(ctx, path, 0) }
+
+// QuotaFor is Quota for a caller that wants room for more bytes: if the answer says that they do not fit, it is up to date.
+func (f *FS) QuotaFor(ctx context.Context, path string, more int64) (Quota, error) {
+	reply, err := clusterpb.NewPathsClient(f.toLeader("quota", path)).GetQuota(ctx, &clusterpb.GetQuotaRequest{Path: path, More: more})
+	return Quota{reply.GetBytes(), reply.GetUsed()}, err
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"strings"
+	"time"
 
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
@@ -116,4 +118,25 @@ func (f *FS) AbortMultipart(ctx context.Context, req *clusterpb.AbortMultipartRe
 // ListMultiparts lists the uploads below a directory that the caller may use.
 func (f *FS) ListMultiparts(ctx context.Context, req *clusterpb.ListMultipartsRequest) (*clusterpb.MultipartPage, error) {
 	return f.objects("list", req.GetPath()).ListMultiparts(ctx, req)
+}
+
+// Upload is a multipart upload that is under way.
+type Upload struct {
+	Path, Owner string
+	Bytes       int64         // of its parts
+	Idle        time.Duration // since the last of them
+}
+
+// Uploads lists the caller's multipart uploads; a superuser gets all.
+func (f *FS) Uploads(ctx context.Context) (all []Upload, err error) {
+	for req := (&clusterpb.ListMultipartsRequest{Path: "/", Limit: 1000, Sizes: true}); ; {
+		page, err := f.ListMultiparts(ctx, req)
+		for _, u := range page.GetUploads() {
+			all = append(all, Upload{u.GetPath(), u.GetOwner(), u.GetBytes(), time.Duration(u.GetIdleMs()) * time.Millisecond})
+			req.AfterKey, req.AfterUpload = strings.TrimPrefix(u.GetPath(), "/"), u.GetId()
+		}
+		if err != nil || !page.GetTruncated() {
+			return all, err
+		}
+	}
 }

@@ -3,9 +3,19 @@ package client
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"io/fs"
+	"iter"
+	"maps"
+	"slices"
+	"sync"
+	"syscall"
 
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/pb"
+	"goosefs/ufs"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -88,4 +98,286 @@ func followerRead[T any](ctx context.Context, f *FS, op, path string, call func(
 
 func (o StatOptions) syncIntervalMs() *int64 {
 	return cmp.Or(o.common(), &pb.FileSystemMasterCommonPOptions{}).SyncIntervalMs
+}
+
+const (
+	// maxAlone is how many calls may go straight to the leader, where they may wait for a source.
+	maxAlone = 2
+	// maxInFlight is how many messages about paths are under way at the same time; more calls wait for the next.
+	maxInFlight = maxAlone + 1
+	// maxBatchPaths is how many paths go into one message.
+	maxBatchPaths = 128
+)
+
+// statBatcher lets calls that come at the same time share messages. As long as few are under way each has a message of
+// its own, to the leader. Those that come meanwhile wait, and go together as soon as an answer is back: so a busy mount
+// asks for many paths at once, and an idle one never waits.
+//
+// Shared messages are spread over all masters, for any can tell what is known. A path of which more than that must be
+// found out, because it is not known or its answer is too old, is then asked for alone: so what is slow there holds up
+// nobody else. The last slot is only for shared messages, so the queue moves while the others wait for a source.
+type statBatcher struct {
+	fs *FS
+	mu struct {
+		sync.Mutex
+		inFlight int // messages
+		waiting  []*statCall
+	}
+}
+
+// statCall is a call that waits for its turn.
+type statCall struct {
+	ctx  context.Context
+	path string
+	done chan struct{} // closed when the rest is there
+	info Info
+	err  error
+}
+
+func (s *statBatcher) do(ctx context.Context, path string) (Info, error) {
+	call := s.startOrQueue(ctx, path)
+	if call == nil {
+		defer s.finish()
+		return s.fs.statAlone(ctx, path, StatOptions{})
+	}
+	select {
+	case <-call.done:
+		return call.info, call.err
+	case <-ctx.Done():
+		return Info{}, s.fs.masters.callError(ctx, "stat", path, nil)
+	case <-s.fs.ctx.Done():
+		return Info{}, s.fs.masters.closedError("stat")
+	}
+}
+
+// startOrQueue returns nil if the caller may ask by itself, and must call finish then; else a call that somebody will answer.
+func (s *statBatcher) startOrQueue(ctx context.Context, path string) *statCall {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.inFlight < maxAlone {
+		s.mu.inFlight++
+		return nil
+	}
+	call := &statCall{ctx: ctx, path: path, done: make(chan struct{})}
+	s.mu.waiting = append(s.mu.waiting, call)
+	if s.mu.inFlight < maxInFlight {
+		s.mu.inFlight++
+		s.sendLocked()
+	}
+	return call
+}
+
+// finish ends a message. The next one goes at once, if somebody waits.
+func (s *statBatcher) finish() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.mu.waiting) == 0 {
+		s.mu.inFlight--
+		return
+	}
+	s.sendLocked()
+}
+
+// sendLocked sends the first waiting calls in one message, for which the caller has a slot.
+func (s *statBatcher) sendLocked() {
+	n := min(maxBatchPaths, len(s.mu.waiting))
+	calls := s.mu.waiting[:n:n]
+	s.mu.waiting = s.mu.waiting[n:]
+	// After Close nobody waits any more.
+	s.fs.background(func(ctx context.Context) {
+		alone := s.callBatch(ctx, calls)
+		s.finish()
+		for _, c := range alone {
+			s.fs.background(func(context.Context) {
+				c.info, c.err = s.fs.statAlone(c.ctx, c.path, StatOptions{})
+				close(c.done)
+			})
+		}
+	})
+}
+
+// callBatch asks for all calls in one message and answers those that it can. It returns the others.
+func (s *statBatcher) callBatch(ctx context.Context, calls []*statCall) (alone []*statCall) {
+	paths := make([]string, len(calls))
+	for i, c := range calls {
+		paths[i] = c.path
+	}
+	reply, ok, err := followerRead(ctx, s.fs, "stat", paths[0], func(ctx context.Context, conn *grpc.ClientConn) (*pb.GetStatusBatchPResponse, error) {
+		return statBatch(ctx, conn, paths, StatOptions{})
+	})
+	if !ok || err != nil {
+		return calls
+	}
+	told := matchReplies(paths, reply)
+	if told == nil {
+		return calls
+	}
+	for i, c := range calls {
+		if told[i] == nil {
+			alone = append(alone, c)
+			continue
+		}
+		c.info = infoOf(told[i])
+		close(c.done)
+	}
+	return alone
+}
+
+// matchReplies says which answer of a batch belongs to which path; nil belongs to those that failed. The answers come in the
+// order of the paths, and so do the names of those that failed. It is nil if that does not add up.
+func matchReplies(paths []string, reply *pb.GetStatusBatchPResponse) []*pb.FileInfo {
+	infos, failed := reply.GetFileInfos(), reply.GetFailedPaths()
+	if len(infos)+len(failed) != len(paths) {
+		return nil
+	}
+	told := make([]*pb.FileInfo, len(paths))
+	for i, p := range paths {
+		switch {
+		case len(failed) > 0 && failed[0] == p:
+			failed = failed[1:]
+		case len(infos) > 0:
+			told[i], infos = infos[0], infos[1:]
+		default:
+			return nil
+		}
+	}
+	return told
+}
+
+// List streams the children of path, by name; a file lists itself. The sequence ends after the first error.
+// All is of one instant. A listing that breaks in the middle, because a master died, begins anew behind the last name
+// that was seen; if what was seen has changed meanwhile, it ends with EAGAIN. Mounts and commands take pages instead: see listPages.
+func (f *FS) List(ctx context.Context, path string, o StatOptions) iter.Seq2[Info, error] {
+	return func(yield func(Info, error) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		req := &pb.ListStatusPRequest{Path: &path, Options: &pb.ListStatusPOptions{CommonOptions: o.common()}}
+		if o.Sync {
+			req.Options.LoadMetadataType = pb.LoadMetadataPType_ALWAYS.Enum()
+		}
+		if ufs.WantsPages(ctx) {
+			f.listPages(ctx, req, o, yield)
+			return
+		}
+		stopped, seen := false, ""
+		told, changed := prefix{seed: maphash.MakeSeed()}, false
+		read := func(ctx context.Context, conn *grpc.ClientConn) (struct{}, error) {
+			stream, err := pb.NewFileSystemMasterClientServiceClient(conn).ListStatus(ctx, req)
+			if err != nil {
+				return struct{}{}, err
+			}
+			again := prefix{seed: told.seed} // what was told before, as it is now
+			for {
+				page, err := stream.Recv()
+				if err == io.EOF {
+					changed = again != told
+					return struct{}{}, nil
+				}
+				if err != nil {
+					return struct{}{}, err
+				}
+				for _, p := range page.GetFileInfos() {
+					before := p.GetName() <= seen && seen != ""
+					if changed = !before && again != told; changed {
+						return struct{}{}, nil
+					}
+					again.add(p)
+					if before {
+						continue
+					}
+					seen, told = p.GetName(), again
+					if !yield(infoOf(p), nil) {
+						stopped = true
+						return struct{}{}, nil
+					}
+				}
+			}
+		}
+		err := f.askForListing(ctx, path, o, read, &stopped)
+		if err == nil && changed {
+			err = &fs.PathError{Op: "list", Path: path, Err: syscall.EAGAIN}
+		}
+		if err != nil && !stopped {
+			yield(Info{}, wire.FromStatus("list", path, err))
+		}
+	}
+}
+
+// askForListing has a master answer a listing. One of many goes to any master, and to the leader if that one cannot tell all of it.
+func (f *FS) askForListing(ctx context.Context, path string, o StatOptions, read func(context.Context, *grpc.ClientConn) (struct{}, error), stopped *bool) (err error) {
+	ctx = onlyReading(ctx, path)
+	done, busy := false, f.listings.Add(1) > maxAlone
+	defer f.listings.Add(-1)
+	if busy && o.acceptsCached() {
+		_, done, err = followerRead(ctx, f, "list", path, read)
+	}
+	if !done && !*stopped {
+		_, err = callLeader(ctx, f, "list", path, read)
+	}
+	return err
+}
+
+// listPages is List with a call for each page, see [ufs.InPages]. Any master can go on at the cursor.
+func (f *FS) listPages(ctx context.Context, req *pb.ListStatusPRequest, o StatOptions, yield func(Info, error) bool) {
+	var cursor ufs.Cursor
+	more, stopped := true, false
+	read := func(ctx context.Context, conn *grpc.ClientConn) (struct{}, error) {
+		more, req.Options.PageToken = false, cursor.Token()
+		stream, err := pb.NewFileSystemMasterClientServiceClient(conn).ListStatus(ctx, req)
+		for err == nil {
+			var page *pb.ListStatusPResponse
+			page, err = stream.Recv()
+			more = more || page.GetNextPageToken() != nil
+			for _, p := range page.GetFileInfos() {
+				if stopped = cursor.Admit(p.GetName()) && !yield(infoOf(p), nil); stopped {
+					return struct{}{}, nil
+				}
+			}
+		}
+		if err == io.EOF {
+			wire.ReceiveGrant(ctx, stream.Trailer())
+			err = nil
+		}
+		return struct{}{}, err
+	}
+	for more && !stopped {
+		if err := f.askForListing(ctx, req.GetPath(), o, read, &stopped); err != nil && !stopped {
+			yield(Info{}, wire.FromStatus("list", req.GetPath(), err))
+			return
+		}
+	}
+}
+
+// prefix stands for the beginning of a listing. Two are the same if the entries and their attributes are; where their
+// blocks are does not count.
+type prefix struct {
+	seed maphash.Seed
+	sum  uint64
+}
+
+func (b *prefix) add(p *pb.FileInfo) {
+	b.sum = maphash.Comparable(b.seed, struct {
+		before                                                  uint64
+		id, length, created, modified, accessed, mount          int64
+		mode                                                    int32
+		dir, completed, mountPoint                              bool
+		name, path, owner, group, persistence, ufs, fingerprint string
+		symlink                                                 string
+	}{
+		b.sum,
+		p.GetFileId(), p.GetLength(), p.GetCreationTimeMs(), p.GetLastModificationTimeMs(), p.GetLastAccessTimeMs(), p.GetMountId(),
+		p.GetMode(),
+		p.GetFolder(), p.GetCompleted(), p.GetMountPoint(),
+		p.GetName(), p.GetPath(), p.GetOwner(), p.GetGroup(), p.GetPersistenceState(), p.GetUfsPath(), p.GetUfsFingerprint(),
+		p.GetSymlink(),
+	})
+	for _, e := range append(aclOf(p.GetAcl()), aclOf(p.GetDefaultAcl())...) {
+		b.sum = maphash.Comparable(b.seed, struct {
+			before uint64
+			entry  ACLEntry
+		}{b.sum, e})
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.GetXattr())) {
+		b.sum = maphash.Comparable(b.seed, [3]string{fmt.Sprint(b.sum), name, string(p.GetXattr()[name])})
+	}
 }

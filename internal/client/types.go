@@ -220,3 +220,109 @@ type MountOptions struct {
 	Options          map[string]string
 	Secrets          []string // names of options whose values masters show nobody
 }
+
+// infoOf reads a FileInfo as the masters send it.
+func infoOf(p *pb.FileInfo) Info {
+	i := Info{
+		Path: p.GetPath(), Name: p.GetName(), ID: p.GetFileId(), Dir: p.GetFolder(), Symlink: p.GetSymlink(), FollowedLink: p.GetFollowedLink(),
+		Length: p.GetLength(), BlockSize: p.GetBlockSizeBytes(),
+		Mode: uint32(p.GetMode()), Owner: p.GetOwner(), Group: p.GetGroup(),
+		Created: millis(p.GetCreationTimeMs()), Modified: millis(p.GetLastModificationTimeMs()), Accessed: millis(p.GetLastAccessTimeMs()),
+		Completed: p.GetCompleted(), Cacheable: p.GetCacheable(), ReadPolicy: ReadPolicy(p.GetReadPolicy()), Persistence: p.GetPersistenceState(),
+		Percent: int(p.GetInGooseFSPercentage()), MountID: p.GetMountId(), MountPoint: p.GetMountPoint(),
+		UFSPath: p.GetUfsPath(), Fingerprint: p.GetUfsFingerprint(), Xattr: p.GetXattr(),
+		ACL: beyondMode(aclOf(p.GetAcl())), DefaultACL: aclOf(p.GetDefaultAcl()),
+		Emptied: p.GetEmptied(), Rewritten: p.GetRewritten(),
+		Number: p.GetFileNumber(), Revision: p.GetRevision(), Patched: p.GetPatched(), Links: int(p.GetLinks()), ReadOnly: p.GetReadOnly(),
+		ClusterID: p.GetClusterId(), Description: p.GetDescription(), capability: p.GetCapability(),
+	}
+	i.Modified, i.Accessed = i.Modified.Add(time.Duration(p.GetModificationNanos())), i.Accessed.Add(time.Duration(p.GetAccessNanos()))
+	if ns := p.GetStatusTime(); ns != 0 {
+		i.Changed = time.Unix(0, ns)
+	} else if ms := p.GetChangeTimeMs(); ms != 0 && ms >= p.GetLastModificationTimeMs() {
+		i.Changed = millis(ms)
+	}
+	if i.Dir {
+		i.Length = p.GetChildren()
+	}
+	for _, b := range p.GetFileBlockInfos() {
+		block := Block{ID: b.GetBlockInfo().GetBlockId(), Offset: b.GetOffset(), Length: b.GetBlockInfo().GetLength()}
+		for _, l := range b.GetBlockInfo().GetLocations() {
+			address := l.GetWorkerAddress()
+			at := Location{WorkerID: l.GetWorkerId(), Host: address.GetHost(), Port: int(address.GetRpcPort())}
+			for _, tier := range address.GetTieredIdentity().GetTiers() {
+				switch tier.GetTierName() {
+				case wire.MediumTier:
+					at.Tier = tier.GetValue()
+				case wire.NearTier:
+					at.Near = true
+				case wire.SocketTier:
+					at.Socket = tier.GetValue()
+				}
+			}
+			block.Locations = append(block.Locations, at)
+		}
+		i.Blocks = append(i.Blocks, block)
+	}
+	if i.ReadOnly && len(i.Blocks) > 0 && wire.FileID(i.Blocks[0].ID) != wire.FileID(i.ID) { // a snapshot's file with the blocks of another one
+		i.Number, i.ID = i.FileNumber(), wire.FileID(i.Blocks[0].ID)
+	}
+	return i
+}
+
+func millis(ms int64) time.Time { return time.UnixMilli(ms) }
+
+// nanos is what a time has beyond whole milliseconds.
+func nanos(t time.Time) int32 { return int32(t.Nanosecond() % 1e6) }
+
+// modeOf writes permission bits as the wire has them.
+func modeOf(mode uint32) *pb.PMode {
+	bits := func(shift uint) *pb.Bits { return pb.Bits(mode>>shift&7 + 1).Enum() }
+	m := &pb.PMode{OwnerBits: bits(6), GroupBits: bits(3), OtherBits: bits(0)}
+	if special := mode >> 9 & 7; special != 0 {
+		m.SpecialBits = &special
+	}
+	return m
+}
+
+// A mount shows the times of its own changes without asking the masters. These methods give what metastore/change_time.go will store.
+
+// StatusTime is st_ctime.
+func (i Info) StatusTime() time.Time {
+	if i.Changed.IsZero() {
+		return i.Modified
+	}
+	return i.Changed
+}
+
+// Stamp notes a change of name or attributes. Within one millisecond, Changed does not go back.
+func (i *Info) Stamp(when time.Time) {
+	if ms := when.UnixMilli(); i.Changed.UnixMilli() != ms {
+		i.Changed = time.UnixMilli(ms)
+	}
+}
+
+// StampNames notes that names have come or gone in a directory.
+func (i *Info) StampNames(when time.Time) {
+	i.Modified = time.UnixMilli(when.UnixMilli())
+	i.Stamp(when)
+}
+
+// StampBytes notes bytes that were written at a time, and are yet to be published. They will be later than any change of attributes,
+// whose times are whole milliseconds. Repeating it has no effect.
+func (i *Info) StampBytes(written time.Time) {
+	if i.Changed.Nanosecond()%int(time.Millisecond) == 0 {
+		i.Changed = i.Changed.Add(time.Nanosecond)
+	}
+	if written.After(i.Changed) {
+		i.Changed = written.Round(0)
+	}
+}
+
+// statusTimeOf is a time as requests have it.
+func statusTimeOf(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return t.UnixNano()
+}

@@ -8,16 +8,20 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/lane"
 	"goosefs/internal/wire/pb"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
@@ -299,4 +303,156 @@ func (s *outStream) failed(err error) error {
 		return fmt.Errorf("cannot write %s: %w", s.path, err)
 	}
 	return err
+}
+
+// copies are streams of one block to as many workers. One that fails drops out, and the others go on while there are enough.
+type copies struct {
+	streams []*outStream // some may have all of the block already
+	least   int
+	failed  func(Location, error) // is told of each stream that drops out
+}
+
+// complete are the streams that have all.
+func (c *copies) complete() []*outStream {
+	return slices.DeleteFunc(slices.Clone(c.streams), func(s *outStream) bool { return !s.complete })
+}
+
+func (c *copies) write(p []byte) error {
+	failures := make([]error, len(c.streams))
+	for i, s := range c.streams {
+		if !s.complete {
+			failures[i] = s.write(p)
+		}
+	}
+	return c.drop(failures)
+}
+
+// commit has all workers answer for all bytes. They sync at the same time.
+func (c *copies) commit() error {
+	failures := make([]error, len(c.streams))
+	var all sync.WaitGroup
+	for i, s := range c.streams {
+		if !s.complete {
+			all.Go(func() { failures[i] = s.commit() })
+		}
+	}
+	all.Wait()
+	return c.drop(failures)
+}
+
+// drop ends the streams that have failed. It returns a failure if too few are left.
+func (c *copies) drop(failures []error) error {
+	first := cmp.Or(failures...)
+	if first == nil {
+		return nil
+	}
+	var left []*outStream
+	for i, s := range c.streams {
+		if failures[i] == nil {
+			left = append(left, s)
+			continue
+		}
+		s.cancel()
+		c.failed(s.at, failures[i])
+	}
+	if c.streams = left; len(left) < c.least {
+		return first
+	}
+	return nil
+}
+
+func (c *copies) workers() []Location { return workersOf(c.streams) }
+
+func workersOf(streams []*outStream) (all []Location) {
+	for _, s := range streams {
+		all = append(all, s.at)
+	}
+	return all
+}
+
+// cancel ends all streams. c may be nil.
+func (c *copies) cancel() {
+	if c != nil {
+		cancelAll(c.streams)
+	}
+}
+
+func cancelAll(streams []*outStream) {
+	for _, s := range streams {
+		s.cancel()
+	}
+}
+
+// A writer that has its bytes in a file lends the descriptor to a worker on this host, which adopts it or copies whole blocks from it.
+// Further copies are streamed at the same time. What workers do not take is missing when the writer is closed, see restore.go.
+
+// lentAtOnce is how many blocks are under way: the disk writes one while the worker commits the other.
+const lentAtOnce = 2
+
+type lentBlocks struct {
+	copying errgroup.Group
+	begun   bool
+	failed  atomic.Bool
+}
+
+// CanLend says whether the next block can be written by [Writer.LendBlock].
+func (w *Writer) CanLend() bool {
+	if w.source == nil || w.length%w.info.BlockSize != 0 || w.kind.through() || w.lent.failed.Load() {
+		return false
+	}
+	keeper, found := nearKeeper(w.fs.workers.here(w.ctx), w.info.ID)
+	return found && !w.fs.workers.failedLately(keeper)
+}
+
+// lentChecksums is how many checksums fit into one request.
+const lentChecksums = 1024
+
+// LentBlock is a whole block, or the end of a file, in a local file.
+type LentBlock struct {
+	File           *os.File // nil: the block is streamed when the writer is closed
+	Offset, Length int64    // in File
+
+	// Checksums are those of the bytes, cut at each multiple of [ChecksumPiece] of the file. 0 is one that is not known. The worker does not
+	// take a block that has other bytes.
+	Checksums []uint32
+
+	// Immutable promises that File is never changed again, even if the write fails. If it holds only this block, the worker may then keep
+	// it by a hard link instead of copying it.
+	Immutable bool
+}
+
+// LendBlock writes the next block. It closes the file when the worker has answered.
+func (w *Writer) LendBlock(b LentBlock) {
+	if !w.lent.begun {
+		w.lent.begun = true
+		w.lent.copying.SetLimit(lentAtOnce)
+	}
+	block := &writtenBlock{id: wire.BlockID(w.info.ID, w.length/w.info.BlockSize)}
+	if at, found := nearKeeper(w.fs.workers.here(w.ctx), w.info.ID); found && b.File != nil {
+		block.at = []Location{at}
+		req := &clusterpb.HandoutRequest{Store: &clusterpb.StoreBlock{BlockId: block.id, Offset: b.Offset, Length: b.Length, WorkerId: at.WorkerID, Immutable: b.Immutable}}
+		req.ClusterId, req.Store.Checksums = w.info.ClusterID, b.Checksums[:min(len(b.Checksums), lentChecksums)]
+		source, from := w.source, w.length
+		w.lent.copying.Go(func() error {
+			var further sync.WaitGroup
+			defer further.Wait()
+			if w.wantedCopies() > 1 && source != nil {
+				further.Go(func() {
+					block.at, _ = w.addCopies(block.id, b.Length, block.at, func(write func([]byte) error) error {
+						return repeatFrom(source, from, from+b.Length, write)
+					})
+				})
+			}
+			if reply, _, err := w.fs.sockets.request(w.ctx, at.Socket, w.fs.cfg.StreamTimeout, req, b.File); !reply.GetStored() {
+				w.fs.cfg.Log.Debug("the worker on this host did not copy a block", "path", w.info.Path, "reason", reply.GetRefused(), "err", err)
+				w.lent.failed.Store(true)
+			}
+			return b.File.Close()
+		})
+	} else {
+		w.lent.failed.Store(true)
+		_ = b.File.Close()
+	}
+	w.blocks = append(w.blocks, block)
+	w.length += b.Length
 }

@@ -11,6 +11,9 @@ import (
 
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // Backlog is what under file systems have yet to follow, at and below a path.
@@ -286,4 +289,123 @@ func (f *FS) MakeRoom(ctx context.Context, needed int64) wire.RoomProgress {
 		return wire.StoreFails
 	}
 	return wire.NothingPending
+}
+
+// Unstored counts what only the namespace has, because its under file system cannot hold it or has refused it.
+type Unstored struct {
+	Links      int64
+	Specials   int64  // pipes, sockets and devices
+	Attributes int64  // files and directories whose mode, time or extended attributes are not stored
+	More       bool   // the counts are lower bounds
+	Example    string // a path; empty unless the caller is a superuser
+
+	// Only the cache has these files, and they are not pending. String leaves them out.
+	Sourceless FileTotal // outside all under file systems
+	CacheOnly  FileTotal // others that were written for the cache alone
+	Unclosed   FileTotal // they are stored when their writers close or sync them
+}
+
+// FileTotal sums up some files.
+type FileTotal struct {
+	Files, Bytes int64
+	Example      string // a path; empty unless the caller is a superuser
+}
+
+func fileTotalOf(m *clusterpb.FileTotal) FileTotal {
+	return FileTotal{Files: m.GetFiles(), Bytes: m.GetBytes(), Example: m.GetExample()}
+}
+
+// Unstored tells what only the namespace has at and below path.
+func (f *FS) Unstored(ctx context.Context, path string) (Unstored, error) {
+	report, err := f.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Unstored: true, Most: 1})
+	if errors.Is(err, fs.ErrPermission) {
+		report, err = f.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Unstored: true})
+	}
+	u := report.GetUnstored()
+	return Unstored{
+		Links: u.GetLinks(), Specials: u.GetSpecials(), Attributes: u.GetAttributes(), More: u.GetMore(), Example: u.GetExample(),
+		Sourceless: fileTotalOf(u.GetSourceless()), CacheOnly: fileTotalOf(u.GetCacheOnly()), Unclosed: fileTotalOf(u.GetUnclosed()),
+	}, err
+}
+
+// String lists what is not stored; it is empty if all is.
+func (u Unstored) String() string {
+	var parts []string
+	for _, kind := range []struct {
+		count  int64
+		format string
+	}{{u.Links, "%d symbolic link(s)"}, {u.Specials, "%d pipe(s), socket(s) or device(s)"}, {u.Attributes, "attributes of %d file(s)"}} {
+		if kind.count > 0 {
+			parts = append(parts, fmt.Sprintf(kind.format, kind.count))
+		}
+	}
+	text := strings.Join(parts, " and ")
+	if u.More {
+		text = "at least " + text
+	}
+	if u.Example != "" {
+		text += fmt.Sprintf(", such as %q", u.Example)
+	}
+	return text
+}
+
+// PersistTries is how the tries to bring a file into the under file system went, as far as the leader knows.
+type PersistTries struct {
+	Failed int64         // so many
+	Reason string        // why the last one failed
+	Errno  syscall.Errno // of the reason
+	Stuck  bool          // for that reason the next one fails, too, unless somebody does something about it
+}
+
+// PersistTries tells how the tries to persist a file went that is not persisted.
+func (f *FS) PersistTries(ctx context.Context, path string) (PersistTries, error) {
+	t, err := clusterpb.NewClusterClient(f.toLeader("persist", path)).Persistence(ctx, &clusterpb.PersistenceRequest{Path: path})
+	return PersistTries{Failed: t.GetFailed(), Reason: t.GetReason(), Errno: syscall.Errno(t.GetErrno()), Stuck: t.GetStuck()}, err
+}
+
+// Persist has a file that is only cached brought into the under file system, in the background.
+func (f *FS) Persist(ctx context.Context, path string) error { return f.PersistAfter(ctx, path, 0) }
+
+// PersistAfter is Persist of a file that need not be begun before a while has passed.
+func (f *FS) PersistAfter(ctx context.Context, path string, wait time.Duration) error {
+	req := &pb.ScheduleAsyncPersistencePRequest{Path: &path, Options: &pb.ScheduleAsyncPersistencePOptions{
+		CommonOptions: newOperation(), PersistenceWaitTime: proto.Int64(wait.Milliseconds()),
+	}}
+	return change(ctx, f.files("persist", path).ScheduleAsyncPersistence, req)
+}
+
+// FailedPersistence names files that could not be brought into the under file system so far. They are tried again.
+func (f *FS) FailedPersistence(ctx context.Context) (paths []string, err error) {
+	for marker := ""; ; {
+		req := &pb.ListFailedPersistencePRequest{Marker: proto.String(marker)}
+		resp, err := f.files("persist", "/").ListFailedPersistence(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		paths = append(paths, resp.GetFailedFiles()...)
+		if marker = resp.GetNextMarker(); !resp.GetTruncated() || marker == "" {
+			return paths, nil
+		}
+	}
+}
+
+// Dropped lists the files whose written bytes a mount could not publish. Only superusers get names and reasons.
+func (f *FS) Dropped(ctx context.Context, q wire.DroppedQuery) (wire.DroppedFiles, error) {
+	req := &clusterpb.BacklogRequest{Path: q.Path, Dropped: &clusterpb.DroppedQuery{Host: f.cfg.Host, Point: q.Point}, Most: 1}
+	report, err := f.askBacklog(ctx, req)
+	if errors.Is(err, fs.ErrPermission) {
+		req.Most = 0
+		report, err = f.askBacklog(ctx, req)
+	}
+	return wire.DroppedFilesOf(report.GetDropped()), err
+}
+
+// Dropped is the mount's ledger of the writes that it could not publish. The session takes them to each leader.
+func (s *Session) Dropped() *wire.DroppedLedger { return s.dropped }
+
+// deliverDropped returns when the leader has the ledger's changes. Without a stream it does not wait: the next first report has them.
+func (s *Session) deliverDropped() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, _ = s.requestLocked(context.Background(), &clusterpb.SessionReport{}) // only a context can make it fail
 }

@@ -3,10 +3,14 @@ package conf
 import (
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // Input is where Load looks. The zero value reads the environment of this
@@ -254,4 +258,199 @@ func inOrder(set map[string]setting) []string {
 
 func sortedKeys[V any](m map[string]V) []string {
 	return slices.Sorted(maps.Keys(m))
+}
+
+// SiteFile is the name of the properties file in a configuration folder.
+const SiteFile = "goosefs-site.properties"
+
+// maxFile is the size of the largest properties file that is read.
+const maxFile = 1 << 20
+
+// candidate is a place where the properties file may be.
+type candidate struct {
+	path string
+	// named is what the user set to name this very file; then it has to exist.
+	named string
+}
+
+// candidates lists the places in the order in which they are tried.
+func candidates(in Input) []candidate {
+	if in.ConfDir != "" {
+		return []candidate{{filepath.Join(in.ConfDir, SiteFile), "the chosen configuration folder"}}
+	}
+	if files := flagValues(in.Args, "config"); len(files) > 0 && files[len(files)-1] != "" {
+		return []candidate{{files[len(files)-1], "--config"}}
+	}
+	var list []candidate
+	if f := in.Env("GOOSEFS_CONFIG_FILE"); f != "" {
+		list = append(list, candidate{f, "GOOSEFS_CONFIG_FILE"})
+	}
+	if d := in.Env("GOOSEFS_CONF_DIR"); d != "" {
+		list = append(list, candidate{path: filepath.Join(d, SiteFile)})
+	}
+	if d := in.Env("GOOSEFS_HOME"); d != "" {
+		list = append(list, candidate{path: filepath.Join(d, "conf", SiteFile)})
+	}
+	if d := in.Env("HOME"); d != "" {
+		list = append(list, candidate{path: filepath.Join(d, ".goosefs", SiteFile)})
+	}
+	return append(list, candidate{path: filepath.Join(in.EtcDir, SiteFile)})
+}
+
+// folders lists where the candidates lie.
+func folders(list []candidate) []string {
+	var dirs []string
+	for _, c := range list {
+		dirs = append(dirs, filepath.Dir(c.path))
+	}
+	return dirs
+}
+
+// readSite returns the pairs of the first properties file that exists, and its
+// name, "" when there is none. A file that exists and cannot be read is an
+// error: the next one in the order might be an old one.
+func readSite(in Input) (path string, pairs []Pair, err error) {
+	for _, c := range candidates(in) {
+		data, err := readLimited(c.path)
+		switch {
+		case err == nil:
+			pairs, err := ParseProperties(c.path, data)
+			return c.path, pairs, err
+		case isMissing(err) && c.named == "":
+			continue
+		case isMissing(err):
+			reason := "no such file, though " + c.named + " names it; make it (it may be empty) or correct the name"
+			return "", nil, &Error{Source: c.path, Reason: reason, errno: syscall.ENOENT}
+		}
+		return "", nil, err
+	}
+	return "", nil, nil
+}
+
+// exposed warns of a file that holds a secret and that everybody can read.
+func exposed(s *schema, path string, pairs []Pair) []Warning {
+	info, err := os.Stat(path)
+	if err != nil || info.Mode().Perm()&0o004 == 0 {
+		return nil
+	}
+	for _, p := range pairs {
+		if p.Value != "" && s.secret(p.Key) {
+			return []Warning{{at(path, p.Line), p.Key, "a secret in a file that everybody can read; run: chmod 600 " + path}}
+		}
+	}
+	return nil
+}
+
+// isMissing includes a path that leads through a file, as in /etc/passwd/conf.
+func isMissing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}
+
+func readLimited(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	if err == nil && len(data) > maxFile {
+		err = &fs.PathError{Op: "read properties", Path: path, Err: syscall.EFBIG}
+	}
+	return data, err
+}
+
+// Reload is what is in force in a running process that has read its configuration again: of what was read, the properties that
+// can change in a running process, see [Property.Live], and of the rest what was in force before.
+func (c *Conf) Reload(read *Conf) *Conf {
+	now := *c
+	now.file, now.set, now.values = read.file, maps.Clone(c.set), maps.Clone(c.values)
+	if now.set == nil {
+		now.set = map[string]setting{}
+	}
+	sameFolders := slices.Equal(c.tierFolders(), read.tierFolders())
+	for _, name := range c.names(read) {
+		if c.schema.live(name) && (sameFolders || !isQuota(name)) {
+			replace(now.set, read.set, name)
+			replace(now.values, read.values, name)
+		}
+	}
+	return &now
+}
+
+// IsLive says whether a running process takes over a change of a property when it reads its configuration again.
+func IsLive(name string) bool { return newSchema(Table()).live(name) }
+
+// Changes lists the properties that processes of a role read and that newer gives another value, sorted by name.
+func (c *Conf) Changes(newer *Conf, role Role) (changed []Entry) {
+	for _, name := range c.names(newer) {
+		old, _ := c.Lookup(name)
+		e, known := newer.Lookup(name)
+		if !known { // it is not set any more, and not in the table
+			e = Entry{Name: name, Secret: old.Secret}
+		}
+		if old.Value != e.Value && c.schema.reads(role, name) {
+			changed = append(changed, e)
+		}
+	}
+	return changed
+}
+
+// names are the properties that either configuration has a value of, sorted.
+func (c *Conf) names(other *Conf) []string {
+	all := maps.Clone(c.values)
+	maps.Copy(all, other.values)
+	return sortedKeys(all)
+}
+
+func replace[V any](in, from map[string]V, name string) {
+	if v, ok := from[name]; ok {
+		in[name] = v
+	} else {
+		delete(in, name)
+	}
+}
+
+// tierFolders are the folders of all tiers in their order.
+func (c *Conf) tierFolders() (paths []string) {
+	tiers, _ := c.Tiers()
+	for _, t := range tiers {
+		for _, d := range t.Dirs {
+			paths = append(paths, d.Path)
+		}
+	}
+	return paths
+}
+
+// isQuota tells the properties that list a value for each folder of a tier.
+func isQuota(name string) bool {
+	return strings.HasSuffix(name, ".dirs.quota") || name == "goosefs.worker.ramdisk.size"
+}
+
+// live says whether a running process takes over a change of the property.
+func (s *schema) live(name string) bool {
+	p, known := s.find(name)
+	return known && p.Live || !known && isStoreOption(name)
+}
+
+// reads says whether processes of a role look at the property.
+func (s *schema) reads(role Role, name string) bool {
+	p, known := s.find(name)
+	switch {
+	case !known:
+		return isStoreOption(name) && role == RoleMaster
+	case p.Ignored != "":
+		return false
+	case p.Scope == Master:
+		return role == RoleMaster
+	case p.Scope == Worker:
+		return role == RoleWorker
+	case p.Scope == Client:
+		return role != RoleMaster
+	}
+	return true
+}
+
+// isStoreOption tells the properties of Hadoop and Amazon, which are passed on to under file systems though the table lacks them.
+func isStoreOption(name string) bool {
+	return strings.HasPrefix(name, "fs.") || strings.HasPrefix(name, "aws.")
 }

@@ -2,14 +2,19 @@ package manifest
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"maps"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"syscall"
+	"unicode"
+	"unicode/utf8"
 
 	"goosefs/internal/conf"
 
@@ -232,4 +237,234 @@ func idleWarning(docs []Document) (warnings []Warning) {
 		warnings = append(warnings, Warning{Text: conf.ForeignWarning(foreign)})
 	}
 	return warnings
+}
+
+// Limits on what a document may be. Manifests of people have a few dozen nodes.
+const (
+	maxFile      = 1 << 20
+	maxDepth     = 50
+	maxNodes     = 20_000 // with aliases expanded
+	maxDocuments = 100
+)
+
+// inspect checks a document for what no field may have: depth, aliases that
+// multiply, keys given twice. What it lets pass can be walked without care.
+func (d *decoder) inspect(root *yaml.Node) {
+	nodes := 0
+	var walk func(n *yaml.Node, depth int) bool
+	walk = func(n *yaml.Node, depth int) bool {
+		nodes++
+		switch {
+		case nodes > maxNodes:
+			d.refuse(n, "", "", fmt.Sprintf("more than %d values once aliases are expanded; write less, or without aliases", maxNodes))
+			return false
+		case depth > maxDepth:
+			d.refuse(n, "", "", fmt.Sprintf("nested more than %d deep, or an alias within itself; no manifest needs that", maxDepth))
+			return false
+		}
+		if n.Kind == yaml.AliasNode {
+			return walk(n.Alias, depth+1)
+		}
+		if n.Kind == yaml.MappingNode {
+			d.duplicates(n)
+		}
+		for _, child := range n.Content {
+			if !walk(child, depth+1) {
+				return false
+			}
+		}
+		return true
+	}
+	walk(root, 0)
+}
+
+// duplicates refuses keys that one mapping has twice, each mapping once however
+// often aliases lead to it.
+func (d *decoder) duplicates(mapping *yaml.Node) {
+	if d.seen[mapping] {
+		return
+	}
+	d.seen[mapping] = true
+	lines := map[string]int{}
+	for i := 0; i+1 < len(mapping.Content); i += 2 {
+		key := mapping.Content[i]
+		if line, ok := lines[key.Value]; ok && key.Kind == yaml.ScalarNode {
+			d.refuse(key, key.Value, "", fmt.Sprintf("already given in line %d; keep one", line))
+		}
+		lines[key.Value] = key.Line
+	}
+}
+
+// Text that was copied from a web page or a word processor has blanks and quotation marks that look like those of YAML and
+// are letters to it. plainLine writes them as YAML does, where they can be nothing else: around values, not within them.
+
+// plainLine is one line as it was meant. ok is false when something other than a comment in it is not UTF-8.
+func plainLine(line string) (plain string, ok bool) {
+	s := lineScanner{text: line, atValue: true, afterBlank: true}
+	for s.text != "" {
+		if s.text[0] == '#' && s.afterBlank {
+			return s.out.String() + strings.ToValidUTF8(s.text, "?"), true
+		}
+		if !s.next() {
+			return line, false
+		}
+	}
+	return s.out.String(), true
+}
+
+type lineScanner struct {
+	text       string // what remains
+	out        strings.Builder
+	atValue    bool // a value, a key or a dash can begin here
+	afterBlank bool
+	unclosed   [2]bool // no mark of this kind ends a value in the rest of the line
+}
+
+// next takes a run of blanks, a quoted text or a character. It is false for what is not UTF-8.
+func (s *lineScanner) next() bool {
+	if rest := strings.TrimLeftFunc(s.text, isBlank); len(rest) < len(s.text) {
+		s.blanks(s.text[:len(s.text)-len(rest)], rest)
+		return true
+	}
+	r, size := utf8.DecodeRuneInString(s.text)
+	if r == utf8.RuneError && size == 1 {
+		return false
+	}
+	if s.atValue && s.quoted(r) {
+		return true
+	}
+	following := s.text[size:]
+	begin, _ := utf8.DecodeRuneInString(following)
+	separated := following == "" || isBlank(begin)
+	switch {
+	case s.atValue && separated && strings.ContainsRune("-‐‑–—", r):
+		s.out.WriteByte('-') // before an item of a list
+	default:
+		s.out.WriteString(s.text[:size])
+		s.atValue = r == ':' && separated || strings.ContainsRune("[{,", r)
+	}
+	s.text, s.afterBlank = following, false
+	return true
+}
+
+// blanks writes a run of blanks: plain ones where it separates, else as it is.
+func (s *lineScanner) blanks(run, rest string) {
+	if s.atValue || endsValue(rest) {
+		run = strings.Map(func(r rune) rune {
+			switch {
+			case r == '\t' || r == '\r':
+				return r
+			case isInvisible(r):
+				return -1
+			}
+			return ' '
+		}, run)
+	}
+	s.out.WriteString(run)
+	s.text, s.afterBlank = rest, true
+}
+
+// quoted takes a text in quotation marks of one kind, straight or not, that is a whole value. It is false if there is none.
+func (s *lineScanner) quoted(first rune) bool {
+	for k, kind := range []struct{ marks, straight, escaped string }{{`"“”„‟″＂`, `"`, `\"`}, {`'‘’‚‛′＇`, `'`, `''`}} {
+		if s.unclosed[k] || !strings.ContainsRune(kind.marks, first) {
+			continue
+		}
+		begin := utf8.RuneLen(first)
+		for i, r := range s.text[begin:] {
+			if !strings.ContainsRune(kind.marks, r) {
+				continue
+			}
+			after := s.text[begin+i+utf8.RuneLen(r):]
+			if !endsValue(strings.TrimLeftFunc(after, isBlank)) {
+				continue
+			}
+			inner := s.text[begin : begin+i]
+			if !utf8.ValidString(inner) {
+				return false
+			}
+			if string(first) != kind.straight {
+				inner = strings.ReplaceAll(inner, kind.straight, kind.escaped)
+			}
+			s.out.WriteString(kind.straight + inner + kind.straight)
+			s.text, s.atValue, s.afterBlank = after, false, false
+			return true
+		}
+		s.unclosed[k] = true
+	}
+	return false
+}
+
+// endsValue says whether a value ends before rest.
+func endsValue(rest string) bool { return rest == "" || strings.IndexByte(",]}:#", rest[0]) >= 0 }
+
+func isBlank(r rune) bool { return unicode.IsSpace(r) || isInvisible(r) }
+
+func isInvisible(r rune) bool { return strings.ContainsRune("\u200B\u2060\uFEFF", r) }
+
+// Stdin is the path that stands for standard input.
+const Stdin = "-"
+
+// ReadPaths reads the documents of files, of all *.yaml and *.yml files of
+// folders (sorted by name, not below), and of stdin for "-". What is wrong with
+// any of them is reported at once.
+func ReadPaths(paths []string, stdin io.Reader) ([]Document, []Warning, error) {
+	var docs []Document
+	var warnings []Warning
+	var errs []error
+	add := func(name string, r io.Reader) {
+		d, w, err := parse(name, r)
+		docs, warnings, errs = append(docs, d...), append(warnings, w...), append(errs, err)
+	}
+	for _, p := range paths {
+		if p == Stdin {
+			add("standard input", stdin)
+			continue
+		}
+		files, err := expand(p)
+		errs = append(errs, err)
+		for _, file := range files {
+			f, err := os.Open(file)
+			if err != nil {
+				errs = append(errs, err)
+				continue
+			}
+			add(file, f)
+			f.Close()
+		}
+	}
+	return docs, append(warnings, idleWarning(docs)...), errors.Join(errs...)
+}
+
+// expand lists the files that a path stands for.
+func expand(p string) ([]string, error) {
+	info, err := os.Stat(p)
+	switch {
+	case err != nil:
+		return nil, err
+	case !info.IsDir():
+		return []string{p}, nil
+	}
+	entries, err := os.ReadDir(p)
+	var files []string
+	for _, e := range entries {
+		if ext := filepath.Ext(e.Name()); !e.IsDir() && (ext == ".yaml" || ext == ".yml") {
+			files = append(files, filepath.Join(p, e.Name()))
+		}
+	}
+	if err == nil && len(files) == 0 {
+		err = &Error{File: p, Reason: "a folder without .yaml or .yml files; name another, or a file"}
+	}
+	slices.Sort(files)
+	return files, err
+}
+
+// Unused are the fields that this package takes no notice of: those that only Kubernetes gives a meaning, such as
+// spec.master.resources, and properties that goosefs does not have.
+func (doc Document) Unused() []string {
+	var names []string
+	for _, f := range doc.idle {
+		names = append(names, f.name)
+	}
+	return names
 }

@@ -3,11 +3,21 @@ package pki
 import (
 	"bytes"
 	"cmp"
+	"crypto"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
+	"syscall"
+	"time"
 )
 
 // Folder is where a process finds its credentials. Others may replace the files while it runs.
@@ -125,4 +135,213 @@ func (f *Folder) Revoke(more Revoked) {
 			f.log.Debug("revocations are kept in memory only", "err", err)
 		}
 	}
+}
+
+// The files of a folder. The first three are named as in a Secret of Kubernetes.
+const (
+	AuthorityFile    = "ca.crt" // one or more
+	CertificateFile  = "tls.crt"
+	KeyFile          = "tls.key"
+	AuthorityKeyFile = "ca.key" // only where certificates are issued
+	RevokedFile      = "revoked"
+	TokenKeyFile     = "token.key"      // on masters: the secret of the cluster token
+	SecretsKeyFile   = "secrets.key"    // on masters that have made their authority themselves: a key for the credentials of sources
+	StatementFile    = "revoked.signed" // see [Statement]
+	MastersFile      = "masters"        // the masters' addresses, one in a line: processes that call these use the folder without a setting
+)
+
+// Files are the contents of a folder, by name.
+type Files map[string][]byte
+
+// fileNames are in the order of writing: a certificate comes when all that it needs is there.
+func fileNames() []string {
+	return []string{MastersFile, SecretsKeyFile, TokenKeyFile, AuthorityKeyFile, AuthorityFile, RevokedFile, StatementFile, KeyFile, CertificateFile}
+}
+
+// Mode is the mode of a file: keys are their owner's alone.
+func Mode(name string) fs.FileMode {
+	if filepath.Ext(name) == ".key" {
+		return 0o600
+	}
+	return 0o644
+}
+
+// Read reads a folder. It leaves out files that are not there, and keys that are another user's.
+func Read(dir string) (Files, error) {
+	files := Files{}
+	for _, name := range fileNames() {
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		switch {
+		case err == nil:
+			files[name] = text
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission) && Mode(name) == 0o600:
+		default:
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
+// Write replaces files of a folder, each at once and durably. What root writes belongs to the owner of the folder, and a new folder
+// to the owner of the one above: that user runs the processes.
+func (f Files) Write(dir string) error {
+	_, absent := os.Stat(dir)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	folder, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer folder.Close()
+	if absent != nil {
+		inherit(folder, filepath.Dir(filepath.Clean(dir)))
+	}
+	for _, name := range fileNames() {
+		if text, ok := f[name]; ok {
+			if err := replace(dir, name, text); err != nil {
+				return err
+			}
+		}
+	}
+	return folder.Sync()
+}
+
+func replace(dir, name string, text []byte) error {
+	f, err := os.CreateTemp(dir, "."+name+".")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	err = errors.Join(err, f.Chmod(Mode(name)))
+	inherit(f, dir)
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), filepath.Join(dir, name))
+	}
+	if err != nil {
+		os.Remove(f.Name())
+	}
+	return err
+}
+
+// inherit gives a file to the owner of a folder, if this process may. A mount may not, and writes only what everybody can read.
+func inherit(f *os.File, from string) {
+	if info, err := os.Stat(from); err == nil && os.Geteuid() == 0 {
+		owner := info.Sys().(*syscall.Stat_t)
+		f.Chown(int(owner.Uid), int(owner.Gid))
+	}
+}
+
+// EncodeCertificates is the text of a file with certificates.
+func EncodeCertificates(list ...*x509.Certificate) (text []byte) {
+	for _, c := range list {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+	}
+	return text
+}
+
+// ParseCertificates reads one or more certificates.
+func ParseCertificates(text []byte) (list []*x509.Certificate, err error) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != "CERTIFICATE" {
+			continue
+		}
+		c, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, c)
+	}
+	if len(list) == 0 {
+		return nil, errors.New("no certificate in PEM format")
+	}
+	return list, nil
+}
+
+// EncodeKey is the text of a file with a private key.
+func EncodeKey(key crypto.PrivateKey) ([]byte, error) {
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
+}
+
+// Revoked has for a name the second up to which its certificates are void, by the time from which they are valid. A value is never
+// changed once it is shared.
+type Revoked map[Name]time.Time
+
+// Has says whether a certificate is revoked.
+func (r Revoked) Has(c *x509.Certificate) bool {
+	name, _ := NameOf(c)
+	return r.Covers(name, c.NotBefore)
+}
+
+// Covers says whether what was issued to a name at some time is revoked.
+func (r Revoked) Covers(name Name, issued time.Time) bool {
+	until, ok := r[name]
+	return ok && issued.Unix() <= until.Unix()
+}
+
+// Next is the first second from now on that is not revoked for a name: that of its next certificate, or revocation.
+func (r Revoked) Next(name Name, now time.Time) time.Time {
+	if r.Covers(name, now) {
+		now = r[name].Add(time.Second)
+	}
+	return now.Truncate(time.Second)
+}
+
+// With has the revocations of both. None is ever taken back, so it does not matter how old either is.
+func (r Revoked) With(other Revoked) Revoked {
+	both := Revoked{}
+	maps.Copy(both, r)
+	for name, until := range other {
+		if !both.Covers(name, until) {
+			both[name] = until
+		}
+	}
+	return both
+}
+
+// Lines describes the revocations to a person.
+func (r Revoked) Lines() (lines []string) {
+	for name, until := range r {
+		lines = append(lines, fmt.Sprintf("%s %s %s", name.Role, name.User, stamp(until)))
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+// Encode writes a line for each name: role, user and time.
+func (r Revoked) Encode() []byte {
+	var lines []string
+	for name, until := range r {
+		role, user := name.Stored()
+		lines = append(lines, fmt.Sprintf("%s %s %s\n", role, user, stamp(until)))
+	}
+	slices.Sort(lines)
+	return []byte(strings.Join(lines, ""))
+}
+
+// ParseRevoked is the inverse of [Revoked.Encode].
+func ParseRevoked(text []byte) (Revoked, error) {
+	r := Revoked{}
+	for line := range strings.Lines(string(text)) {
+		words := strings.Fields(line)
+		if len(words) == 0 {
+			continue
+		}
+		if len(words) != 3 {
+			return nil, fmt.Errorf("revocation %q: want a role, a user and a time", line)
+		}
+		name := StoredName(words[0], words[1])
+		until, err := time.Parse(time.RFC3339, words[2])
+		if err == nil {
+			err = name.Check()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("revocation %q: %w", line, err)
+		}
+		if !r.Covers(name, until) {
+			r[name] = until
+		}
+	}
+	return r, nil
 }

@@ -5,7 +5,11 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"syscall"
 	"testing"
+
+	"goosefs/test/need"
+	"goosefs/test/wait"
 )
 
 func TestNameMayHaveAnyCharacter(t *testing.T) {
@@ -42,5 +46,72 @@ func TestWhoUsesAFolder(t *testing.T) {
 		}
 		in.Close()
 		cmd.Wait()
+	}
+}
+
+func TestProcIDNamesTheChild(t *testing.T) {
+	child := exec.Command("sleep", "600")
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer child.Wait()
+	defer child.Process.Kill()
+	id := ID(child.Process.Pid)
+	for _, step := range []struct {
+		signal syscall.Signal
+		want   ServerState
+	}{{syscall.SIGSTOP, Stopped}, {syscall.SIGCONT, Runs}} {
+		if err := child.Process.Signal(step.signal); err != nil {
+			t.Fatal(err)
+		}
+		wait.Until(t, "the state follows the signal", func() bool { return ServerStateOf(id) == step.want })
+	}
+}
+
+func TestProcIDWithTheProcOfAnotherNamespace(t *testing.T) {
+	need.Root(t)
+	inner := exec.Command(os.Args[0], "-test.run=^TestProcIDNamesTheChild$")
+	inner.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
+	if output, err := inner.CombinedOutput(); err != nil {
+		t.Errorf("%v:\n%s", err, output)
+	}
+}
+
+func TestParseThread(t *testing.T) {
+	for _, c := range []struct {
+		text, state string
+		killed      bool
+	}{
+		{"Name:\tgoosefs\nState:\tD (disk sleep)\nVmSize:\t4 kB\nSigPnd:\t0000000000000100\n", "D", true},
+		{"Name:\tgoosefs\nState:\tD (disk sleep)\nVmSize:\t4 kB\nSigPnd:\t0000000000004000\n", "D", false}, // it was told to end, and lives
+		{"Name:\tgoosefs\nState:\tD (disk sleep)\nSigPnd:\t0000000000000000\n", "D", true},                 // it is closing its files
+		{"Name:\tgoosefs\nState:\tZ (zombie)\nSigPnd:\t0000000000000000\n", "Z", false},
+	} {
+		if got := parseThread(c.text); got != (thread{c.state, c.killed}) {
+			t.Errorf("%q: %+v", c.text, got)
+		}
+	}
+}
+
+func TestStateOfThreads(t *testing.T) {
+	waits, stopped, dies, gone, sleeps := thread{state: "D"}, thread{state: "T"}, thread{"D", true}, thread{state: "Z"}, thread{state: "S"}
+	for _, c := range []struct {
+		threads []thread
+		want    ServerState
+	}{
+		{nil, Runs},
+		{[]thread{gone}, Runs},
+		{[]thread{waits, sleeps}, Runs},
+		{[]thread{waits, stopped, stopped}, Stopped},
+		{[]thread{gone, waits, stopped}, Stopped},
+		{[]thread{gone, dies}, Stuck},
+		{[]thread{dies, sleeps}, Runs},
+	} {
+		if got := stateOf(c.threads); got != c.want {
+			t.Errorf("%+v: %d, want %d", c.threads, got, c.want)
+		}
+	}
+	if own := threadsOf(os.Getpid()); len(own) < 2 || stateOf(own) != Runs {
+		t.Errorf("this process: %+v", own)
 	}
 }

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 // The domain and the keys of the detail that carries operation, path and errno beside GooseFS's text.
@@ -259,4 +261,54 @@ func Reason(err error) string {
 		return strings.ReplaceAll(strings.TrimSuffix(dialing, `"`), `\"`, `"`)
 	}
 	return text
+}
+
+// trailerLimit bounds what a status takes in the trailers of a call. The HTTP/2 of the official clients accepts headers of
+// 8 KiB in all, and ends a call with more of them with an error of its own. The rest is for the other headers, and for what
+// proxies add.
+const trailerLimit = 7 << 10
+
+// trailerSize is how many bytes a status takes in the trailers: its text with the bytes escaped that a header cannot carry,
+// and, if it has details, all of it once more in base64.
+func trailerSize(s *status.Status) int {
+	size := 0
+	for _, b := range []byte(s.Message()) {
+		if b < ' ' || b > '~' || b == '%' {
+			size += 2
+		}
+		size++
+	}
+	if p := s.Proto(); len(p.GetDetails()) > 0 {
+		size += base64.RawStdEncoding.EncodedLen(proto.Size(p))
+	}
+	return size
+}
+
+// withoutMiddle keeps about that many bytes of a text: the cause of an error is at its end, what it is about at its start.
+func withoutMiddle(text string, keep int) string {
+	if len(text) <= keep {
+		return text
+	}
+	end := keep / 4
+	return strings.ToValidUTF8(text[:keep-end], "") + "…" + strings.ToValidUTF8(text[len(text)-end:], "")
+}
+
+// OpReadSource is the operation in a worker's error when its request to a source has failed for a reason that may lie in its host.
+const OpReadSource = "read source"
+
+// IsSourceFailure reports whether err is such an error, so that another host may be able to read the file.
+func IsSourceFailure(err error) bool {
+	at, ok := errors.AsType[*fs.PathError](err)
+	return ok && at.Op == OpReadSource
+}
+
+const diskHung = "the worker's disk hangs"
+
+// DiskHung is a worker's answer to a write that it cannot take now. It counts as [Unreached], so clients turn to another worker.
+func DiskHung() error { return status.Error(codes.Unavailable, diskHung) }
+
+// IsDiskHung reports whether err is [DiskHung].
+func IsDiskHung(err error) bool {
+	s := status.Convert(err)
+	return s.Code() == codes.Unavailable && s.Message() == diskHung
 }

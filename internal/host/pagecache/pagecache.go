@@ -5,9 +5,13 @@
 package pagecache
 
 import (
+	"errors"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
+	"runtime"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -186,4 +190,160 @@ func control(f *os.File, do func(fd int) error) error {
 		return os.ErrClosed
 	}
 	return err
+}
+
+// Chunk is how many bytes of a cached file one checksum covers.
+const Chunk = 64 << 10
+
+// ErrDamaged says that a chunk does not have its checksum.
+var ErrDamaged = errors.New("the bytes on the disk do not have their checksum")
+
+// ReadVerified fills p from off on, in a file of size bytes, and compares each chunk that p touches with its CRC-32C in sums. It verifies
+// the memory of p itself, so nothing that happens to the file afterwards changes the result. After an error p holds anything.
+//
+// The chunks at both ends are completed by the same system call, in memory from scratch, which serves nothing else. A read of less than
+// a chunk always fills the page cache: its neighbors would each read the chunk from the disk again.
+func (r *Reader) ReadVerified(p []byte, off, size int64, sums []uint32, scratch *sync.Pool) error {
+	end, mode := off+int64(len(p)), r.mode
+	before, after := off%Chunk, min((end+Chunk-1)/Chunk*Chunk, size)-end
+	parts := [][]byte{p}
+	if before+after > 0 {
+		edges, _ := scratch.Get().(*[2 * Chunk]byte)
+		if edges == nil {
+			edges = new([2 * Chunk]byte)
+		}
+		defer scratch.Put(edges)
+		parts = [][]byte{edges[:before], p, edges[Chunk:][:after]}
+	}
+	if len(p) < Chunk {
+		mode = Fill
+	}
+	if _, err := r.readParts(parts, off-before, mode); err != nil {
+		return err
+	}
+	if !haveSums(parts, sums) {
+		return ErrDamaged
+	}
+	return nil
+}
+
+// haveSums reports whether the parts, one after the other, are chunks with these checksums. The last chunk may be short.
+func haveSums(parts [][]byte, sums []uint32) bool {
+	table := crc32.MakeTable(crc32.Castagnoli)
+	var p []byte
+	for _, want := range sums {
+		var sum uint32
+		for left := Chunk; left > 0 && len(p)+len(parts) > 0; {
+			if len(p) == 0 {
+				p, parts = parts[0], parts[1:]
+			}
+			n := min(left, len(p))
+			sum, p, left = crc32.Update(sum, table, p[:n]), p[n:], left-n
+		}
+		if sum != want {
+			return false
+		}
+	}
+	return len(p) == 0 && len(skip(parts, 0)) == 0
+}
+
+// scanPages is how many pages are compared at once.
+const scanPages = 1 << 14
+
+// FindFailed returns the error of a page that somebody has tried to read from the first size bytes of a file, and that the disk still does
+// not give. pages is how many cached pages it has examined.
+//
+// A failed read leaves its pages in the page cache without contents: cachestat counts them, and mincore does not. The same holds while a read
+// is under way, so such pages are read to tell. Nothing else is read. It finds nothing before Linux 6.5, or once the pages are evicted.
+func FindFailed(file *os.File, size int64) (pages int64, err error) {
+	page := int64(os.Getpagesize())
+	var empty []int64
+	_ = control(file, func(fd int) error { // what cannot be examined counts as readable
+		for off := int64(0); off < size; off += scanPages * page {
+			n := min(size-off, scanPages*page)
+			cached := cachedPages(fd, off, n)
+			if pages += int64(cached); cached == 0 {
+				continue
+			}
+			states, err := pageStates(fd, off, int(n))
+			if err != nil {
+				return err
+			}
+			empty = appendEmpty(empty, fd, off, states, cached)
+		}
+		return nil
+	})
+	for _, off := range empty {
+		if _, err := file.ReadAt(make([]byte, 1), off); errors.Is(err, unix.EIO) {
+			return pages, err
+		}
+	}
+	return pages, nil
+}
+
+// appendEmpty bisects a range for the offsets of the pages that are cached but not resident.
+func appendEmpty(empty []int64, fd int, off int64, states []byte, cached int) []int64 {
+	if cached <= countResident(states) {
+		return empty
+	}
+	if len(states) == 1 {
+		return append(empty, off)
+	}
+	for _, half := range [][]byte{states[:len(states)/2], states[len(states)/2:]} {
+		n := int64(len(half) * os.Getpagesize())
+		empty, off = appendEmpty(empty, fd, off, half, cachedPages(fd, off, n)), off+n
+	}
+	return empty
+}
+
+func cachedPages(fd int, off, n int64) int {
+	var stat unix.Cachestat_t
+	_ = unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &stat, 0) // or none
+	return int(stat.Cache)
+}
+
+// Holds reports whether a range can be read without the disk. Unlike for [Reader.Lacks], a page whose read has failed does not count.
+func Holds(file *os.File, off int64, n int) bool {
+	var states []byte
+	err := control(file, func(fd int) (err error) {
+		states, err = pageStates(fd, off, n)
+		return err
+	})
+	return err == nil && countResident(states) == len(states)
+}
+
+const minBuffer, maxBuffer = 128 << 10, 1 << 20
+
+// Buffers lends memory for direct reads, in huge pages where the kernel has them. A disk then gets one segment instead of one for each
+// page, which makes a virtual disk several times as fast. It is safe for concurrent use.
+type Buffers struct {
+	Bytes int64 // of all buffers; constant after the first Get
+
+	mu   sync.Mutex
+	free [][]byte // a stack, so that only as many are touched as are used at once
+}
+
+// Get returns n bytes that are valid until release. It returns nil if all are in use, or n is too small to gain or too large.
+func (b *Buffers) Get(n int) (p []byte, release func()) {
+	if n < minBuffer || n > maxBuffer || b.Bytes < maxBuffer {
+		return nil, nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.free == nil {
+		if all, err := unix.Mmap(-1, 0, int(b.Bytes/maxBuffer*maxBuffer), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS); err == nil {
+			_ = unix.Madvise(all, unix.MADV_HUGEPAGE) // small pages work, too
+			runtime.AddCleanup(b, func(all []byte) { _ = unix.Munmap(all) }, all)
+			b.free = slices.Collect(slices.Chunk(all, maxBuffer))
+		}
+	}
+	if len(b.free) == 0 {
+		return nil, nil
+	}
+	p, b.free = b.free[len(b.free)-1], b.free[:len(b.free)-1]
+	return p[:n], func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.free = append(b.free, p)
+	}
 }

@@ -2,9 +2,16 @@ package auth
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"math"
+	"slices"
 	"strconv"
+	"time"
 
 	"goosefs/internal/host"
 	"goosefs/internal/wire/pb"
@@ -13,6 +20,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 // principal is the user for whom a process makes its calls: the owner of an access key at the S3 proxy, or a visitor of a master's
@@ -139,4 +147,74 @@ func (g *Gate) uidOf(user string) uint32 {
 		}
 	}
 	return noAccount
+}
+
+// everybody in a [Rule] stands for any user, or any group.
+const everybody = "*"
+
+// Rule says for whom somebody may act: users by name, and whoever is in one of the groups. "*" is all of them.
+type Rule struct {
+	Users, Groups []string
+}
+
+// Impersonation are the rules, by the name of who asks. Who has none acts for himself alone.
+type Impersonation map[string]Rule
+
+// refusal is why by may not act for as, or nil. groups gives the groups of a user.
+func (m Impersonation) refusal(by, as string, groups func(user string) []string) error {
+	rule, any := m[by]
+	switch {
+	case by == as || rule.allows(as, groups):
+		return nil
+	case !any:
+		return fmt.Errorf("user %q may not act for user %q: that user may impersonate nobody; set goosefs.master.security.impersonation.%s.users or .groups on masters and workers", by, as, by)
+	}
+	return fmt.Errorf("user %q may not act for user %q: goosefs.master.security.impersonation.%s.users and .groups allow neither that user nor one of the user's groups", by, as, by)
+}
+
+func (r Rule) allows(as string, groups func(string) []string) bool {
+	if slices.Contains(r.Users, everybody) || slices.Contains(r.Users, as) || slices.Contains(r.Groups, everybody) {
+		return true
+	}
+	return len(r.Groups) > 0 && slices.ContainsFunc(groups(as), func(g string) bool { return slices.Contains(r.Groups, g) })
+}
+
+// GrantLife is how long a master's consent holds on a worker, be it a capability or an answer.
+const GrantLife = 5 * time.Minute
+
+// Key signs capabilities. A capability is a master's word that a user may read one version of a file for a while. The client
+// shows it to workers, which then need not ask.
+type Key struct {
+	ID     int64
+	Secret [sha256.Size]byte
+}
+
+// NewKey makes a random key.
+func NewKey() (k Key) {
+	var id [8]byte
+	rand.Read(id[:])
+	rand.Read(k.Secret[:])
+	k.ID = int64(binary.BigEndian.Uint64(id[:]))
+	return k
+}
+
+// Grant makes a capability.
+func (k Key) Grant(user string, file int64, now time.Time) *pb.Capability {
+	content, _ := proto.Marshal(&pb.Content{ // all required fields are set
+		FileId: &file, User: &user, AccessMode: new(int32(pb.Bits_READ)), ExpirationTimeMs: new(now.Add(GrantLife).UnixMilli()),
+	})
+	return &pb.Capability{Content: content, Authenticator: k.sign(content), KeyId: &k.ID}
+}
+
+// Grants says whether c is signed with the key, and lets the user read the file now.
+func (k Key) Grants(c *pb.Capability, user string, file int64, now time.Time) bool {
+	var content pb.Content
+	return c.GetKeyId() == k.ID && hmac.Equal(c.GetAuthenticator(), k.sign(c.GetContent())) && proto.Unmarshal(c.GetContent(), &content) == nil &&
+		content.GetUser() == user && content.GetFileId() == file && now.UnixMilli() < content.GetExpirationTimeMs()
+}
+
+func (k Key) sign(content []byte) []byte {
+	mac := hmac.New(sha256.New, k.Secret[:])
+	mac.Write(content)
+	return mac.Sum(nil)
 }

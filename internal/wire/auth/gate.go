@@ -1,16 +1,22 @@
 package auth
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"goosefs/internal/pki"
 	"goosefs/internal/wire/pb"
@@ -222,4 +228,175 @@ func (g *Gate) end(channel string) {
 // refuse is the status of a handshake that was no good.
 func refuse(format string, args ...any) error {
 	return status.Error(codes.Unauthenticated, "cannot authenticate: "+fmt.Sprintf(format, args...))
+}
+
+type saslStream = grpc.BidiStreamingServer[pb.SaslMessage, pb.SaslMessage]
+
+// Authenticate begins a session, and ends it when the stream ends, which the client does.
+func (g *Gate) Authenticate(stream saslStream) error {
+	if err := g.enter(); err != nil {
+		return err
+	}
+	defer g.leave()
+	// The client's call does not come back before headers do.
+	if err := stream.SendHeader(metadata.MD{}); err != nil {
+		return err
+	}
+	first, err := g.first(stream)
+	if err != nil {
+		return err
+	}
+	from, err := g.originOf(stream.Context(), true)
+	if err != nil {
+		return err
+	}
+	var id Identity
+	said, err := claimOf(first)
+	if err == nil {
+		id, err = g.options.identify(from, said)
+	}
+	if err != nil {
+		g.options.Log.Debug("refused a client", "channel", first.GetChannelRef(), "err", err)
+		return err
+	}
+	channel := first.GetClientId()
+	if err := g.begin(channel, said); err != nil {
+		return err
+	}
+	defer g.end(channel)
+	if err := stream.Send(&pb.SaslMessage{MessageType: pb.SaslMessageType_SUCCESS.Enum()}); err != nil {
+		return err
+	}
+	g.options.Log.Debug("session started", "user", id.User, "by", id.By, "proof", id.Proof, "channel", first.GetChannelRef())
+	_, err = stream.Recv()
+	switch {
+	case err == io.EOF || stream.Context().Err() != nil:
+		return nil
+	case err != nil:
+		return err
+	}
+	return refuse("the session of channel %q has already started; its stream takes no more messages", channel)
+}
+
+// first waits for what the client says first, for as long as a handshake may take.
+func (g *Gate) first(stream saslStream) (*pb.SaslMessage, error) {
+	type received struct {
+		message *pb.SaslMessage
+		err     error
+	}
+	said := make(chan received, 1)
+	go func() { // ends with the stream, which ends with its handler
+		message, err := stream.Recv()
+		said <- received{message, err}
+	}()
+	late := time.NewTimer(g.options.Handshake)
+	defer late.Stop()
+	select {
+	case r := <-said:
+		if r.err == io.EOF {
+			return nil, refuse("the client closed the stream without a message")
+		}
+		return r.message, r.err
+	case <-late.C:
+		return nil, refuse("the client sent no message for %v", g.options.Handshake)
+	}
+}
+
+// claimOf reads the message with which a client opens its stream.
+func claimOf(m *pb.SaslMessage) (claim, error) {
+	if m.GetMessageType() != pb.SaslMessageType_CHALLENGE {
+		return claim{}, refuse("the first message must be CHALLENGE, not %v", m.GetMessageType())
+	}
+	if scheme := m.GetAuthenticationScheme(); scheme != pb.ChannelAuthenticationScheme_SIMPLE {
+		return claim{}, refuse("unsupported authentication scheme %v; set goosefs.security.authentication.type=SIMPLE on the client", scheme)
+	}
+	if err := checkID(m.GetClientId()); err != nil {
+		return claim{}, refuse("%v", err)
+	}
+	p, err := parsePlain(m.GetMessage())
+	if err != nil {
+		return claim{}, refuse("%v", err)
+	}
+	if p.as == p.user {
+		p.as = ""
+	}
+	return claim{p.user, p.as}, nil
+}
+
+// Caller is who makes a call that has not reached the gate yet. It grants nothing, and is zero for a call that the gate will refuse.
+func (g *Gate) Caller(ctx context.Context, method string) Identity {
+	ctx, err := g.admit(ctx, method)
+	if err != nil {
+		return Identity{}
+	}
+	id, _ := Of(ctx)
+	return id
+}
+
+// Limits of what a client says of itself, in bytes.
+const (
+	maxPlain = 1024
+	maxName  = 256
+	maxID    = 128
+)
+
+// plain is a message of SASL's mechanism PLAIN (RFC 4616): authzid NUL authcid NUL passwd.
+type plain struct {
+	as       string // whose rights are wanted; empty: user's own
+	user     string // who asks
+	password string
+}
+
+// noPassword is what official clients send for one.
+const noPassword = "noPassword"
+
+func (p plain) encode() []byte { return []byte(p.as + "\x00" + p.user + "\x00" + p.password) }
+
+// parsePlain reads a message. Its errors are for the client's user: they say what is wrong and what is wanted.
+func parsePlain(b []byte) (plain, error) {
+	if len(b) > maxPlain {
+		return plain{}, fmt.Errorf("a PLAIN message has %d bytes: at most %d are allowed", len(b), maxPlain)
+	}
+	if n := bytes.Count(b, []byte{0}); n != 2 {
+		return plain{}, fmt.Errorf("a PLAIN message has %d NUL bytes: want authorization id, NUL, user, NUL, password", n)
+	}
+	parts := strings.Split(string(b), "\x00")
+	p := plain{as: parts[0], user: parts[1], password: parts[2]}
+	if p.as != "" {
+		if err := checkName(p.as); err != nil {
+			return plain{}, fmt.Errorf("impersonated user: %w", err)
+		}
+	}
+	if err := checkName(p.user); err != nil {
+		return plain{}, fmt.Errorf("user: %w; set goosefs.security.login.username on the client", err)
+	}
+	return p, nil
+}
+
+// checkName refuses what cannot be the name of a user.
+func checkName(name string) error {
+	switch {
+	case name == "":
+		return errors.New("no name")
+	case len(name) > maxName:
+		return fmt.Errorf("a name has %d bytes: at most %d are allowed", len(name), maxName)
+	case !utf8.ValidString(name):
+		return errors.New("a name that is not UTF-8")
+	case strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsGraphic(r) }):
+		return errors.New("a name with control characters")
+	}
+	return nil
+}
+
+// checkID refuses what cannot be the id of a channel: ids travel in headers.
+func checkID(id string) error {
+	switch {
+	case id == "":
+		return errors.New("no client id")
+	case len(id) > maxID:
+		return fmt.Errorf("a client id has %d bytes: at most %d are allowed", len(id), maxID)
+	case strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r > '~' }):
+		return errors.New("a client id that is not printable ASCII")
+	}
+	return nil
 }

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/raftlog"
+	"goosefs/roles/master/core"
 )
 
 // adminService is what an administrator asks of the leader.
@@ -139,4 +141,63 @@ func hostOf(addr string) string {
 		return addr
 	}
 	return host
+}
+
+// Decommission has a worker leave the cluster, or stay after all. Each master forgets a lost worker or proxy by itself, leader or not.
+func (s *adminService) Decommission(_ context.Context, req *clusterpb.DecommissionRequest) (*clusterpb.DecommissionReply, error) {
+	if at := req.GetWorker(); !req.GetStay() && (s.core.Workers.Dismiss(at) || s.health.DismissProxy(at)) {
+		s.log.Info("an administrator said that a lost process is gone", "address", at)
+		return &clusterpb.DecommissionReply{Forgotten: true}, nil
+	}
+	if _, err := s.core.Leads(); err != nil {
+		return nil, err
+	}
+	if err := s.core.Workers.Decommission(req.GetWorker(), req.GetStay()); err != nil {
+		return nil, err
+	}
+	s.log.Info("an administrator told a worker to leave", "worker", req.GetWorker(), "stays", req.GetStay())
+	return &clusterpb.DecommissionReply{}, nil
+}
+
+// LostFiles walks through the whole namespace: what is lost is written nowhere. It lists a file as soon as its worker cannot serve it.
+func (s *adminService) LostFiles(ctx context.Context, req *clusterpb.LostFilesRequest) (*clusterpb.LostFileList, error) {
+	if err := s.core.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	list := &clusterpb.LostFileList{}
+	stranded := strandedFiles(s.core)
+	err := walk(ctx, s.core, func(at string, n *metastore.Inode) {
+		index, found := s.core.FirstLostBlock(n, s.core.Now())
+		if !found && lostInRestore(s.core.Store.RecordOf(n.ID, metastore.Put)) {
+			index, found = 0, true
+		}
+		block := wire.BlockID(n.ID, index)
+		if b, is := stranded[n.ID]; is && !found {
+			index, block, found = wire.BlockIndex(b.Block), b.Block, true
+		}
+		if n.Patched && len(stranded) > 0 {
+			for _, part := range s.core.Store.Parts(n.ID) {
+				if b, is := stranded[part.ID]; is {
+					block, found = b.Block, true
+				}
+			}
+		}
+		if !found {
+			return
+		}
+		if list.Count++; list.Count > req.GetMost() {
+			return
+		}
+		file := &clusterpb.LostFile{Path: at, Length: n.Length, Block: index}
+		if had := s.core.Workers.Holders(block, s.core.Now()).GetHolders(); len(had) > 0 {
+			file.Holder = had[0]
+		}
+		list.Files = append(list.Files, file)
+	})
+	return list, err
+}
+
+// walk visits all files that the namespace knows. What changes meanwhile may be missed.
+func walk(ctx context.Context, co *core.Core, visit func(at string, n *metastore.Inode)) error {
+	return co.WalkFrom(ctx, metastore.RootID, "/", visit)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"strconv"
 	"strings"
 	"sync"
@@ -12,8 +13,10 @@ import (
 	"time"
 
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/metasync"
 
 	"google.golang.org/grpc"
 )
@@ -200,4 +203,228 @@ func (s *feedService) refusal(root string, at metastore.Position, err error) err
 
 func errorf(path string, errno syscall.Errno, format string, args ...any) error {
 	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: &fs.PathError{Op: "watch", Path: path, Err: errno}}
+}
+
+// view decides what one watcher sees of a change. A rename of which it sees only one end is a creation or a removal.
+type view struct {
+	root    string
+	rootNow func() *metastore.Inode // nil: there is none
+	mayList func(*metastore.Directory) bool
+}
+
+// of returns nil if the watcher sees nothing.
+func (v view) of(c metastore.Change) *clusterpb.FeedChange {
+	renamed := c.Kind == metastore.Renamed
+	from, to := renamed && v.shows(c.From, c.Dir), v.shows(c.Entry, c.Dir)
+	kind, at := clusterpb.FeedChange_Kind(c.Kind), c.Entry
+	switch {
+	case !from && !to:
+		return v.fromAbove(c)
+	case from && !to:
+		kind, at = clusterpb.FeedChange_REMOVE, c.From
+	case renamed && !from:
+		kind = clusterpb.FeedChange_CREATE
+	}
+	seen := &clusterpb.FeedChange{Kind: kind, Path: []byte(at.Path()), Dir: c.Dir, Length: c.Length, TimeMs: c.Time, FromSource: c.FromSource}
+	if seen.Populated = kind == clusterpb.FeedChange_CREATE && c.Populated; from && to {
+		seen.From = []byte(c.From.Path())
+	}
+	return seen
+}
+
+func (v view) shows(p metastore.Place, dir bool) bool {
+	if p.In.Path == v.root || metastore.PathBelow(p.In.Path, v.root) {
+		return v.mayList(p.In)
+	}
+	return p.Path() == v.root && (dir || v.mayList(p.In))
+}
+
+// fromAbove returns what a change of a directory above the watched path does to that path.
+func (v view) fromAbove(c metastore.Change) *clusterpb.FeedChange {
+	seen := func(kind clusterpb.FeedChange_Kind) *clusterpb.FeedChange {
+		return &clusterpb.FeedChange{Kind: kind, Path: []byte(v.root), Dir: true, TimeMs: c.Time, FromSource: c.FromSource}
+	}
+	switch renamed := c.Kind == metastore.Renamed; {
+	case !c.Populated:
+	case c.Kind == metastore.Removed && metastore.PathBelow(v.root, c.Entry.Path()), renamed && metastore.PathBelow(v.root, c.From.Path()):
+		return seen(clusterpb.FeedChange_REMOVE)
+	case renamed && metastore.PathBelow(v.root, c.Entry.Path()):
+		if n := v.rootNow(); n != nil {
+			created := seen(clusterpb.FeedChange_CREATE)
+			created.Dir, created.Populated, created.Length = n.Dir, n.Dir, n.Length
+			return created
+		}
+	}
+	return nil
+}
+
+const (
+	mostWalkPause = 30 * time.Second
+	mostNewDirs   = 1024 // that wait to be loaded; with more, all of the tree is walked
+	listPage      = 1000
+)
+
+// tree keeps all directories that a watcher may list loaded and in use. The background refresh and bucket events then find their changes.
+// It is walked twice in each sync interval, and a walk asks the source only about what is new.
+type tree struct {
+	store   *metastore.Store
+	checker *access.Checker
+	sources feedSources
+	root    string
+
+	newDirs  chan string
+	overflow chan struct{} // a token: a new directory is missing from newDirs
+	pause    time.Duration // between walks; of the goroutine that walks
+	loaded   bool          // the same
+
+	mu struct {
+		sync.Mutex
+		warning, told string
+	}
+}
+
+func newTree(s *feedService, root string) *tree {
+	return &tree{
+		store: s.Store, checker: s.Checker, sources: s.Sources, root: root,
+		newDirs: make(chan string, mostNewDirs), overflow: make(chan struct{}, 1), pause: mostWalkPause,
+	}
+}
+
+// ageOf is the sync interval of a path, but never so short that each walk would list it.
+func (t *tree) ageOf(p string) time.Duration {
+	age := t.sources.Interval(p)
+	if age < 0 {
+		return age
+	}
+	return max(age, metasync.LeastAge)
+}
+
+func (t *tree) rootNow() *metastore.Inode {
+	r, _ := t.store.Resolve(t.root) // a closed store has none
+	return r.Inode
+}
+
+// note has a directory loaded that has come into the tree.
+func (t *tree) note(c *clusterpb.FeedChange) {
+	if !c.GetDir() || c.GetKind() != clusterpb.FeedChange_CREATE {
+		return
+	}
+	select {
+	case t.newDirs <- string(c.GetPath()):
+	default:
+		select {
+		case t.overflow <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (t *tree) keepInUse(ctx context.Context) {
+	if !t.loaded {
+		t.load(ctx, t.root)
+	}
+	for walked := time.Now(); ; {
+		select {
+		case dir := <-t.newDirs:
+			t.load(ctx, dir)
+			continue
+		case <-t.overflow:
+		case <-time.After(time.Until(walked.Add(t.pause))):
+		case <-ctx.Done():
+			return
+		}
+		t.pause = mostWalkPause
+		t.walk(ctx, t.root)
+		walked = time.Now()
+	}
+}
+
+// load is walk for a directory of which little may be known.
+func (t *tree) load(ctx context.Context, dir string) {
+	if t.checker.Check(ctx, access.ListTree, dir) == nil {
+		_ = t.sources.LoadTree(ctx, dir, t.ageOf(dir)) // the walk finds out which directory is at fault
+	}
+	t.walk(ctx, dir)
+	t.loaded = true
+}
+
+func (t *tree) walk(ctx context.Context, top string) {
+	warning := ""
+	for todo := []string{top}; len(todo) > 0 && ctx.Err() == nil; {
+		dir := todo[len(todo)-1]
+		subdirs, err := t.visit(ctx, dir)
+		todo = append(todo[:len(todo)-1], subdirs...)
+		if err != nil && warning == "" && !errors.Is(err, syscall.ENOENT) && !errors.Is(err, syscall.ENOTDIR) {
+			warning = fmt.Sprintf("changes in the source of %q may be missing: %q", dir, t.checker.Conceal(ctx, err))
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if warning != "" || top == t.root {
+		t.mu.warning = warning
+	}
+}
+
+// visit uses one path, and returns the directories in it.
+func (t *tree) visit(ctx context.Context, p string) (subdirs []string, err error) {
+	if t.checker.Check(ctx, access.List, p) != nil {
+		return nil, nil
+	}
+	age := t.ageOf(p)
+	if age > 0 {
+		t.pause = min(t.pause, age/2)
+	}
+	r, err := t.sources.Stat(ctx, p, age)
+	if err == nil && r.Inode != nil && r.Inode.Dir {
+		r, err = t.sources.List(ctx, r, age)
+	}
+	for after, full := "", r.Inode != nil && r.Inode.Dir; err == nil && full; {
+		var page []metastore.Inode
+		page, err = t.store.List(r.Inode.ID, after, listPage)
+		for i := range page {
+			if after = page[i].Name; page[i].Dir {
+				subdirs = append(subdirs, path.Join(p, after))
+			}
+		}
+		full = len(page) == listPage
+	}
+	return subdirs, err
+}
+
+// takeWarning returns the warning of the last walk, unless it was returned before.
+func (t *tree) takeWarning() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mu.warning == t.mu.told {
+		return ""
+	}
+	t.mu.told = t.mu.warning
+	return t.mu.told
+}
+
+func (m *Master) newFeed() *feedService {
+	return &feedService{History: string(m.core.History), Store: m.core.Store, Checker: m.core.Rights, Sources: watchedSources{m.core.Metadata, m.core.MaxAgeFor}, Linearize: m.core.Confirm}
+}
+
+// watchedSources is a [feedSources].
+type watchedSources struct {
+	sync  *metasync.Syncer
+	ageOf func(string, *pb.FileSystemMasterCommonPOptions) metasync.MaxAge
+}
+
+func (w watchedSources) Interval(p string) time.Duration {
+	return time.Duration(w.ageOf(p, nil))
+}
+
+func (w watchedSources) Stat(ctx context.Context, p string, age time.Duration) (metastore.Resolution, error) {
+	return w.sync.Stat(ctx, p, metasync.MaxAge(age))
+}
+
+func (w watchedSources) List(ctx context.Context, dir metastore.Resolution, age time.Duration) (metastore.Resolution, error) {
+	return w.sync.List(ctx, dir, metasync.MaxAge(age))
+}
+
+func (w watchedSources) LoadTree(ctx context.Context, p string, age time.Duration) error {
+	_, err := w.sync.LoadTree(ctx, p, metasync.MaxAge(age))
+	return err
 }

@@ -1,15 +1,24 @@
 package master
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
 	"path"
+	"strings"
 	"syscall"
+	"time"
 
+	"goosefs/internal/filelock"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
 	"goosefs/roles/master/core"
+	"goosefs/roles/master/sessions"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -114,4 +123,170 @@ func (s *filesService) Layout(ctx context.Context, req *clusterpb.LayoutRequest)
 		reply.Parts = append(reply.Parts, &clusterpb.LayoutPart{Info: s.core.FileInfo(core.InodeOfPart(part), p, mount, ""), Stored: part.Stored})
 	}
 	return reply, nil
+}
+
+// visibleChanges keeps the entries of directories that a user may not list out of that user's stream of changes.
+type visibleChanges struct {
+	ctx     context.Context // of the stream
+	checker *access.Checker
+	store   *metastore.Store
+}
+
+// filter rewrites the paths of an invalidation. If the user may search a directory but not list it, the mount may know some of its
+// entries, so all of them are invalidated. A directory that the user cannot reach is named only by its number: the mount may know it from
+// before a change of its permissions.
+func (v visibleChanges) filter(paths []string) (visible []string, dirs []int64) {
+	if v.checker.IsSuperuser(v.ctx) {
+		return paths, nil
+	}
+	denied := func(use access.Use, p string) bool {
+		return metastore.ErrnoOf(v.checker.Check(v.ctx, use, p)) == syscall.EACCES
+	}
+	for i, p := range paths {
+		dir := path.Dir(p)
+		isParent := i > 0 && p == path.Dir(paths[i-1])
+		switch {
+		case !strings.HasPrefix(p, "/"), p == "/": // the first is a fence
+			visible = append(visible, p)
+		case isParent && !denied(access.Read, paths[i-1]), !denied(access.List, dir):
+			visible = append(visible, p)
+		case !denied(access.Read, p):
+			visible = append(visible, dir, dir) // after one of its entries, the first would stand only for its times
+		default:
+			if r, err := v.store.Resolve(dir); err == nil && r.Inode != nil {
+				dirs = append(dirs, r.Inode.FileNumber())
+			}
+		}
+	}
+	return visible, dirs
+}
+
+// filteredConn is the stream of a session with [visibleChanges] applied.
+type filteredConn struct {
+	sessions.Conn
+	visible visibleChanges
+}
+
+func (c filteredConn) Send(n *clusterpb.SessionNotice) error {
+	if len(n.Paths) > 0 {
+		paths, dirs := c.visible.filter(n.Paths)
+		n.Paths, n.Files = paths, append(n.Files, dirs...)
+	}
+	return c.Conn.Send(n)
+}
+
+// locksService keeps locks of files.
+type locksService struct {
+	clusterpb.UnimplementedLocksServer
+	core *core.Core
+}
+
+// SetLock takes a lock, tests whether that is possible, or gives one up.
+func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockRequest) (*clusterpb.SetLockReply, error) {
+	t, err := s.core.Leads()
+	if err != nil {
+		return nil, err
+	}
+	want, file := wire.LockOf(req.GetLock()), string(req.GetLock().GetFile())
+	mount := want.Session
+	want.Session = leaseOf(ctx, mount)
+	if req.GetAction() == clusterpb.SetLockRequest_GIVE_UP {
+		t.Locks.GiveUp(file, want)
+		return &clusterpb.SetLockReply{}, nil
+	}
+	r := sessions.LockRequest{File: file, Lock: want, Test: req.GetAction() == clusterpb.SetLockRequest_TEST, Continues: req.GetContinues()}
+	if err := s.core.Confirm(ctx); err != nil { // another master may lead by now
+		return nil, err
+	}
+	name, err := lockedFile(s.core, req.GetPath(), req.GetNumber())
+	if err != nil {
+		return nil, err
+	}
+	r.File = cmp.Or(r.File, name)
+	if req.GetBlocks() {
+		end, deadlock := t.Locks.BeginWait(ctx, r, time.Now())
+		if deadlock {
+			return &clusterpb.SetLockReply{Deadlock: true}, nil
+		}
+		defer end()
+	}
+	wait, stop := context.WithTimeout(ctx, min(time.Duration(req.GetWaitMs())*time.Millisecond, sessions.MaxLockWait))
+	defer stop()
+	answer := t.Locks.Take(r, time.Now())
+	for (answer.Conflict != nil || answer.Starting) && wait.Err() == nil {
+		select {
+		case <-answer.Changed:
+		case <-wait.Done():
+		}
+		if err := s.core.Confirm(ctx); err != nil {
+			return nil, err
+		}
+		answer = t.Locks.Take(r, time.Now())
+	}
+	if err := s.record(t); err != nil {
+		return nil, err
+	}
+	reply := &clusterpb.SetLockReply{File: []byte(r.File), Starting: answer.Starting, Revoked: answer.Revoked}
+	if answer.Conflict != nil {
+		reply.Conflict = wire.LockMessage(r.File, *answer.Conflict)
+		if reply.Conflict.Session == want.Session {
+			reply.Conflict.Session = mount
+		}
+	}
+	if answer.Fence != 0 {
+		reply.Fence = fmt.Sprintf("\x00fence/%x", answer.Fence)
+		t.Keeper.Table.Fence(mount, reply.Fence)
+	}
+	return reply, nil
+}
+
+// leaseOf returns the session under which the table has the locks of a mount. A mount that has lost its lease names another one.
+func leaseOf(ctx context.Context, mount uint64) uint64 { return cmp.Or(wire.LockLeaseOf(ctx), mount) }
+
+// record puts the leases into the journal, unless the leadership ends.
+func (s *locksService) record(t *core.Term) error {
+	err := t.Locks.Record(t.Ctx)
+	if t.Ctx.Err() != nil {
+		return s.core.NotLeader()
+	}
+	return err
+}
+
+// lockedFile returns the key of a file's locks: its number, or a hash of the path if the caller names no number and no file is there.
+func lockedFile(co *core.Core, path string, number int64) (string, error) {
+	if number == 0 {
+		r, err := co.Store.Resolve(path)
+		if err != nil {
+			return "", err
+		}
+		if r.Inode == nil {
+			sum := sha256.Sum256([]byte(r.Path))
+			return string(sum[:16]), nil
+		}
+		number = r.Inode.FileNumber()
+	} else if f, err := co.Store.File(number); err == nil {
+		number = f.FileNumber()
+	}
+	return string(binary.BigEndian.AppendUint64([]byte("number: "), uint64(number))), nil
+}
+
+// KeepLocks hears which locks the programs of a mount have.
+func (s *locksService) KeepLocks(ctx context.Context, req *clusterpb.KeepLocksRequest) (*clusterpb.KeepLocksReply, error) {
+	t, err := s.core.Leads()
+	if err == nil {
+		err = s.core.Confirm(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	session, locks := leaseOf(ctx, req.GetSession()), make(map[string][]filelock.Lock)
+	for _, l := range req.GetLocks() {
+		lock := wire.LockOf(l)
+		lock.Session = session
+		locks[string(l.GetFile())] = append(locks[string(l.GetFile())], lock)
+	}
+	if !t.Locks.Keep(session, locks, time.Now()) {
+		return &clusterpb.KeepLocksReply{Revoked: true, Lost: req.GetLocks()}, nil
+	}
+	return &clusterpb.KeepLocksReply{}, s.record(t)
 }

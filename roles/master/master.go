@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"goosefs/internal/conf"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/clusterpb"
@@ -316,4 +317,94 @@ func (m *Master) Close() error {
 	}
 	m.core.Sources.Close()
 	return err
+}
+
+// AwaitService returns when this master does its part: it leads and answers for the namespace, or follows a leader. It fails
+// when ctx ends.
+func (m *Master) AwaitService(ctx context.Context) error {
+	for !m.serves() {
+		if !retry.For(ctx, m.options.Heartbeat) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (m *Master) serves() bool {
+	if !m.core.Quorum.Joined() {
+		return false
+	}
+	if role, _ := m.core.Raft.Watch(); role.Leader != m.core.Identity.ID {
+		return role.Leader != 0
+	}
+	_, err := m.core.Leads()
+	return err == nil
+}
+
+// Alive goes through what everything else waits for, the log and the namespace, and returns unless one of them is stuck.
+func (m *Master) Alive() {
+	if m.core.Quorum.Joined() {
+		m.core.Raft.Status()
+		rootReady(m.core)
+	}
+}
+
+// Ready says why this master does not do its part: it knows no leader, leads and cannot answer for the namespace yet, or lacks
+// changes that a majority has agreed on.
+func (m *Master) Ready(ctx context.Context) error {
+	if m.fenced.Load() {
+		return errors.New("this master is fenced: its cluster was recovered without it")
+	}
+	if !m.core.Quorum.Joined() {
+		return errors.New("this master looks for its cluster: a majority of the masters is not there yet")
+	}
+	status := m.core.Raft.Status()
+	switch {
+	case m.core.Quorum.Removed():
+		return errors.New("this master was removed from its cluster")
+	case status.Leader == 0:
+		return errors.New("no master leads")
+	}
+	if status.Leader == m.core.Identity.ID {
+		if _, err := m.core.Leads(); err != nil {
+			return errors.New("this master has begun to lead, and cannot answer yet")
+		}
+	}
+	for {
+		applied := m.core.Store.Stats().Applied
+		if applied >= status.Commit {
+			return nil
+		}
+		if !retry.For(ctx, m.options.Heartbeat/10) {
+			return fmt.Errorf("this master catches up: it has applied entry %d of %d", applied, status.Commit)
+		}
+	}
+}
+
+// Leader is where clients find the leading master, as far as this one knows.
+func (m *Master) Leader(context.Context) string {
+	if !m.core.Quorum.Joined() {
+		return ""
+	}
+	return m.core.LeaderAddress()
+}
+
+// Reload takes over what changed in the configuration of a running master: the options of all under file systems, such as keys,
+// and the mounts that it no longer expects. With an error nothing has changed.
+func (m *Master) Reload(c *conf.Conf) error {
+	changed, err := m.core.Sources.SetOptions(UFSOptions(c))
+	if err != nil {
+		return err
+	}
+	m.conf.Store(c)
+	expected := expectedPaths(c.List(expectedProperty))
+	m.expected.drop(func(path string) bool { return !slices.Contains(expected, path) })
+	if changed {
+		var mounts []int64
+		for _, mount := range m.core.Store.Mounts() {
+			mounts = append(mounts, mount.ID)
+		}
+		m.core.Workers.Tell(&clusterpb.WorkerOrders{ForgetMounts: mounts})
+	}
+	return nil
 }

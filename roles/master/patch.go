@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"path"
+	"slices"
+	"syscall"
 
 	"goosefs/internal/extent"
 	"goosefs/internal/wire"
@@ -100,4 +103,152 @@ func (s *filesService) patchOf(ctx context.Context, req *clusterpb.PatchRequest,
 // cutsRival reports whether a patch is such a cut: it comes either with the shorter version, or after that was synced.
 func cutsRival(c metastore.PatchFile) bool {
 	return c.Replaces || c.Rewrite && c.Exact && c.Cut != nil && *c.Cut > 0
+}
+
+// demandBefore decides what the other writers of a file get before a patch; nil: nothing. It says which ranges the patch writes, and which of their
+// unpublished changes have to come first. Those would erase it otherwise.
+//
+// Changes that empty a file come first, then those that shorten it, then writes beyond its end, and appends last. A patch waits only for an
+// earlier kind than its own, so no two wait for each other.
+func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
+	d := &clusterpb.Demand{File: c.Number, Emptied: n.Emptied, Writes: c.Writes.Bounds()}
+	cuts := c.Cut != nil && !c.WasEmpty
+	switch {
+	case c.Same:
+		return nil
+	case cuts && c.Empties(&n), c.MeetsRewrite(&n): // nothing has to come first
+	case cuts: // also if another mount has emptied the file first: that one may have done so again
+		d.CutBelow = 1
+	case len(c.Writes) == 0 && c.Least == 0:
+		d.CutBelow, d.Growth = math.MaxInt64, true
+	case n.Length > 0 || n.Revision > 0: // or there has never been anything to cut
+		d.CutBelow = math.MaxInt64
+	}
+	if d.CutBelow == 0 && len(d.Writes) == 0 {
+		return nil
+	}
+	return d
+}
+
+// awaitOtherWriters returns when they have published what comes before a patch, or their time for that is over. Unless it fails, end is
+// called when the patch has been pushed.
+func (s *filesService) awaitOtherWriters(ctx context.Context, c metastore.PatchFile, f metastore.File, timed bool) (end func(), err error) {
+	t, d := s.core.CurrentTerm(), demandBefore(c, f.Inode)
+	if t != nil && (c.Cut != nil && !c.WasEmpty || c.Replaces) {
+		t.Cuts.Add(ctx, c.ID, c.Number)
+	}
+	if t == nil || d == nil {
+		return func() {}, nil
+	}
+	d.Applied, d.Timed = slices.DeleteFunc(t.Cuts.Of(c.Number), s.core.Store.Reserved), timed
+	if !timed && d.CutBelow > 0 { // a timer comes again and again, and must not hold up the store
+		_ = s.core.WithLog(func(l *writeback.Log) error { l.PatchDelayed(c.Number, wire.DemandWait); return nil }) // or the change fails too
+	}
+	declined, end := t.Keeper.Table.BeginPatch(ctx, wire.ClientOf(ctx), f.Path, d)
+	if declined && s.core.Store.Reserved(c.ID) { // or an earlier try was applied
+		end()
+		return nil, metastore.NewError("patch", f.Path, syscall.EBUSY, "Another host is writing %s anew", f.Path)
+	}
+	return end, nil
+}
+
+// writable returns a file that the caller may write.
+func (s *filesService) writable(ctx context.Context, op string, number int64) (metastore.File, error) {
+	f, err := s.named(ctx, op, number)
+	if err != nil {
+		return f, err
+	}
+	return f, s.allowWrite(ctx, f.Path)
+}
+
+// BeginEarly begins the upload of a file that is still being written.
+func (s *filesService) BeginEarly(ctx context.Context, req *clusterpb.EarlyUpload) (begun *clusterpb.EarlyLayout, err error) {
+	f, err := s.writable(ctx, "upload", req.GetNumber())
+	if err != nil {
+		return nil, err
+	}
+	if !core.Persists(s.core.WriteType(ctx, path.Dir(f.Path), pb.WritePType_MUST_CACHE)) || s.core.ReadOnly(s.core.Store.MountAt(f.Path)) {
+		return nil, metastore.NewError("upload", f.Path, syscall.ENOTSUP, "No under file system is to get %s", f.Path)
+	}
+	err = s.core.WithLog(func(l *writeback.Log) (err error) {
+		begun, err = l.BeginEarly(ctx, f)
+		return err
+	})
+	return begun, s.core.Rights.Conceal(ctx, err)
+}
+
+// SendEarly has workers send parts of such an upload. They are bytes that the caller has written and has not published, or those of the
+// file itself.
+func (s *filesService) SendEarly(ctx context.Context, req *clusterpb.EarlyUpload) (ended *clusterpb.EarlyUpload, err error) {
+	f, err := s.writable(ctx, "upload", req.GetNumber())
+	if err != nil {
+		return nil, err
+	}
+	allowed := map[int64]bool{f.ID: true}
+	for _, p := range req.GetParts() {
+		if allowed[p.GetSource()] {
+			continue
+		}
+		if !s.core.Store.Reserved(p.GetSource()) { // no part is made of it. It may be an earlier version
+			continue
+		}
+		if err := s.core.Rights.AllowFound(ctx, f.Path, &clusterpb.PublishRequest{Path: f.Path, Over: clusterpb.PublishRequest_THIS_FILE, Id: p.GetSource()}); err != nil {
+			return nil, err
+		}
+		allowed[p.GetSource()] = true
+	}
+	err = s.core.WithLog(func(l *writeback.Log) (err error) {
+		ended, err = l.SendEarly(ctx, req, f, core.RoundBlockSize(0, s.core.Options.BlockSize))
+		return err
+	})
+	return ended, err
+}
+
+// AbortEarly gives up such an upload. That of a removed file ends by itself.
+func (s *filesService) AbortEarly(ctx context.Context, req *clusterpb.EarlyUpload) (*clusterpb.EarlyUpload, error) {
+	if _, err := s.writable(ctx, "upload", req.GetNumber()); err != nil {
+		return nil, err
+	}
+	return &clusterpb.EarlyUpload{}, s.core.WithLog(func(l *writeback.Log) error { l.AbortEarly(req); return nil })
+}
+
+// sealEarly gives a patch the early upload that its request names, if any.
+func (s *filesService) sealEarly(ctx context.Context, c *metastore.PatchFile, f metastore.File, early *clusterpb.EarlyUpload) error {
+	if early == nil {
+		return nil
+	}
+	if early.GetId() == 0 || early.GetNumber() != c.Number {
+		return metastore.NewError("patch", "", syscall.EINVAL, "The upload is not one of file %d", c.Number)
+	}
+	return s.core.WithLog(func(l *writeback.Log) (err error) {
+		c.Early, err = l.SealEarly(early, c.Size)
+		if err != nil || !early.GetThrough() || s.core.Store.RecordOf(f.ID, metastore.Put) == nil {
+			return err
+		}
+		return l.SetWithholding(ctx, &f.Inode, metastore.WithheldOpen, wire.ClientOf(ctx)) // a place that a close has kept would never start
+	})
+}
+
+// applyPatch proposes a patch. One whose bytes are only in its upload is applied when the bucket has completed that.
+func (s *filesService) applyPatch(ctx context.Context, c metastore.PatchFile, at string) (*metastore.Result, error) {
+	change := writeback.Change{
+		Path: at, Header: c.Header, CacheOnly: !c.Persist, Adds: c.Size > 0,
+		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
+	}
+	if c.Early.Receipt != "" {
+		change.Wait, change.Touched = true, []string{at}
+	}
+	result, err := s.core.Change(ctx, change)
+	if err != nil || result.Held == 0 {
+		return result, err
+	}
+	return s.core.Change(ctx, change) // a repeated operation gets the result of the first
+}
+
+// awaitStored returns when the under file system has the version of a patch under its name. An upload may have had another.
+func (s *filesService) awaitStored(ctx context.Context, patched *metastore.Result, uploaded bool) error {
+	if err := s.core.AwaitFile(ctx, patched.Inode.ID, patched.Path); err != nil || !uploaded {
+		return err
+	}
+	return s.core.Rights.Conceal(ctx, s.core.WithLog(func(l *writeback.Log) error { return l.AwaitMove(ctx, patched.Inode.ID) }))
 }

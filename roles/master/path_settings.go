@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"strings"
 	"syscall"
 
@@ -14,6 +15,7 @@ import (
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/core"
 	"goosefs/roles/master/metasync"
+	"goosefs/roles/master/workers"
 )
 
 // pathsService lets people set something for a path.
@@ -86,4 +88,44 @@ func checkProperties(req *clusterpb.ChangeSettingsRequest) error {
 		}
 	}
 	return nil
+}
+
+// GetQuota tells the quota that leaves the least room at a path.
+func (s *pathsService) GetQuota(ctx context.Context, req *clusterpb.GetQuotaRequest) (*clusterpb.QuotaUsage, error) {
+	if _, err := s.core.Leads(); err != nil {
+		return nil, err
+	}
+	least := &clusterpb.QuotaUsage{}
+	for _, set := range s.core.Settings.Current().Quotas(path.Clean(req.GetPath())) {
+		used, there, err := s.core.QuotaUsed(ctx, set)
+		if err != nil {
+			return nil, err
+		}
+		if there && (least.Bytes == 0 || set.GetQuota()-used < least.Bytes-least.Used) {
+			least.Bytes, least.Used = set.GetQuota(), used
+		}
+	}
+	return least, nil
+}
+
+// configuredShares reads the shares of the cache that the configuration has.
+func configuredShares(c *conf.Conf) ([]paths.Share, error) {
+	list, err := paths.ParseShares(c.String("goosefs.master.cache.shares"))
+	if err == nil {
+		err = paths.CheckShares(paths.MergeShares(list...))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("goosefs.master.cache.shares: %w", err)
+	}
+	return list, nil
+}
+
+// tellShares answers a worker's report with the shares, if there are any or the worker has some. Only a leader knows them.
+func (s *workersService) tellShares(session *workers.Session, report *clusterpb.WorkerReport) {
+	if _, err := s.core.Leads(); err != nil {
+		return
+	}
+	if list := s.core.Settings.Shares(); len(list) > 0 || len(report.GetCounters().GetShares()) > 0 {
+		s.core.Workers.TellShares(session, list)
+	}
 }

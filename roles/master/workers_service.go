@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"syscall"
 	"time"
 
 	"goosefs/internal/retry"
+	"goosefs/internal/secrets"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/core"
@@ -258,4 +261,117 @@ func (s *workersService) Loaded(_ context.Context, req *clusterpb.LoadedRequest)
 		return nil, err
 	}
 	return &clusterpb.LoadedReply{Stop: !s.jobs.Loaded(req)}, nil
+}
+
+// source tells where the bytes of an id come from. It is nil, without an error, if the caller has to ask again.
+//
+// Bytes that a snapshot shares are read by its version, which outlasts changes of the bucket that the namespace has not seen yet. But if the
+// live file has moved, that version may expire. Then the live object is used, for as long as the bucket has it.
+func (s *workersService) source(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
+	own, err := s.ownSource(ctx, file)
+	if own == nil && metastore.ErrnoOf(err) != syscall.ENOENT {
+		return nil, err
+	}
+	shared := sharedSource(s.core, file)
+	switch {
+	case shared == nil:
+		return own, err
+	case !own.GetPersisted():
+		return shared, nil
+	case own.GetName() == shared.GetName():
+		own.Version = shared.GetVersion()
+		return own, nil
+	}
+	if now, err := s.core.Metadata.Stat(ctx, own.GetPath(), 0); err != nil || now.Pending || now.Inode != nil && now.Inode.ID == file {
+		return own, nil
+	}
+	return shared, nil
+}
+
+// sharedSource describes bytes as the newest snapshot has them; nil if none has.
+func sharedSource(co *core.Core, content int64) *clusterpb.FileSource {
+	for at := range co.Store.SharedAt(content) {
+		if r, err := co.Store.Resolve(at); err == nil && r.Inode != nil && r.Inode.Content == content {
+			r.Inode.ID = content
+			return co.SourceOf(r.Inode, at, r.Mount, r.Rel)
+		}
+	}
+	return nil
+}
+
+// Destination tells a worker where a file that a client writes through goes, and begins its upload on request.
+// A client names the place itself, so it must be that of an incomplete file whose write type stores it in the source.
+func (s *workersService) Destination(ctx context.Context, req *clusterpb.DestinationRequest) (*clusterpb.FileSource, error) {
+	if err := s.core.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	mount, known := metastore.Mount{}, false
+	for _, m := range s.core.Store.Mounts() {
+		if m.ID == req.GetMountId() {
+			mount, known = m, true
+		}
+	}
+	// Clients are shown no password, and tell none.
+	place := secrets.MaskURI(req.GetUfsPath())
+	rel, inside := strings.CutPrefix(place, core.TrimSlash(secrets.MaskURI(mount.UFS))+"/")
+	if !known || !inside {
+		return nil, notWritten(place)
+	}
+	if part := s.core.PartDestination(mount, rel); part != nil {
+		return part, nil
+	}
+	r, err := s.core.Store.Resolve(metastore.ChildPath(mount.Path, rel))
+	if err != nil {
+		return nil, err
+	}
+	fallsBack := s.core.MayFallBack(r)
+	if r.Mount.ID != mount.ID || !core.IsWriteThrough(r) && !fallsBack || r.Mount.ReadOnly {
+		return nil, notWritten(place)
+	}
+	source := s.core.SourceOf(r.Inode, r.Path, r.Mount, r.Rel)
+	if !req.GetUpload() { // the worker checks the writer's permissions first
+		return source, nil
+	}
+	err = s.core.WithLog(func(l *writeback.Log) (err error) {
+		if fallsBack { // only now has the worker checked the writer's permissions
+			if err := s.core.FallBackToSource(ctx, r); err != nil {
+				return err
+			}
+		}
+		source.Name, source.Upload, err = l.BeginUpload(ctx, r)
+		return err
+	})
+	if metastore.ErrnoOf(err) == syscall.ESTALE {
+		return nil, &metastore.Error{Text: r.Path + " was removed, or replaced, while it was written", Err: metastore.PathError("write", r.Path, syscall.ESTALE)}
+	}
+	return source, err
+}
+
+func notWritten(place string) error {
+	return &metastore.Error{
+		Text: "No file is being written at " + place + ": create one first, with CACHE_THROUGH or THROUGH",
+		Err:  metastore.PathError("write", place, syscall.EPERM),
+	}
+}
+
+// CommitLocation hears where a client has written a block of a file. Workers report for themselves what they hold, before
+// they tell the client that the block is there, so there is nothing to note: what a client says is only checked.
+func (s *fileService) CommitLocation(ctx context.Context, req *pb.CommitLocationPRequest) (*pb.CommitLocationPResponse, error) {
+	if err := s.core.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	r, err := s.core.Store.Resolve(req.GetPath())
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Inode == nil:
+		return nil, r.Absent("write")
+	case r.Inode.Dir:
+		return nil, &metastore.Error{Text: r.Path + " has no blocks: it is not a file", Err: metastore.PathError("write", r.Path, syscall.EINVAL)}
+	case req.InodeId != nil && req.GetInodeId() != r.Inode.ID:
+		return nil, metastore.PathError("write", r.Path, syscall.ESTALE)
+	case req.BlockId != nil && wire.FileID(req.GetBlockId()) != r.Inode.ID:
+		return nil, &metastore.Error{Text: fmt.Sprintf("Block %d does not belong to %s", req.GetBlockId(), r.Path), Err: metastore.PathError("write", r.Path, syscall.EINVAL)}
+	}
+	return &pb.CommitLocationPResponse{}, nil
 }

@@ -16,14 +16,20 @@ package core
 
 import (
 	"context"
+	"encoding/binary"
+	"fmt"
 	"log/slog"
+	"path"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
+	"goosefs/internal/rights"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/history"
 	"goosefs/internal/wire/paths"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/access"
@@ -31,6 +37,7 @@ import (
 	"goosefs/roles/master/metasync"
 	"goosefs/roles/master/sources"
 	"goosefs/roles/master/workers"
+	"goosefs/ufs"
 	"goosefs/ufs/hidden"
 
 	"golang.org/x/sync/semaphore"
@@ -131,3 +138,65 @@ func (co *Core) Open(store *metastore.Store) {
 
 // Go starts a goroutine that the master waits for when it stops.
 func (co *Core) Go(run func()) { co.spawn(run) }
+
+// ModeOf reads permission bits; 0 if there are none.
+func ModeOf(m *pb.PMode) uint32 {
+	if m == nil {
+		return 0
+	}
+	bits := func(b pb.Bits) uint32 { return uint32(b-1) & 7 }
+	return m.GetSpecialBits()&7<<9 | bits(m.GetOwnerBits())<<6 | bits(m.GetGroupBits())<<3 | bits(m.GetOtherBits())
+}
+
+// PermissionsOf is the inverse of modeOf.
+func PermissionsOf(mode uint32) *pb.PMode {
+	bits := func(shift int) *pb.Bits { return pb.Bits(mode>>shift&7 + 1).Enum() }
+	m := &pb.PMode{OwnerBits: bits(6), GroupBits: bits(3), OtherBits: bits(0)}
+	if special := mode >> 9 & 7; special != 0 {
+		m.SpecialBits = &special
+	}
+	return m
+}
+
+func putInt64(b []byte, v int64) { binary.BigEndian.PutUint64(b, uint64(v)) }
+
+// Persisted says whether a file's bytes can be had from its under file system.
+func Persisted(n metastore.Inode) bool { return n.Persistence == metastore.Persisted && n.Completed }
+
+// Nameable refuses to make what other file systems, or the wire, cannot name.
+func Nameable(op, p string) error {
+	one, err := metastore.CleanPath(op, p)
+	if err != nil {
+		return err
+	}
+	if _, err := ufs.CleanName(one); err != nil {
+		why := "it has control characters, is not UTF-8, or has .. between backslashes"
+		return &metastore.Error{Text: fmt.Sprintf("%q cannot be a path: %s", p, why), Err: metastore.PathError(op, p, syscall.EINVAL)}
+	}
+	if ufs.IsStaged(path.Base(one)) {
+		return &metastore.Error{Text: fmt.Sprintf("%q cannot be a path: such names are reserved for files that are being written", p), Err: metastore.PathError(op, p, syscall.EINVAL)}
+	}
+	return nil
+}
+
+// WithOperation is a header with the caller's operation id.
+func WithOperation(h metastore.Header, operation []byte) metastore.Header {
+	copy(h.OpID[:], operation)
+	return h
+}
+
+// ListPage is how many entries of a directory are read from the store at once.
+const ListPage = 1000
+
+// RightsOf is who may use an inode.
+func RightsOf(n *metastore.Inode) rights.File {
+	f := rights.File{Dir: n.Dir, Mode: n.Mode, Group: n.Group}
+	for _, e := range n.ACL {
+		f.ACL = append(f.ACL, rights.Entry{Kind: rights.Kind(e.Kind), Name: e.Name, Rights: e.Rights})
+	}
+	return f
+}
+
+// claimsXattr is old data. Leaders up to release 0.6 saved the trees that mounts had claimed in this attribute of the root. It means nothing
+// once those mounts have stopped, and is only hidden from clients.
+const claimsXattr = "goosefs.claims"

@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"maps"
 	"time"
 
 	"goosefs/internal/secrets"
@@ -9,6 +10,7 @@ import (
 	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/diff"
 	"goosefs/roles/master/workers"
 
 	"google.golang.org/protobuf/proto"
@@ -169,4 +171,54 @@ func TrimSlash(s string) string {
 func (co *Core) InfoAt(n *metastore.Inode, p string) *pb.FileInfo {
 	r, _ := co.Store.Resolve(p) // the path is the namespace's own
 	return co.FileInfo(n, p, r.Mount, r.UFSPath)
+}
+
+// InnerReadType is the attribute by which the directories of a namespace tell its read policy; their write policy is told by
+// [metastore.InnerWriteType], which GooseFS's clients ask of the parent of a new file.
+const InnerReadType = "innerReadType"
+
+// shownXattr are the attributes of an inode as clients see them: its own, and what its mount says where it says nothing
+// itself. They are not to be modified.
+func shownXattr(n *metastore.Inode, mount metastore.Mount) map[string][]byte {
+	own := withChecksum(n)
+	for _, name := range [...]string{SettingsXattr, claimsXattr, RevokedXattr, RevokedKeysXattr, RestoredXattr, PermissionsXattr, diff.OwnModeXattr, diff.TopXattr, metastore.DescriptionXattr, metastore.ImpliedXattr} { // nobody's but the masters'
+		if _, has := own[name]; has {
+			own = maps.Clone(own)
+			delete(own, name)
+		}
+	}
+	write, read := mount.Policy.Write.String(), mount.Policy.Read.String()
+	if !n.Dir || write == "" && read == "" {
+		return own
+	}
+	shown := make(map[string][]byte, len(own)+2)
+	for name, policy := range map[string]string{metastore.InnerWriteType: write, InnerReadType: read} {
+		if policy != "" {
+			shown[name] = []byte(policy)
+		}
+	}
+	maps.Copy(shown, own)
+	return shown
+}
+
+// RevokedXattr is the extended attribute of / that lists revoked certificates. So all masters have it, and backups do.
+const RevokedXattr = "goosefs.revoked"
+
+const (
+	RevokedKeysXattr = "goosefs.revoked.keys" // of /: the ids of the last access keys that were revoked, a line each
+	RevokedKeysKept  = 256
+
+	RestoredXattr = "goosefs.restored" // of /: when a cluster with credentials began from its backup
+	RestoredHint  = 7 * 24 * time.Hour // how long the doctor tells of that
+)
+
+// mostClockAhead bounds the status times that are taken from clients.
+const mostClockAhead = time.Hour
+
+// StatusTime is what a command takes of the status time, in nanoseconds, that a mount has shown for new bytes. 0 leaves it to the command.
+func (co *Core) StatusTime(shown int64) int64 {
+	if shown < 0 || shown > co.Now().Add(mostClockAhead).UnixNano() || !co.Store.KeepsStatusTimes() {
+		return 0
+	}
+	return shown
 }

@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"errors"
+	"time"
 
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
@@ -135,3 +136,55 @@ func (co *Core) Header() metastore.Header { return co.HeaderWith(nil) }
 
 // NotLeader is the error that sends a caller to the leader.
 func (co *Core) NotLeader() error { return wire.NotLeader(co.LeaderAddress()) }
+
+// retryCache says which operations were applied lately. The metastore gives a command that is repeated its first result; this is for
+// what is done before a command is proposed, and may not be done again. Every master knows what it applied, so one that begins to
+// lead does.
+type retryCache struct {
+	store interface {
+		Operation(metastore.OpID) (ms int64, found bool)
+	}
+}
+
+// retryWindow is a little less than the metastore does: an operation that is known here is known there.
+const retryWindow = metastore.OpWindow - time.Minute
+
+// applied says whether the operation was applied: then its command, proposed again, does nothing but answer.
+func (o *retryCache) applied(id metastore.OpID, now time.Time) bool {
+	if id == (metastore.OpID{}) {
+		return false
+	}
+	ms, found := o.store.Operation(id)
+	return found && now.UnixMilli()-ms <= retryWindow.Milliseconds()
+}
+
+// Applied reports whether an operation is repeated, so that its command gets the first answer.
+func (co *Core) Applied(id metastore.OpID) bool { return co.retryCache.applied(id, co.Now()) }
+
+// CheckDiskSpace refuses what would have to be written to a full disk. Whoever changes an under file system first asks before
+// that. If only this master's disk is full, another one is about to lead, and the client tries again.
+func (co *Core) CheckDiskSpace() error {
+	full := co.Store.Full() || co.Raft.Full()
+	switch {
+	case co.Quorum.DisksFull(), full && len(co.Raft.Members()) < 3:
+		return raftlog.ErrFull
+	case full:
+		return wire.NotLeader("")
+	}
+	return nil
+}
+
+// logsOnFullDisk reports whether a command may use the journal's spare, and takes that: it only records what an under file system
+// has, and reads need it.
+func (co *Core) logsOnFullDisk(c command) bool {
+	switch c := c.(type) {
+	case metastore.LoadEntries:
+	case metastore.SetAttribute:
+		if !c.FromSource {
+			return false
+		}
+	default:
+		return false
+	}
+	return co.Raft.TakeSpare(len(c.Encode()))
+}

@@ -3,11 +3,15 @@ package core
 import (
 	"context"
 	"path"
+	"slices"
 	"syscall"
+	"time"
 
 	"goosefs/internal/wire"
 	"goosefs/metastore"
 	"goosefs/roles/master/metasync"
+	"goosefs/roles/master/sessions"
+	"goosefs/roles/master/workers"
 	"goosefs/roles/master/writeback"
 )
 
@@ -134,3 +138,140 @@ func (co *Core) LookAgain(ctx context.Context, paths ...string) bool {
 	}
 	return true
 }
+
+// newKeeper makes the sessions of a leadership, and what keeps their open files.
+func (co *Core) newKeeper() *sessions.Keeper {
+	return &sessions.Keeper{
+		Table: sessions.New(co, co.Store.Sessions(), co.Log), Store: co.Store, Cache: retainedBytes{co.Store, co.Workers, co.Settings, co.Options.StripeSize}, Log: co.Log,
+		Release: func(ctx context.Context, numbers []int64) error {
+			_, err := co.ProposeReserved(ctx, metastore.Release{Header: co.Header(), Files: numbers})
+			return err
+		},
+	}
+}
+
+// Protect is called before a command that takes a name away, and done after it. It decides whether the file has to be retained.
+func (co *Core) Protect(ctx context.Context, p string, tree bool) (r metastore.Retention, done func()) {
+	t, done := co.CurrentTerm(), func() {}
+	if t == nil || t.Keeper.Table.Len() == 0 {
+		return r, done
+	}
+	r.Retain = true // also if another file has the name by then
+	at, err := co.Store.Resolve(p)
+	if err != nil || at.Inode == nil || at.Inode.Dir && !tree {
+		return r, t.Keeper.Wake
+	}
+	number := at.Inode.FileNumber()
+	except := ""
+	if wire.HasDoomed(ctx, number) {
+		except = wire.ClientOf(ctx)
+	}
+	end := t.Keeper.Table.BeginDelete(ctx, except, metastore.File{Inode: *at.Inode, Path: at.Path})
+	if t.Keeper.Table.UseOf(number) == sessions.Unused {
+		r.Unused = number
+		return r, end
+	}
+	return metastore.Retention{Retain: true}, func() {
+		end()
+		t.Keeper.Wake()
+	}
+}
+
+// deleteOpenFiles removes, one by one, the open files below a directory that a command is about to remove.
+func (co *Core) deleteOpenFiles(ctx context.Context, c metastore.Delete, wait bool) error {
+	t := co.CurrentTerm()
+	if t == nil {
+		return nil
+	}
+	if _, err := co.Store.Plan(c); err != nil {
+		return nil // the command has the same error
+	}
+	above := path.Dir(path.Clean(c.Path))
+	for _, number := range t.Keeper.Table.OpenFiles() {
+		for {
+			f, err := co.Store.File(number)
+			if err != nil || f.Gone || !metastore.PathBelow(f.Path, path.Clean(c.Path)) || co.CheckLinks("delete", path.Dir(f.Path), above) != nil {
+				break
+			}
+			one := metastore.Delete{Header: co.Header(), Path: f.Path, GoosefsOnly: c.GoosefsOnly}
+			if err := co.Delete(wire.WithLinkScope(ctx, above), one, wait); metastore.ErrnoOf(err) == syscall.ENOENT {
+				break
+			} else if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// RecordSessions logs the ids of the sessions.
+func (co *Core) RecordSessions(ctx context.Context, ids []uint64) bool {
+	_, err := co.ProposeReserved(ctx, metastore.SetSessions{Header: co.Header(), IDs: ids})
+	return err == nil
+}
+
+// retainedBytes has workers keep removed files that are still open. It is a [sessions.Cache].
+type retainedBytes struct {
+	store    *metastore.Store
+	workers  *workers.Registry
+	settings *Settings
+	stripe   int64
+}
+
+func (r retainedBytes) Retain(p metastore.Part) { r.workers.Retain(p, r.stripe) }
+
+func (r retainedBytes) Retained(p metastore.Part) (bool, string) { return r.workers.Retained(p) }
+
+func (r retainedBytes) Unretain(file int64) {
+	r.workers.Unretain(file)
+	if _, at, err := r.store.Get(file); err == nil { // its removal was refused, and a user may have pinned it
+		r.settings.Repin(at)
+	}
+}
+
+// MayBeRead returns the ids of the files that a command replaces or removes, and that a mount may be reading. Mounts report open files
+// lazily, so every cached file counts, and the keeper releases those that are not open. The writer of a file has to learn that it is gone.
+func (co *Core) MayBeRead(ctx context.Context, c metastore.LoadEntries) (ids []int64) {
+	t := co.CurrentTerm()
+	if t == nil || t.Keeper.Table.Len() == 0 {
+		return nil
+	}
+	table := t.Keeper.Table
+	add := func(n *metastore.Inode) {
+		if Persisted(*n) && !n.Weak && !table.HasWriter(n.FileNumber()) && (table.UseOf(n.FileNumber()) == sessions.Open || co.Workers.Holds(n.ID)) {
+			ids = append(ids, n.ID)
+		}
+	}
+	var dirs []metastore.File
+	check := func(name string, goes func(*metastore.Inode) bool) {
+		switch r, _ := co.Store.Resolve(metastore.ChildPath(c.Dir, name)); { // the command refuses an invalid name
+		case r.Inode == nil || r.Pending || !goes(r.Inode):
+		case r.Inode.Dir:
+			dirs = append(dirs, metastore.File{Inode: *r.Inode, Path: r.Path})
+		default:
+			add(r.Inode)
+		}
+	}
+	for _, e := range c.Entries {
+		check(e.Name, func(n *metastore.Inode) bool { return !e.Same(n) })
+	}
+	for _, g := range c.Gone {
+		check(g.Name, func(n *metastore.Inode) bool { return n.ID == g.ID })
+	}
+	if len(dirs) > 0 {
+		brief, cancel := context.WithTimeout(ctx, pollWait)
+		defer cancel()
+		table.Poll(brief, "", dirs...)
+		for _, number := range table.OpenFiles() {
+			f, err := co.Store.File(number)
+			if err == nil && slices.ContainsFunc(dirs, func(dir metastore.File) bool { return metastore.PathBelow(f.Path, dir.Path) }) {
+				add(&f.Inode)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// pollWait bounds how long a silent mount holds up a lookup.
+const pollWait = time.Second

@@ -5,7 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
 
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
@@ -158,4 +163,180 @@ func tokenPrefix(id raftlog.Identity) string {
 		return membership.ClusterName(id.ClusterID)
 	}
 	return fmt.Sprintf("%s-%x", membership.ClusterName(id.ClusterID), id.Recovery.Epoch)
+}
+
+// Schedule has a file that is only cached persisted after a wait.
+func (co *Core) Schedule(ctx context.Context, h metastore.Header, r metastore.Resolution, wait time.Duration) error {
+	t, err := co.Leads()
+	if err != nil {
+		return err
+	}
+	own := fmt.Sprint("persist ", r.Inode.ID) // as a client: it was written long ago, and need not wait for what the caller wrote since
+	if t.Writeback.Delay(r.Inode.ID, wait); r.Inode.Persistence != metastore.NotPersisted {
+		return t.Writeback.SetWithholding(ctx, r.Inode, metastore.NotWithheld, own)
+	}
+	_, err = co.Change(ctx, writeback.Change{Path: r.Path, Header: h, Client: own, Adds: true, Touched: []string{r.Path}, Command: func(h metastore.Header) writeback.Command {
+		return metastore.SetAttribute{Header: h, Path: r.Path, IfID: r.Inode.ID, Persistence: new(metastore.ToBePersisted)}
+	}})
+	return err
+}
+
+// PersistDelay is how long the caller wants the first try to wait; what is below 0 is no time.
+func PersistDelay(o *pb.ScheduleAsyncPersistencePOptions) time.Duration {
+	most := time.Duration(math.MaxInt64 / 2)
+	return time.Duration(min(max(o.GetPersistenceWaitTime(), 0), most.Milliseconds())) * time.Millisecond
+}
+
+// Persistable is why a file cannot be persisted; nil also if it is.
+func Persistable(r metastore.Resolution) error {
+	switch {
+	case r.Inode == nil:
+		return r.Absent("persist")
+	case r.Inode.Dir:
+		return &metastore.Error{Text: "Cannot persist directory " + r.Path + ": persist the files in it", Err: metastore.PathError("persist", r.Path, syscall.EISDIR)}
+	case r.Inode.Symlink != "":
+		return LinkError("persist", r.Path, r.Inode.Symlink)
+	case !r.Inode.Completed:
+		return &metastore.Error{Text: "Cannot persist " + r.Path + ": it is being written", Err: metastore.PathError("persist", r.Path, syscall.EBUSY)}
+	case r.Mount.ReadOnly:
+		return &metastore.Error{Text: "Cannot persist " + r.Path + ": it is under a readonly mount point " + r.Mount.Path, Err: metastore.PathError("persist", r.Path, syscall.EROFS)}
+	case r.Mount.ID == 0:
+		return metastore.NewError("persist", r.Path, syscall.EINVAL, "%s cannot be persisted: it is outside all sources; move it into one with goosefs fs distributedMv", r.Path)
+	}
+	return nil
+}
+
+// Persist returns when the under file system has the file at a path.
+func (co *Core) Persist(ctx context.Context, p string) error {
+	r, err := co.Store.Resolve(p)
+	if err == nil {
+		err = Persistable(r)
+	}
+	if err == nil {
+		err = co.Schedule(ctx, co.Header(), r, 0)
+	}
+	if err != nil {
+		return err
+	}
+	return co.Rights.Conceal(ctx, co.WithLog(func(log *writeback.Log) error { return log.AwaitFile(ctx, r.Inode.ID) }))
+}
+
+// Persists says whether a write type puts the file into the under file system, at once or later.
+func Persists(t pb.WritePType) bool { return WritesThrough(t) || t == pb.WritePType_ASYNC_THROUGH }
+
+// Withholding returns the state that a mount asks for, as far as the write type allows it. A close that has to wait for the
+// under file system cannot wait for the next one.
+func Withholding(asked uint32, kind pb.WritePType) metastore.Withholding {
+	w := metastore.Withholding(asked)
+	wanted := w == metastore.WithheldOpen && Persists(kind) || w == metastore.WithheldClosing && kind == pb.WritePType_ASYNC_THROUGH
+	if !wanted {
+		return metastore.NotWithheld
+	}
+	return w
+}
+
+// checkNoneWithheld refuses to forget a tree in which a file waits for its close, as the command does for a pending one.
+func (co *Core) checkNoneWithheld(ctx context.Context, p string) error {
+	files, err := co.Store.Withheld(ctx)
+	if slices.ContainsFunc(files, func(f metastore.File) bool { return metastore.PathWithin(f.Path, p) }) {
+		return metastore.NewError("delete", p, syscall.EBUSY, "Cannot remove %s from GooseFS only: a file is being written there, which the under file system has not got yet", p)
+	}
+	return err
+}
+
+// unchosenType is the write type of a file whose writer has sent none. That writer sends the bytes only to the cache.
+func (co *Core) unchosenType(file string) pb.WritePType {
+	return co.WriteTypeIn(path.Dir(file), pb.WritePType_ASYNC_THROUGH)
+}
+
+// WithoutWritten returns the names that are gone from a directory of a source, except those at or below which a file is open for writing.
+// Its writer stores it again.
+func (co *Core) WithoutWritten(ctx context.Context, dir string, gone []metastore.Gone) []metastore.Gone {
+	t := co.CurrentTerm()
+	if t == nil || len(gone) == 0 {
+		return gone
+	}
+	table := t.Keeper.Table
+	written := table.WrittenFiles(ctx)
+	brief, cancel := context.WithTimeout(ctx, pollWait)
+	defer cancel()
+	for _, number := range written {
+		f, err := co.Store.File(number)
+		if err != nil || f.Gone || !Persisted(f.Inode) || !metastore.PathBelow(f.Path, dir) {
+			continue
+		}
+		above := func(g metastore.Gone) bool { return metastore.PathWithin(f.Path, metastore.ChildPath(dir, g.Name)) }
+		if !slices.ContainsFunc(gone, above) {
+			continue
+		}
+		if table.Poll(brief, "", f); table.UseOf(number) != sessions.Unused {
+			gone = slices.DeleteFunc(gone, above)
+		}
+	}
+	return gone
+}
+
+// If no worker can take the first block of an ASYNC_THROUGH file, GooseFS's clients send the file to its source instead. From then on it
+// is like any file that is written through.
+
+// maxAsyncFiles bounds the memory for files whose writers never complete them.
+const maxAsyncFiles = 1 << 16
+
+// asyncFiles holds the ids of the incomplete files that were created with ASYNC_THROUGH in one term. The journal does not tell them from
+// cache-only files, so the fallback fails for a file that an earlier leader created. The zero value is empty.
+type asyncFiles struct {
+	mu           sync.Mutex
+	newer, older map[int64]bool
+}
+
+func (a *asyncFiles) add(id int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.newer == nil || len(a.newer) == maxAsyncFiles {
+		a.newer, a.older = map[int64]bool{}, a.newer
+	}
+	a.newer[id] = true
+}
+
+func (a *asyncFiles) remove(id int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.newer, id)
+	delete(a.older, id)
+}
+
+func (a *asyncFiles) has(id int64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.newer[id] || a.older[id]
+}
+
+// MayFallBack reports whether a path is an incomplete ASYNC_THROUGH file that has not fallen back to its source.
+func (co *Core) MayFallBack(r metastore.Resolution) bool {
+	t := co.CurrentTerm()
+	return t != nil && r.Inode != nil && !r.Inode.Completed && !IsWriteThrough(r) && t.async.has(r.Inode.ID)
+}
+
+// FallBackToSource turns a file that may fall back into one that is written through.
+func (co *Core) FallBackToSource(ctx context.Context, r metastore.Resolution) error {
+	t, err := co.Leads()
+	if err != nil {
+		return err
+	}
+	// When its completion is refused, the client takes the source's file for its own and reports success. So a taken name has to fail now.
+	if err := t.Writeback.CheckVacant(ctx, r); err != nil {
+		return err
+	}
+	dir, err := co.Store.Resolve(path.Dir(r.Path))
+	if err != nil {
+		return err
+	}
+	vacant := r
+	vacant.Inode, vacant.Deepest, vacant.DeepestPath = nil, dir.Deepest, dir.DeepestPath
+	if err := co.makeParents(ctx, vacant, metastore.CreateFile{Header: co.Header(), Path: r.Path}); err != nil {
+		return err
+	}
+	through := metastore.SetAttribute{Header: co.Header(), Path: r.Path, IfID: r.Inode.ID, Persistence: new(metastore.ToBePersisted)}
+	_, err = co.Propose(ctx, through)
+	return err
 }

@@ -3,20 +3,110 @@ package jobs
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
+	"goosefs/internal/rights"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/core"
+	"goosefs/roles/master/writeback"
 
 	"golang.org/x/sync/errgroup"
 )
+
+// StartCopy starts a job that copies what is at a path to another one, or moves it there.
+func (s *Service) StartCopy(ctx context.Context, req *clusterpb.StartCopyRequest) (*clusterpb.Job, error) {
+	if err := s.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	start := metastore.StartJob{Header: s.HeaderOf(ctx, nil), Kind: metastore.CopyJob, Options: metastore.JobOptions{
+		Files: req.GetFiles(), Batch: req.GetBatch(), Bandwidth: req.GetBandwidth(), MaxAge: -1,
+		Write: metastore.WritePolicy(req.GetWriteType()), DefaultWrite: metastore.WritePolicy(req.GetDefaultWriteType()), Umask: req.GetUmask(),
+	}}
+	if req.GetMove() {
+		start.Kind = metastore.MoveJob
+	}
+	for _, n := range []int64{int64(req.GetFiles()), int64(req.GetBatch()), req.GetBandwidth(), int64(req.GetWriteType()), int64(req.GetDefaultWriteType())} {
+		if n < 0 || n > int64(metastore.WriteNone) && n == int64(req.GetWriteType()) {
+			return nil, metastore.PathError("copy", req.GetPath(), syscall.EINVAL)
+		}
+	}
+	age := s.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
+	if age >= 0 {
+		start.Options.MaxAge = time.Duration(age).Milliseconds()
+	}
+	from, err := s.Metadata.Stat(ctx, req.GetPath(), age)
+	if err != nil {
+		return nil, err
+	}
+	to, err := s.copyDestination(ctx, from, req.GetTarget())
+	if err == nil {
+		err = s.canCopy(from, to, req.GetMove())
+	}
+	if err == nil {
+		dir := to.Path
+		if !from.Inode.Dir {
+			dir = path.Dir(dir)
+		}
+		err = s.CheckHasSource("copy", to.Path, copyWriteType(s.Core, start.Options, dir))
+	}
+	if err != nil {
+		return nil, err
+	}
+	start.Path, start.Options.Target = from.Path, to.Path
+	return s.start(ctx, start, req.GetOperation())
+}
+
+// copyDestination is what is known of the path of a copy. A file goes into a directory that is there.
+func (s *Service) copyDestination(ctx context.Context, from metastore.Resolution, target string) (metastore.Resolution, error) {
+	if err := core.Nameable("copy", target); err != nil {
+		return metastore.Resolution{}, err
+	}
+	to, err := s.Metadata.Stat(ctx, target, s.MaxAgeFor(target, nil))
+	if err == nil && from.Inode != nil && !from.Inode.Dir && to.Inode != nil && to.Inode.Dir {
+		return s.Metadata.Stat(ctx, path.Join(to.Path, path.Base(from.Path)), s.MaxAgeFor(target, nil))
+	}
+	return to, err
+}
+
+// canCopy is why a tree cannot be copied, or moved.
+func (s *Service) canCopy(from, to metastore.Resolution, move bool) error {
+	refused := func(errno syscall.Errno, text string) error {
+		return &metastore.Error{Text: text, Err: metastore.PathError("copy", to.Path, errno)}
+	}
+	switch {
+	case from.Inode == nil:
+		return from.Absent("copy")
+	case from.Inode.Symlink != "":
+		return core.LinkError("copy", from.Path, from.Inode.Symlink)
+	case to.Path == from.Path || metastore.PathBelow(to.Path, from.Path) || metastore.PathBelow(from.Path, to.Path):
+		return refused(syscall.EINVAL, from.Path+" cannot be copied to "+to.Path+": one is inside the other")
+	case !to.Deepest.Dir && to.Inode == nil:
+		return refused(syscall.ENOTDIR, fmt.Sprintf("Path %q cannot be: %q is no directory.", to.Path, to.DeepestPath))
+	case to.Inode != nil && to.Inode.Dir != from.Inode.Dir, to.Inode != nil && !to.Inode.Dir && to.Inode.CopyOf != from.Inode.ID:
+		return refused(syscall.EEXIST, to.Path+" already exists")
+	case s.ReadOnly(to.Mount):
+		return refused(syscall.EROFS, to.Path+" is under a readonly mount point "+to.Mount.Path)
+	case !move:
+		return nil
+	case s.ReadOnly(from.Mount):
+		return refused(syscall.EROFS, "Cannot move "+from.Path+": it is under a readonly mount point "+from.Mount.Path+", and would stay there; copy it")
+	}
+	for _, m := range s.Store.Mounts() {
+		if m.Path == from.Path || metastore.PathBelow(m.Path, from.Path) {
+			return refused(syscall.EBUSY, "Cannot move "+from.Path+": "+m.Path+" is a mount point; copy it")
+		}
+	}
+	return nil
+}
 
 // copiesAtOnce is how many files of one order are made, completed or removed at the same time.
 const copiesAtOnce = 32
@@ -329,4 +419,131 @@ func (t copyTask) makeSymlink(ctx context.Context, p, target string) error {
 	}
 	_, err := t.CreateSymlink(ctx, req)
 	return err
+}
+
+// A copy gets its mode by [rights.Copying]. What is moved also keeps its owner and group as far as the job's user may give them, and with
+// its group its whole mode and its ACLs.
+
+// ruleFor returns the rule for the copy of what is at p, and the nearest directory above that copy.
+func (t copyTask) ruleFor(p string) (rule rights.Copying, dir *metastore.Inode, err error) {
+	rule.Umask = t.job.Options.Umask
+	targets, _, whole, err := t.Store.Chain(path.Dir(t.target(p)))
+	if err != nil {
+		return rule, nil, err
+	}
+	dir = &targets[len(targets)-1]
+	depth := strings.Count(strings.TrimPrefix(p, strings.TrimSuffix(t.job.Path, "/")), "/")
+	if p == t.job.Path {
+		return rule, dir, nil
+	}
+	originals, _, there, err := t.Store.Chain(path.Dir(p))
+	if err != nil || !there {
+		return rule, nil, metastore.PathError("copy", p, syscall.ESTALE)
+	}
+	if !whole { // the missing directories will get a default mode
+		rule.Exposed = true
+		return rule, dir, nil
+	}
+	for up := depth; up > 0; up-- {
+		rule = rule.Into(core.RightsOf(&originals[len(originals)-up]), core.RightsOf(&targets[len(targets)-up]))
+	}
+	return rule, dir, nil
+}
+
+// ownersOf returns the header that makes the copy of an inode. It names the copy's owner and group.
+func (t copyTask) ownersOf(ctx context.Context, original *metastore.Inode) metastore.Header {
+	head := t.HeaderOf(ctx, nil)
+	switch {
+	case t.job.Kind != metastore.MoveJob:
+	case t.Rights.Off() || t.Rights.Superusers.Has(t.job.User):
+		head.User, head.Group = original.Owner, original.Group
+	case slices.Contains(t.Options.Auth.Groups.Of(t.job.User), original.Group):
+		head.Group = original.Group
+	}
+	return head
+}
+
+// keepsRights reports whether a copy with this group gets the ACLs and the whole mode of its original.
+func (t copyTask) keepsRights(rule rights.Copying, original *metastore.Inode, group string) bool {
+	return t.job.Kind == metastore.MoveJob && !rule.Exposed && group == original.Group
+}
+
+// modeOf is the mode of a copy in a directory, with an owner and a group.
+func (t copyTask) modeOf(rule rights.Copying, original, dir *metastore.Inode, owner, group string) uint32 {
+	mode := rule.First(core.RightsOf(original))
+	if len(dir.DefaultACL) == 0 {
+		mode = rule.Mode(core.RightsOf(original), rights.File{Group: group})
+	}
+	if t.keepsRights(rule, original, group) && owner == original.Owner {
+		mode |= original.Mode &^ 0o777
+	}
+	return mode
+}
+
+// firstMode is the mode with which a header makes a copy in a directory. It is safe with the header's group and with an inherited one.
+func (t copyTask) firstMode(rule rights.Copying, original, dir *metastore.Inode, head metastore.Header) uint32 {
+	mode := t.modeOf(rule, original, dir, head.User, head.Group)
+	if dir.Mode&syscall.S_ISGID != 0 {
+		mode &= t.modeOf(rule, original, dir, head.User, dir.Group)
+	}
+	return mode
+}
+
+// giveRights gives the copy that a user has just made at a path its final owner, group, mode and ACLs.
+func (t copyTask) giveRights(ctx context.Context, rule rights.Copying, original, dir *metastore.Inode, at, maker string) error {
+	r, err := t.Store.Resolve(at)
+	if err != nil || r.Inode == nil || r.Inode.Owner != maker { // another user was faster
+		return err
+	}
+	head := t.ownersOf(ctx, original)
+	if t.job.Kind != metastore.MoveJob || head.Group != original.Group {
+		head.Group = r.Inode.Group
+	}
+	mode := t.modeOf(rule, original, dir, head.User, head.Group)
+	if original.Dir {
+		mode |= r.Inode.Mode & syscall.S_ISGID
+	}
+	if head.User != maker || head.Group != r.Inode.Group || dir.Mode&syscall.S_ISGID != 0 && len(dir.DefaultACL) == 0 && mode != r.Inode.Mode {
+		set := metastore.SetAttribute{Path: at, IfID: r.Inode.ID, Owner: &head.User, Group: &head.Group, Mode: &mode}
+		_, err = t.Change(ctx, writeback.Change{
+			Path: at, Header: t.Header(), Touched: []string{at},
+			Command: func(h metastore.Header) writeback.Command { set.Header = h; return set },
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return t.moveACLs(ctx, rule, original, at)
+}
+
+// moveACLs gives what has just been made at a path the ACLs of its original, and with them its mode, if it is to keep them.
+func (t copyTask) moveACLs(ctx context.Context, rule rights.Copying, original *metastore.Inode, at string) error {
+	r, err := t.Store.Resolve(at)
+	if err != nil || r.Inode == nil || !t.keepsRights(rule, original, r.Inode.Group) {
+		return err
+	}
+	like := *original
+	if like.Dir {
+		like.Mode |= 0o700 // its owner has to fill it
+	}
+	if slices.Equal(like.FullACL(), r.Inode.FullACL()) && len(like.DefaultACL) == 0 {
+		return nil
+	}
+	_, err = t.Propose(ctx, metastore.SetACL{
+		Header: t.Header(), Path: at, IfID: r.Inode.ID, Action: metastore.ACLReplace, Entries: slices.Concat(like.FullACL(), like.DefaultACL),
+	}, at)
+	return err
+}
+
+// copyDirectory makes the copy of a directory, and its missing parents.
+func (t copyTask) copyDirectory(ctx context.Context, f foundFile) error {
+	rule, dir, err := t.ruleFor(f.path)
+	if err != nil {
+		return err
+	}
+	at, maker := t.target(f.path), t.HeaderOf(ctx, nil)
+	if err := t.makeDirectories(ctx, at, t.firstMode(rule, &f.inode, dir, maker), t.writeType(at)); err != nil {
+		return err
+	}
+	return t.giveRights(ctx, rule, &f.inode, dir, at, maker.User)
 }

@@ -22,6 +22,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -33,6 +34,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
+	grpcpeer "google.golang.org/grpc/peer"
 )
 
 // Member is a master: where clients and where other masters reach it.
@@ -229,3 +231,18 @@ func RandomID() uint64 {
 
 // ClusterName is a cluster's id as people and workers see it.
 func ClusterName(id uint64) string { return fmt.Sprintf("%016x", id) }
+
+// ReachableBy returns a master's address as the caller can use it. A master that calls itself localhost or 0.0.0.0 may listen on every
+// address; a caller on another host is given the one that it has called.
+func ReachableBy(ctx context.Context, addr string) string {
+	host, port, _ := net.SplitHostPort(addr)
+	if ip := net.ParseIP(host); host != "localhost" && !ip.IsLoopback() && !ip.IsUnspecified() {
+		return addr
+	}
+	if caller, ok := grpcpeer.FromContext(ctx); ok {
+		if called, ok := caller.LocalAddr.(*net.TCPAddr); ok && called.IP.IsGlobalUnicast() {
+			return net.JoinHostPort(called.IP.String(), port)
+		}
+	}
+	return addr
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -256,4 +257,210 @@ func Outdated(err error) bool {
 // ChangesTooOften is the error of a look that was overtaken again and again.
 func ChangesTooOften(op, p string) error {
 	return &metastore.Error{Text: fmt.Sprintf("Path %q keeps changing, try again.", p), Err: metastore.PathError(op, p, syscall.EAGAIN)}
+}
+
+// flights lets everybody who asks the same at the same time share one answer, as long as it is young enough for them:
+// who asks for the present state is not given what was seen before. At most one flight per key is under way and one
+// waits, however many ask.
+type flights struct {
+	mu struct {
+		sync.Mutex
+		running, waiting map[string]*flight
+	}
+}
+
+// flight is one question on its way.
+type flight struct {
+	began time.Time // zero: not yet
+	done  chan struct{}
+	err   error // once done
+}
+
+func newFlights() *flights {
+	f := &flights{}
+	f.mu.running = make(map[string]*flight)
+	f.mu.waiting = make(map[string]*flight)
+	return f
+}
+
+// do asks, by way of run, or shares the answer of somebody who asks the same and began no earlier than since. spawn
+// starts a goroutine. A flight goes on when those who wait for it have left.
+func (f *flights) do(ctx context.Context, key string, since time.Time, spawn func(func()), run func() error) error {
+	mine := f.join(key, since, spawn, run)
+	select {
+	case <-mine.done:
+		return mine.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (f *flights) join(key string, since time.Time, spawn func(func()), run func() error) *flight {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := f.mu.running[key]
+	switch {
+	case now == nil:
+		now = &flight{done: make(chan struct{})}
+		now.began = time.Now()
+		f.mu.running[key] = now
+		spawn(func() { f.fly(key, now, run) })
+	case now.began.Before(since):
+		if now = f.mu.waiting[key]; now == nil {
+			now = &flight{done: make(chan struct{})}
+			f.mu.waiting[key] = now
+		}
+	}
+	return now
+}
+
+// fly runs the flight, and then the one that waits behind it. Who asks after the answer was given does not share it.
+func (f *flights) fly(key string, now *flight, run func() error) {
+	for now != nil {
+		now.err = run()
+		next := f.next(key)
+		close(now.done)
+		now = next
+	}
+}
+
+// next starts the flight that waits behind the one that ended.
+func (f *flights) next(key string) *flight {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	next := f.mu.waiting[key]
+	delete(f.mu.waiting, key)
+	if next == nil {
+		delete(f.mu.running, key)
+		return nil
+	}
+	next.began = time.Now()
+	f.mu.running[key] = next
+	return next
+}
+
+// underWay reports whether a flight of any of the keys is running.
+func (f *flights) underWay(keys ...string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.ContainsFunc(keys, func(key string) bool { return f.mu.running[key] != nil })
+}
+
+const (
+	missFor    = MaxAge(time.Second) // at most, from the beginning of its lookup
+	mostMisses = 10_000
+)
+
+// miss is a lookup that has found nothing in the source.
+type miss struct {
+	dir   int64 // the id of the directory that lacks the name
+	began time.Time
+}
+
+// holds reports whether the miss answers a caller who allows an age, and has found the name missing from a directory.
+func (m miss) holds(dir int64, max MaxAge, now time.Time) bool {
+	if max < 0 || max > missFor {
+		max = missFor
+	}
+	return m.dir == dir && m.began.After(max.since(now))
+}
+
+// misses has the latest ones by path. It forgets all when it is full. The zero value is empty.
+type misses struct {
+	mu     sync.Mutex
+	byPath map[string]miss
+}
+
+func (s *misses) add(p string, m miss) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byPath == nil || len(s.byPath) >= mostMisses {
+		s.byPath = map[string]miss{}
+	}
+	s.byPath[p] = m
+}
+
+// take removes the miss of a path, and returns it. Without one, that is the zero value, which never holds.
+func (s *misses) take(p string) miss {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m := s.byPath[p]
+	delete(s.byPath, p)
+	return m
+}
+
+// drop removes the misses of a path and of the directories above it.
+func (s *misses) drop(p string) {
+	for ; len(p) > 1; p = path.Dir(p) {
+		s.take(p)
+	}
+}
+
+// StatNew is [Syncer.Stat] for a name that the caller is about to add. A kernel looks that up first, so a lookup that has just missed is
+// not repeated. Each miss serves once.
+//
+// Another program may have written the name since, as it may after a listing. So the change must be one that write-back stores only if the
+// name is free. Plain lookups never use a miss: programs poll for what others write.
+func (l *Syncer) StatNew(ctx context.Context, p string, max MaxAge) (metastore.Resolution, error) {
+	l.Uses.Touch(ctx, path.Dir(path.Clean(p)))
+	r, err := l.store.Resolve(p)
+	if err != nil || l.needOf(r, max) != syncMissing {
+		return l.Stat(ctx, p, max)
+	}
+	target := syncMissing.target(r)
+	last, listed := l.misses.take(target), l.names.get(r.Deepest.ID).contains(path.Base(target))
+	if listed || !last.holds(r.Deepest.ID, max, time.Now()) {
+		return l.Stat(ctx, p, max)
+	}
+	return r, nil
+}
+
+// Unfollow replaces a followed link by the link itself, for a change of its name. It returns what the path is then. The next comparison
+// with the source follows the link again. One with pending changes behind it stays as it is.
+func (l *Syncer) Unfollow(ctx context.Context, r metastore.Resolution) (metastore.Resolution, error) {
+	if r.Inode == nil || r.Inode.FollowedLink == "" {
+		return r, nil
+	}
+	for range Tries {
+		switch err := l.tryUnfollow(ctx, r.Path); {
+		case err == nil:
+			return l.store.Resolve(r.Path)
+		case !Outdated(err):
+			return r, err
+		}
+	}
+	return r, ChangesTooOften("readlink", r.Path)
+}
+
+func (l *Syncer) tryUnfollow(ctx context.Context, p string) error {
+	look, err := l.leader.Look(ctx, path.Dir(p))
+	if err != nil {
+		return err
+	}
+	defer look.End()
+	parent, err := l.store.Resolve(path.Dir(p))
+	if err != nil || parent.Inode == nil {
+		return err
+	}
+	src, err := l.sources.Get(parent.Mount)
+	if err != nil {
+		return err
+	}
+	var link ufs.Info
+	err = src.Call(ctx, func(ctx context.Context, u ufs.UFS) (err error) {
+		if follower, able := u.(ufs.LinkFollower); able {
+			link, err = follower.ReadLink(ctx, path.Join(parent.Rel, path.Base(p)))
+		}
+		return err
+	})
+	switch errno := metastore.ErrnoOf(err); {
+	case errno == syscall.EINVAL:
+		return metastore.NewError("readlink", p, syscall.EBUSY, "%s is no longer a symbolic link in the under file system; to see what it is, run: goosefs fs ls -f %s", p, path.Dir(p))
+	case errno == syscall.ENOENT || errno == syscall.ENOTDIR:
+		return nil // the change finds that out, as for any other name
+	case err != nil || link.Attributes == nil:
+		return err
+	}
+	link.Described = time.Now()
+	return l.LoadEntries(ctx, look, parent, metastore.LoadEntries{Header: l.leader.Header(), Entries: []metastore.Entry{diff.EntryOf(link)}}, p)
 }

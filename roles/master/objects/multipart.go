@@ -3,11 +3,15 @@ package objects
 import (
 	"cmp"
 	"context"
+	"iter"
+	"maps"
 	"math"
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
+	"time"
 
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
@@ -168,4 +172,196 @@ func (s *Service) ListMultiparts(ctx context.Context, req *clusterpb.ListMultipa
 		page.Uploads = append(page.Uploads, listed)
 	}
 	return page, nil
+}
+
+// cacheRoom is what the live workers can hold.
+type cacheRoom struct {
+	capacity, largest int64 // of all, and of one
+	kept              int64 // what they cannot evict
+}
+
+func roomOf(workers []*clusterpb.WorkerStatus) (r cacheRoom) {
+	for _, w := range workers {
+		if !w.GetLive() {
+			continue
+		}
+		var own int64
+		for _, t := range w.GetTiers() {
+			own, r.kept = own+t.GetQuota(), r.kept+t.GetUsed()-t.GetEvictable()
+		}
+		r.capacity, r.largest = r.capacity+own, max(r.largest, own)
+	}
+	return r
+}
+
+// fits reports whether new bytes, beside those that cannot be evicted, leave half of the cache to others.
+func (r cacheRoom) fits(length, beside, blockSize int64) bool {
+	return length <= r.capacity/2-beside && min(length, blockSize) <= r.largest/2
+}
+
+// admissions counts the bytes of parts that this leader has sent to the cache. The workers' reports show them too late.
+type admissions struct {
+	mu      sync.Mutex
+	uploads map[uploadKey]int64
+	total   int64
+	sweepAt int // number of uploads
+}
+
+type uploadKey struct {
+	path string
+	id   int64
+}
+
+// admit counts a part in if it fits beside those of the uploads that last.
+func (a *admissions) admit(u uploadKey, length int64, fits func(beside int64) bool, lasts func(uploadKey) bool) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !fits(a.total) || len(a.uploads) > a.sweepAt {
+		maps.DeleteFunc(a.uploads, func(u uploadKey, bytes int64) bool {
+			if lasts(u) {
+				return false
+			}
+			a.total -= bytes
+			return true
+		})
+		a.sweepAt = 2 * len(a.uploads)
+	}
+	if !fits(a.total) {
+		return false
+	}
+	if a.uploads == nil {
+		a.uploads = map[uploadKey]int64{}
+	}
+	a.uploads[u], a.total = a.uploads[u]+length, a.total+length
+	return true
+}
+
+// mayBypass reports whether the bytes for a path can go to its under file system without the cache.
+func (s *Service) mayBypass(ctx context.Context, p string) bool {
+	return core.Persists(s.writeType(ctx, p)) && s.core.Store.MountAt(p).ID != 0 && s.core.Workers.AnyLive()
+}
+
+// checkFits is EFBIG for an object that is better written as the part [writeback.Whole] of an upload. A smaller one waits for room.
+func (s *Service) checkFits(ctx context.Context, p string, length int64) error {
+	if room := roomOf(s.core.Workers.Status(s.core.Now())); room.capacity > 0 && !room.fits(length, 0, s.blockSize) && s.mayBypass(ctx, p) {
+		return metastore.NewError("put", p, syscall.EFBIG, "%s is too large for the cache", p)
+	}
+	return nil
+}
+
+// PlacePart decides whether a part goes to the cache or to the under file system. No wait frees the room that an unfinished upload
+// has, so parts get half of the cache at most.
+func (s *Service) PlacePart(ctx context.Context, req *clusterpb.PlacePartRequest) (*clusterpb.PartPlace, error) {
+	if err := s.core.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	u, err := s.ownUpload(ctx, req.GetPath(), req.GetUpload())
+	if err != nil {
+		return nil, err
+	}
+	if number := req.GetNumber(); number < writeback.Whole || number > metastore.MaxPartNumber {
+		return nil, metastore.NewError("upload", u.Path, syscall.EINVAL, "Invalid part %d for %s", number, u.Path)
+	}
+	if err := s.ownID(ctx, u.Path, req.GetId()); err != nil {
+		return nil, err
+	}
+	if !s.mayBypass(ctx, u.Path) || req.GetNumber() != writeback.Whole && s.admit(u, req.GetLength()) {
+		return &clusterpb.PartPlace{}, nil
+	}
+	if err := cmp.Or(s.core.CheckWritable("write", u.Path, false), s.core.CheckQuota(ctx, u.Path, max(req.GetLength(), 0))); err != nil { // rather now than when all is written
+		return nil, err
+	}
+	err = s.core.WithLog(func(l *writeback.Log) error {
+		_, err := l.BeginPart(ctx, u, req.GetId(), int(req.GetNumber()))
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	m := s.core.Store.MountAt(u.Path)
+	return &clusterpb.PartPlace{MountId: m.ID, UfsPath: core.PlaceOfPart(m, req.GetId())}, nil
+}
+
+// admit reports whether the cache is to take a part. One of unknown length, which is negative, counts as a block.
+func (s *Service) admit(u metastore.Multipart, length int64) bool {
+	if length < 0 {
+		length = s.blockSize
+	}
+	room := roomOf(s.core.Workers.Status(s.core.Now()))
+	fits := func(beside int64) bool { return room.fits(length, max(beside, room.kept), s.blockSize) }
+	return length == 0 || s.admitted.admit(uploadKey{u.Path, u.ID}, length, fits, func(u uploadKey) bool {
+		_, err := s.core.Store.Multipart(u.path, u.id)
+		return err == nil
+	})
+}
+
+// stalledShare is the part of the time after which an upload is aborted, from which on it gives way: 15 minutes of a day.
+const stalledShare = 96
+
+// multiparts yields the uploads whose paths have a prefix, from behind one on.
+func multiparts(store *metastore.Store, prefix string, after metastore.Multipart) iter.Seq[metastore.Multipart] {
+	return func(yield func(metastore.Multipart) bool) {
+		for full := true; full; {
+			page := store.Multiparts(prefix, after.Path, after.ID, maxListed)
+			for _, after = range page {
+				if !yield(after) {
+					return
+				}
+			}
+			full = len(page) == maxListed
+		}
+	}
+}
+
+// bytesOf is how much of the cache an upload holds.
+func bytesOf(store *metastore.Store, u metastore.Multipart) (bytes int64) {
+	for _, p := range store.UploadedParts(u.ID, 0, metastore.MaxPartNumber) {
+		if store.Cached(p.ID) {
+			bytes += p.Length
+		}
+	}
+	return bytes
+}
+
+// idleUpload is an upload that has got no part for a while.
+type idleUpload struct {
+	metastore.Multipart
+	idle  time.Duration
+	bytes int64
+}
+
+// chooseAborted returns the uploads that are idle for longer than limit. While more than half of the cache cannot be evicted, it adds the
+// others that hold bytes, the longest idle first.
+func chooseAborted(stalled []idleUpload, limit time.Duration, workers []*clusterpb.WorkerStatus) (aborted []idleUpload) {
+	room := roomOf(workers)
+	excess := room.kept - room.capacity/2
+	for _, u := range slices.SortedFunc(slices.Values(stalled), func(a, b idleUpload) int { return cmp.Compare(b.idle, a.idle) }) {
+		if u.idle > limit || excess > 0 && u.bytes > 0 {
+			aborted, excess = append(aborted, u), excess-u.bytes
+		}
+	}
+	return aborted
+}
+
+// Collect aborts the uploads that their clients have abandoned, until ctx ends. Their parts would fill the cache.
+func (s *Service) Collect(ctx context.Context) {
+	limit := s.abandonedAfter
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(limit / stalledShare / 4):
+		}
+		var stalled []idleUpload
+		for u := range multiparts(s.core.Store, "/", metastore.Multipart{}) {
+			if idle := s.core.Now().Sub(time.UnixMilli(u.Touched)); idle > limit/stalledShare {
+				stalled = append(stalled, idleUpload{u, idle, bytesOf(s.core.Store, u)})
+			}
+		}
+		for _, u := range chooseAborted(stalled, limit, s.core.Workers.Status(s.core.Now())) {
+			if _, err := s.core.ProposeReserved(ctx, metastore.AbortMultipart{Header: s.core.Header(), Path: u.Path, Upload: u.ID, IfTouched: u.Touched}); err == nil {
+				s.core.Log.Info("aborted an abandoned multipart upload", "path", u.Path, "user", u.Owner, "idle", u.idle.Round(time.Second), "bytes", u.bytes)
+			}
+		}
+	}
 }

@@ -18,6 +18,8 @@
 package snapshots
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -35,6 +37,8 @@ import (
 	"goosefs/roles/master/writeback"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
+
+	"google.golang.org/grpc"
 )
 
 // Leader is what the service needs of its master. All but Cached fail on one that does not lead.
@@ -155,4 +159,103 @@ func walk(tree *metastore.Subtree, visit func(rel string, n *metastore.Inode) bo
 		}
 	}
 	enter("", tree.Inode)
+}
+
+const partSize = 256 << 10
+
+// ExportSnapshot sends the list of a snapshot.
+func (s *Service) ExportSnapshot(req *clusterpb.SnapshotName, stream grpc.ServerStreamingServer[clusterpb.SnapshotListPart]) error {
+	tree, err := s.read(stream.Context(), req.GetName())
+	if err != nil {
+		return err
+	}
+	parts := bufio.NewWriterSize(partSender{stream}, partSize)
+	if err := writeList(parts, tree); err != nil {
+		return err
+	}
+	return parts.Flush()
+}
+
+type partSender struct {
+	stream grpc.ServerStreamingServer[clusterpb.SnapshotListPart]
+}
+
+func (p partSender) Write(data []byte) (int, error) {
+	return len(data), p.stream.Send(&clusterpb.SnapshotListPart{Data: bytes.Clone(data)})
+}
+
+// RestoreFile has the store copy a file of a snapshot. It does so only where the store is known to have what the namespace has at the
+// target, and on the condition of that version. Everywhere else it answers ENOTSUP, and the caller writes the file.
+func (s *Service) RestoreFile(ctx context.Context, req *clusterpb.RestoreFileRequest) (*clusterpb.RestoredFile, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	from, err := s.Store.Resolve(req.GetPath())
+	if err != nil {
+		return nil, err
+	}
+	if from.Inode == nil || from.Inode.Dir || from.Inode.Symlink != "" || !frozen.IsSnapshot(from.Mount.UFS) {
+		return nil, errorf(from.Path, syscall.EINVAL, "%s is no file of a snapshot", from.Path)
+	}
+	to, err := s.Leader.Stat(ctx, req.GetTarget())
+	if err != nil {
+		return nil, err
+	}
+	dir, err := s.Store.Resolve(path.Dir(to.Path))
+	if err != nil {
+		return nil, err
+	}
+	source, name := SourceOf(s.Store, from.Mount, from.Rel)
+	switch old := to.Inode; {
+	case old != nil && old.ID != req.GetReplaces():
+		return nil, errorf(to.Path, syscall.EEXIST, "%s has been written meanwhile", to.Path)
+	case source.ID != to.Mount.ID, from.Inode.Length == 0, to.Pending, dir.Inode == nil || !dir.Inode.Dir || dir.Inode.Persistence != metastore.Persisted,
+		old != nil && (old.Dir || old.Symlink != "" || old.Linked || old.Persistence != metastore.Persisted):
+		return nil, errorf(to.Path, syscall.ENOTSUP, "The store cannot copy %s to %s", from.Path, to.Path)
+	}
+	return &clusterpb.RestoredFile{}, s.Leader.Copy(ctx, ufs.Object{Name: name, Version: ufs.Version(from.Inode.Version)}, to, from.Inode)
+}
+
+// FindOmitted reports which of some files, all missing from a snapshot, were in its bucket at its instant. A snapshot is made from listings,
+// and a store's pages can skip keys, so a rollback asks this before it deletes. Other sources keep no evidence.
+func (s *Service) FindOmitted(ctx context.Context, req *clusterpb.FindOmittedRequest) (*clusterpb.OmittedFiles, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	top, err := s.Store.Resolve(req.GetPath())
+	if err != nil {
+		return nil, err
+	}
+	if !frozen.IsSnapshot(top.Mount.UFS) || top.Mount.Path == frozen.SnapshotDir {
+		return nil, errorf(top.Path, syscall.EINVAL, "%s is in no snapshot", top.Path)
+	}
+	of := frozen.SnapshotOf(top.Mount.UFS, top.Mount.Options)
+	source, dir := SourceOf(s.Store, top.Mount, top.Rel)
+	if frozen.IsSnapshot(source.UFS) {
+		return nil, errNoSource(top.Mount)
+	}
+	var names []string
+	for _, name := range req.GetNames() {
+		p := path.Join(top.Path, string(name))
+		if !metastore.PathBelow(p, top.Path) {
+			return nil, errorf(top.Path, syscall.EINVAL, "%q is not below %s", name, top.Path)
+		}
+		names = append(names, path.Join(dir, below(p, top.Path)))
+	}
+	existed, expiry := make([]bool, len(names)), ""
+	err = s.Leader.Read(ctx, source, func(ctx context.Context, u ufs.UFS) (err error) {
+		switch b, is := u.(bucket); {
+		case is && of.Instant.IsZero():
+			existed, err = b.ExistedAround(ctx, names, of.Created)
+		case is:
+			if existed, err = b.ExistedAt(ctx, names, of.Instant); err == nil {
+				expiry, err = b.MayHaveExpired(ctx, names, of.Created.Sub(of.Instant))
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return nil, errorf(top.Path, syscall.EIO, "%v", err)
+	}
+	return &clusterpb.OmittedFiles{Existed: existed, Expiry: expiry}, nil
 }

@@ -1,11 +1,14 @@
 package workers
 
 import (
+	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/metastore"
 )
 
 // A worker is silent when so many of its reports are overdue, and so much time has passed.
@@ -121,4 +124,107 @@ func (r *Registry) Settle(blocks []int64) {
 			delete(r.mu.workers[h.worker].kept, block)
 		}
 	}
+}
+
+// refusedFor is how long a refusal counts. A worker that is refused tries again every second or two.
+const refusedFor = 10 * time.Second
+
+// refusal is the last one of a worker.
+type refusal struct {
+	id int64
+	at time.Time
+}
+
+// CheckUnique refuses the first report of a worker whose id is that of one that reports from another address. The id is on a worker's disks, so a
+// cloned host has it, too. A worker that has only moved gets in once its earlier connection has ended or is silent.
+func (r *Registry) CheckUnique(in *clusterpb.WorkerReport) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	w := r.mu.workers[in.GetWorkerId()]
+	from := wire.HostPort(in.GetHost(), int(in.GetRpcPort()))
+	delete(r.mu.clones, from)
+	if w == nil || w.session == nil || w.silent || w.host == in.GetHost() && w.port == int(in.GetRpcPort()) {
+		return nil
+	}
+	if r.mu.clones == nil {
+		r.mu.clones = make(map[string]refusal)
+	}
+	r.mu.clones[from] = refusal{w.id, time.Now()}
+	return fmt.Errorf("the worker at %s has the same id, so the cache folders of one are a copy of the other's. On the host that is the copy, "+
+		"stop the worker, run goosefs formatWorker with the same tiers, and start it again", wire.HostPort(w.host, w.port))
+}
+
+// Clones maps the address of each worker that is being refused to that of the worker which has its id.
+func (r *Registry) Clones(now time.Time) map[string]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	clones := make(map[string]string)
+	for from, refused := range r.mu.clones {
+		if w := r.mu.workers[refused.id]; w == nil || now.Sub(refused.at) > refusedFor {
+			delete(r.mu.clones, from)
+		} else {
+			clones[from] = wire.HostPort(w.host, w.port)
+		}
+	}
+	return clones
+}
+
+// stayingLocked are the live workers that get new data: those that neither leave nor are avoided, if there are any.
+func (r *Registry) stayingLocked() (staying []*worker) {
+	var live []*worker
+	for _, w := range r.mu.workers {
+		if w.session != nil {
+			live = append(live, w)
+		}
+	}
+	staying = slices.DeleteFunc(slices.Clone(live), func(w *worker) bool { return w.departure != nil })
+	if len(staying) == 0 {
+		return withoutAvoided(live)
+	}
+	return withoutAvoided(staying)
+}
+
+// Decommission tells the worker at an address, host:port, to leave, or to stay after all. Its host will do if it is alone there.
+func (r *Registry) Decommission(address string, stay bool) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var found []*worker
+	for _, w := range r.mu.workers {
+		if w.session != nil && (wire.HostPort(w.host, w.port) == address || w.host == address) {
+			found = append(found, w)
+		}
+	}
+	switch {
+	case len(found) == 0:
+		return &metastore.Error{Text: "there is no live worker " + address, Err: errorAt("decommission", address, syscall.ENOENT)}
+	case len(found) > 1:
+		return errorAt("decommission", "one of several workers on "+address, syscall.EINVAL)
+	case !found[0].session.sendLocked(&clusterpb.WorkerOrders{Leave: !stay, Stay: stay}):
+		return errorAt("decommission", "worker "+address, syscall.EAGAIN)
+	}
+	return nil
+}
+
+// forgetAfter is how many times the timeout of a worker it is still listed after its last report.
+const forgetAfter = 100
+
+// GoneWorkers are the workers that have been silent for so long that they need not be listed, with the files that they held.
+func (r *Registry) GoneWorkers(now time.Time) map[int64][]int64 {
+	return filesOf(r, func(w *worker) (int64, bool) {
+		return w.id, w.session == nil && now.Sub(w.lastSeen) > forgetAfter*r.timeout
+	})
+}
+
+// Forget drops a worker and what it held. It returns the worker's host, or nothing if the worker is back.
+func (r *Registry) Forget(id int64) (host string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	w := r.mu.workers[id]
+	if w == nil || w.session != nil {
+		return ""
+	}
+	r.clearLocationsLocked(w)
+	r.mu.locations.removeWorker(w.slot)
+	delete(r.mu.workers, id)
+	return w.host
 }

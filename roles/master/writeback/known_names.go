@@ -1,9 +1,11 @@
 package writeback
 
 import (
+	"context"
 	"path"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"goosefs/metastore"
@@ -152,4 +154,159 @@ func (l *Log) eachBelow(dir int64, name string, do func(name string)) error {
 		}
 	}
 	return nil
+}
+
+// mostInVain is how many more lookups for one command may agree with the listing than contradict it, before the rest of the listing
+// is believed. Where other programs have changed much, each lookup would be a request for nothing.
+const mostInVain = 8
+
+// Confirm takes out of a command what a late listing of a directory wrongly says: that a known entry is gone, has an older version,
+// or that a removed one is back. It makes requests only while the store may lag behind a former leader: see known_names.go.
+func (k *Look) Confirm(ctx context.Context, dir metastore.Resolution, c *metastore.LoadEntries) error {
+	m := k.l.mountOf(dir.Mount.ID)
+	if m.ID == 0 || k.l.Store.LastRecord() == 0 {
+		return nil
+	}
+	return k.l.Leader.UseSource(m, func(u ufs.UFS) error {
+		late := k.l.lagging(dir.Mount.ID, u)
+		if late == nil {
+			return nil
+		}
+		x := &confirmation{log: k.l, ctx: ctx, dir: dir, plain: u, late: late}
+		c.Gone = slices.DeleteFunc(c.Gone, x.stillThere)
+		c.Entries = slices.DeleteFunc(c.Entries, x.outdated)
+		if ufs.Retryable(x.err) {
+			return errorf(dir.Path, syscall.EIO, "%v", x.err)
+		}
+		return x.err
+	})
+}
+
+// confirmation is the lookups for one command. After the first error it makes none.
+type confirmation struct {
+	log   *Log
+	ctx   context.Context
+	dir   metastore.Resolution
+	plain ufs.UFS
+	late  ufs.LateLister
+
+	inVain int
+	err    error
+}
+
+// known returns the namespace's entry of a name, if any. ok is false if a listing has no say about the name.
+func (x *confirmation) known(name string) (n *metastore.Inode, ok bool) {
+	if x.err != nil {
+		return nil, false
+	}
+	r, err := x.log.Store.Resolve(path.Join(x.dir.Path, name))
+	x.err = err
+	return r.Inode, err == nil && !r.Pending
+}
+
+// count records the outcome of a lookup, and returns whether it has contradicted the listing. One that is refused has not.
+func (x *confirmation) count(contradicts bool, err error) bool {
+	if ufs.Errno(err) != syscall.EACCES {
+		x.err = err
+	}
+	if contradicts && err == nil {
+		x.inVain--
+		return true
+	}
+	x.inVain++
+	return false
+}
+
+// stillThere reports whether the store has an entry that the listing lacks.
+func (x *confirmation) stillThere(g metastore.Gone) bool {
+	n, ok := x.known(g.Name)
+	if !ok || n == nil || x.inVain >= mostInVain && !n.Dir && time.Since(time.UnixMilli(n.SyncTime)) > ufs.ListingLag {
+		return false
+	}
+	name := path.Join(x.dir.Rel, g.Name)
+	if n.Dir { // it need not have a marker
+		if x.err = x.log.eachBelow(n.ID, name+"/", func(name string) { x.late.Recheck(name) }); x.err != nil {
+			return false
+		}
+	}
+	return x.count(x.late.Exists(x.ctx, name, n.Dir))
+}
+
+// outdated reports whether a listed entry shows what the store no longer has.
+func (x *confirmation) outdated(e metastore.Entry) bool {
+	if x.inVain >= mostInVain {
+		return false
+	}
+	n, ok := x.known(e.Name)
+	name := path.Join(x.dir.Rel, e.Name)
+	switch {
+	case !ok, n != nil && e.Same(n), n == nil && !x.dir.Inode.ChildrenLoaded:
+		return false
+	case n == nil || n.Dir != e.Dir:
+		there, err := x.late.Exists(x.ctx, name, e.Dir)
+		return x.count(!there, err)
+	}
+	now, err := x.plain.Stat(x.ctx, name)
+	if ufs.Errno(err) == syscall.ENOENT {
+		return x.count(false, nil) // whatever the namespace has is wrong, and a read finds that out
+	}
+	return x.count(string(now.Version) == n.Version, err)
+}
+
+// otherNames has the namespace learn that an edit in place has changed a file under its other names, too. Those are files of their own
+// there, and nothing leads from one to the other. So all known files of the mount are searched, once for all edits that have gathered.
+type otherNames struct {
+	mu     sync.Mutex
+	edited map[int64]map[string]bool // by mount, while it is searched: the [ufs.HardLinker.FileOf] of what the next search looks for
+}
+
+// searchPage is how many entries a search reads at once.
+const searchPage = 1000
+
+func (l *Log) refreshOtherNames(m metastore.Mount, linker ufs.HardLinker, edited ufs.Version) {
+	o := &l.otherNames
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.edited[m.ID] == nil {
+		o.edited[m.ID] = map[string]bool{}
+		l.running.Go(func() {
+			for files := o.take(m.ID); files != nil; files = o.take(m.ID) {
+				if r, _ := l.Store.Resolve(m.Path); r.Inode != nil {
+					l.syncMatching(m.Path, r.Inode.ID, func(v ufs.Version) bool { return files[linker.FileOf(v)] })
+				}
+			}
+		})
+	}
+	o.edited[m.ID][linker.FileOf(edited)] = true
+}
+
+// take returns what has gathered for a mount. With nil its search ends.
+func (o *otherNames) take(mount int64) map[string]bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	files := o.edited[mount]
+	if len(files) == 0 {
+		delete(o.edited, mount)
+		return nil
+	}
+	o.edited[mount] = map[string]bool{}
+	return files
+}
+
+// syncMatching compares the stored files below a directory with their store, if their versions match. What fails is left to the next refresh.
+func (l *Log) syncMatching(dir string, id int64, matches func(ufs.Version) bool) {
+	for after := ""; l.ctx.Err() == nil; {
+		page, _ := l.Store.List(id, after, searchPage)
+		for _, n := range page {
+			switch after = n.Name; {
+			case n.Dir && n.MountID == 0:
+				l.syncMatching(path.Join(dir, n.Name), n.ID, matches)
+			case !n.Dir && n.Persistence == metastore.Persisted && matches(ufs.Version(n.Version)):
+				_ = l.SyncPath(l.ctx, path.Join(dir, n.Name))
+			}
+		}
+		if len(page) < searchPage {
+			return
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"syscall"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/ufs"
 	"goosefs/ufs/uploads"
@@ -285,4 +286,124 @@ func (l *Log) cancelUpload(m metastore.Mount, r *metastore.Record, upload string
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), cancelLimit)
 	defer cancel()
 	return l.use(m, func(s store) error { return s.Cancel(ctx, draftOf(r), upload) })
+}
+
+// way is how the bytes of a file reach its store. The table in docs/internals/architecture.md describes them.
+type way uint8
+
+const (
+	byJournal way = iota // the leader has them, and makes the one request
+	byRelay              // it fetches them from a worker first
+	byWorker             // a worker makes the one request, which the leader prepares and confirms
+	byParts              // workers make the numbered parts of an upload, and the leader completes that
+	byStream             // a worker fills an upload from start to end, and the leader completes that
+)
+
+const (
+	// mostRelayed is the length of the longest file that is relayed because no worker may make its request. An upload takes three.
+	mostRelayed = 1 << 20
+	// failuresToRelay is how often a worker's request may fail before the other ways are tried: it alone may be unable to reach the bucket.
+	failuresToRelay = 2
+)
+
+// situation is all that decides the way of a file.
+type situation struct {
+	length    int64
+	inJournal bool // the masters have its bytes
+	early     bool // an upload has parts of it
+	partial   bool // the store has bytes of it that the cache lacks
+	// incomparable says that only the receipt of an upload can tell a repeated try its result. A folder keeps no token with a file, and
+	// the bytes of a version cannot be compared once it has replaced the file that it builds on.
+	incomparable bool
+
+	takesParts bool               // the store is a bucket
+	conditions uploads.Conditions // of one request, as far as a worker may make that
+	failures   int                // of earlier tries
+}
+
+func (s situation) way() way {
+	single := s.takesParts && s.failures < failuresToRelay && (!s.partial || s.length <= uploads.MinPart)
+	switch {
+	case s.inJournal || s.length == 0:
+		return byJournal
+	case s.takesParts && s.early:
+		return byParts
+	case single && s.conditions == uploads.Checked:
+		return byWorker
+	case single && s.conditions == uploads.Untested, s.length <= mostRelayed && !s.incomparable:
+		return byRelay
+	case s.takesParts:
+		return byParts
+	}
+	return byStream
+}
+
+// fetchStep is how many bytes of a file one answer of a worker carries. A master may refuse larger messages.
+const fetchStep = 3 << 20
+
+// holder is the worker that has the file of a task, for [byWorker].
+//
+// Its request makes the file visible, so three things guard it: the record is claimed, the store checks the version that it replaces, and
+// the worker asks the leader right before it sends its first and its last byte.
+type holder struct {
+	try    *try
+	task   *task
+	worker int64
+}
+
+// Send implements [uploads.Holder].
+func (h holder) Send(request []byte) (string, error) {
+	t, k := h.try, h.task
+	answer, err := t.sendOrder(k, h.worker, func(o *clusterpb.UploadOrder) { o.Put, o.Cache = request, t.keepsWhole(k) })
+	return answer.GetReceipt(), err
+}
+
+// relay stores a file [byRelay].
+func (t *try) relay(s store, k *task, d ufs.Draft, worker int64, check uploads.PutCheck) (ufs.Info, error) {
+	content, err := t.fetch(k, worker)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	if k.Patched != 0 && k.Length <= metastore.OwnBytes {
+		t.keepCached(k.Record, content)
+	}
+	if check.Test == nil {
+		return t.putFile(s, k, d, content)
+	}
+	if err := t.confirm(k); err != nil {
+		return ufs.Info{}, err
+	}
+	return check.Test(t.ctx, content)
+}
+
+func (t *try) fetch(k *task, worker int64) ([]byte, error) {
+	content := make([]byte, 0, k.Length)
+	for off := int64(0); off < k.Length; off += fetchStep {
+		piece := &clusterpb.PartRange{Offset: off, Size: min(fetchStep, k.Length-off)}
+		answer, err := t.sendOrder(k, worker, func(o *clusterpb.UploadOrder) {
+			o.Ranges, o.Cache = []*clusterpb.PartRange{piece}, off == 0 && t.worthCaching(k)
+		})
+		if err != nil {
+			return nil, err
+		}
+		content = append(content, answer.GetContent()...)
+		if int64(len(content)) != off+piece.Size {
+			return nil, errShort(t.pathOf(k.Record), int64(len(content)), k.Length)
+		}
+	}
+	return content, nil
+}
+
+// keepCached gives a worker the bytes that the masters are about to drop.
+func (t *try) keepCached(r *metastore.Record, content []byte) {
+	if _, _, err := t.Store.Get(r.File); (err == nil || r.Conditional) && len(content) > 0 {
+		t.Workers.CacheOn(&clusterpb.FileSource{FileId: r.File, Length: r.Length, BlockSize: r.BlockSize, Content: content})
+	}
+}
+
+func (t *try) putFile(s store, k *task, d ufs.Draft, content []byte) (ufs.Info, error) {
+	if err := t.confirm(k); err != nil {
+		return ufs.Info{}, err
+	}
+	return s.PutFile(t.ctx, d, content)
 }

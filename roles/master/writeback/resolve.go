@@ -8,9 +8,11 @@ import (
 	"time"
 	"unicode"
 
+	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/ufs"
+	"goosefs/ufs/uploads"
 )
 
 // mostNamed is how many decided changes an answer names.
@@ -215,4 +217,147 @@ func (l *Log) Unmount(ctx context.Context, c metastore.RemoveMount, discard bool
 		}
 	}
 	return lost, nil
+}
+
+// A stray upload is one that no put will complete: its try was cut short, or a bucket uses it to copy a large object. It gets a record of
+// its own, so that any leader aborts it.
+
+const strayToken = "stray"
+
+// logStray returns the number of the record; 0 if the masters cannot take one. Then only the caller's own abort removes the upload.
+func (l *Log) logStray(mount int64, name, upload string) uint64 {
+	result, err := l.Leader.ProposeReserved(l.ctx, metastore.BeginUpload{Header: l.Leader.Header(), Mount: mount, Name: name, Token: strayToken, Upload: upload})
+	if err != nil {
+		return 0
+	}
+	return uint64(result.Reserved)
+}
+
+// logCutShort is called before the upload of a put is aborted. Parts of it may still be on their way.
+func (t *try) logCutShort(k *task) {
+	if k.upload != "" && k.Receipt == "" && !k.filled && t.Abilities(t.mount)&metastore.CopiesToMove != 0 {
+		t.logStray(t.mount.ID, k.Name, k.upload)
+	}
+}
+
+// loggingCopies returns a context in which the uploads of a bucket's copies are logged. This leader leaves them alone while they run.
+func (l *Log) loggingCopies(ctx context.Context, mount int64) context.Context {
+	return uploads.WithObserver(ctx, func(name, upload string) (end func(completed bool)) {
+		l.copies.Store(upload, true)
+		seq := l.logStray(mount, name, upload)
+		return func(completed bool) {
+			if completed && seq != 0 {
+				_ = l.advance(metastore.Step{Seq: seq, Kind: metastore.Drop, Token: strayToken}) // or it is aborted in vain
+			}
+			l.copies.Delete(upload)
+			l.reconsider(seq)
+		}
+	})
+}
+
+// reconsider has a record looked at again.
+func (l *Log) reconsider(seq uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.again = append(l.mu.again, seq)
+	l.wake()
+}
+
+// sweepLimit is how long the sweep of one mount may take.
+const sweepLimit = 10 * time.Minute
+
+// Sweep removes what writers that died have left in the stores, and nobody has written for so long. It is for what no record knows
+// of: the temporary files that earlier releases have left, and those of a leader that died before it could note them.
+func (l *Log) Sweep(age time.Duration) {
+	for _, m := range l.Store.Mounts() {
+		if stopped(m) != nil {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(l.ctx, sweepLimit)
+		swept := 0
+		err := l.Leader.UseSource(m, func(u ufs.UFS) (err error) {
+			if s, able := u.(ufs.Sweeper); able {
+				swept, err = s.Sweep(ctx, age)
+			}
+			return err
+		})
+		cancel()
+		switch {
+		case err != nil && l.ctx.Err() == nil:
+			l.Logger.Warn("cannot remove leftover temporary objects from an under file system", "mount", m.Path, "err", err)
+		case swept > 0:
+			l.Logger.Info("removed leftover temporary objects from an under file system", "mount", m.Path, "objects", swept)
+		}
+	}
+}
+
+// This file converts data that earlier releases have stored into records of the write-back log.
+
+const (
+	convertBatch  = 1000             // files or links in one command
+	oldLinksPause = 10 * time.Second // between two looks for links that could not be logged yet
+)
+
+// Convert opens the write-back log of a new journal, or of one that has never had it. Pending files and directory changes of journal
+// formats up to 7 become records. It must succeed before the leader serves, and may be repeated after a failure.
+func (l *Log) Convert(ctx context.Context) error {
+	open, restored := l.Store.LogState()
+	if open {
+		return nil
+	}
+	files, err := l.Store.Unfinished(ctx)
+	for last := false; err == nil && !last; {
+		n := min(len(files), convertBatch)
+		last = n == len(files)
+		_, err = l.Leader.ProposeReserved(ctx, metastore.OpenLog{Header: l.Leader.Header(), Files: files[:n], Last: last, Restored: restored})
+		files = files[n:]
+	}
+	return err
+}
+
+// persistOldLinks logs the links that journal formats before 12 kept in the namespace alone, as soon as their sources take changes.
+func (l *Log) persistOldLinks() {
+	for {
+		left, err := l.logOldLinks(l.ctx)
+		if err == nil && !left {
+			return
+		}
+		select {
+		case <-time.After(oldLinksPause):
+		case <-l.ctx.Done():
+			return
+		}
+	}
+}
+
+// logOldLinks makes one attempt, and reports whether links are left that a bucket could take later.
+func (l *Log) logOldLinks(ctx context.Context) (left bool, err error) {
+	var links []int64
+	keeps := map[int64]bool{} // by mount
+	err = l.Store.OldLinks(ctx, func(n *metastore.Inode, path string) bool {
+		m := l.Store.MountAt(path)
+		if _, known := keeps[m.ID]; !known {
+			_ = l.use(m, func(s store) error { // a flush asks again if it cannot be opened
+				keeps[m.ID] = s.keeper() != nil
+				return nil
+			})
+		}
+		switch {
+		case !keeps[m.ID] || wire.IsSpecial(n.Symlink):
+		case stopped(m) != nil:
+			left = true
+		default:
+			links = append(links, n.ID)
+		}
+		return true
+	})
+	if err != nil {
+		return left, err
+	}
+	for batch := range slices.Chunk(links, convertBatch) {
+		if _, err := l.Leader.ProposeReserved(ctx, metastore.PersistLinks{Header: l.Leader.Header(), Links: batch}); err != nil {
+			return true, err
+		}
+	}
+	return left, nil
 }

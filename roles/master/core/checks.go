@@ -1,0 +1,264 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/pb"
+	"goosefs/metastore"
+	"goosefs/roles/master/writeback"
+	"goosefs/ufs"
+	"goosefs/ufs/frozen"
+
+	"github.com/docker/go-units"
+)
+
+// With [Options.ReadOnly] no call changes anything in a mount, whatever the mount's own setting is. The option is not in the
+// namespace, so no call can lift it. Changes that were pending before still reach their under file systems.
+//
+// Frozen states are exempt, because they have no source and keep their images in the cache. Their directory then cannot be unmounted:
+// a change that was admitted for it would go to the source around it.
+
+// ReadOnly says whether callers cannot change what is in a mount.
+func (co *Core) ReadOnly(mount metastore.Mount) bool {
+	return mount.ReadOnly || co.Options.ReadOnly && mount.ID != 0 && !isFrozenState(mount)
+}
+
+func isFrozenState(mount metastore.Mount) bool {
+	return frozen.Is(mount.UFS) && inFrozenDir(mount.Path)
+}
+
+func inFrozenDir(p string) bool { return p == frozen.Dir || metastore.PathBelow(p, frozen.Dir) }
+
+// checkUnmount refuses to remove the directory of frozen states, if this master is read-only.
+func (co *Core) checkUnmount(p string) error {
+	if !co.Options.ReadOnly || p != frozen.Dir || !hasFrozenDir(co.Store.Mounts()) {
+		return nil
+	}
+	return &metastore.Error{
+		Text: frozen.Dir + " stays mounted while goosefs.master.readonly is true; drop its states with goosefs fs freeze --drop", Err: metastore.PathError("unmount", p, syscall.EROFS),
+	}
+}
+
+func hasFrozenDir(mounts []metastore.Mount) bool {
+	return slices.ContainsFunc(mounts, func(mount metastore.Mount) bool { return mount.Path == frozen.Dir && isFrozenState(mount) })
+}
+
+// CheckWritable refuses a change of a path in a mount, if this master is read-only. A recursive one is refused above a mount, too.
+func (co *Core) CheckWritable(op, p string, recursive bool) error {
+	if !co.Options.ReadOnly {
+		return nil
+	}
+	p = path.Clean(p)
+	mounts := co.Store.Mounts()
+	exempt := inFrozenDir(p) && hasFrozenDir(mounts)
+	for _, mount := range mounts {
+		if exempt && (isFrozenState(mount) || !inFrozenDir(mount.Path)) {
+			continue
+		}
+		if p == mount.Path || metastore.PathBelow(p, mount.Path) || recursive && metastore.PathBelow(mount.Path, p) {
+			return &metastore.Error{
+				Text: fmt.Sprintf("A write operation on %s under a readonly mount point %s is not allowed: goosefs.master.readonly is true; "+
+					"in Kubernetes, use a Dataset with accessModes ReadWriteMany", p, mount.Path),
+				Err: metastore.PathError(op, p, syscall.EROFS),
+			}
+		}
+	}
+	return nil
+}
+
+// admitChange is checkWritable for every change that an under file system could follow. No mount appears until done is called.
+func (co *Core) admitChange(c writeback.Change) (done func(), err error) {
+	if !co.Options.ReadOnly {
+		return func() {}, nil
+	}
+	if remove, is := c.Command(c.Header).(metastore.Delete); is && remove.GoosefsOnly {
+		return func() {}, nil
+	}
+	co.mounting.RLock()
+	if err := co.CheckWritable("write", c.Path, false); err != nil {
+		co.mounting.RUnlock()
+		return nil, err
+	}
+	return co.mounting.RUnlock, nil
+}
+
+// AddMount proposes a mount. A read-only master makes the directories above it, in the namespace alone, because callers cannot.
+func (co *Core) AddMount(ctx context.Context, mount metastore.AddMount) error {
+	at := path.Clean(mount.Path)
+	if co.Options.ReadOnly {
+		r, err := co.Store.Resolve(path.Dir(at))
+		if err == nil && r.Inode == nil && r.Mount.ID != 0 {
+			dir := metastore.CreateDirectory{Header: co.HeaderOf(ctx, nil), Path: r.Path, Recursive: true, AllowExists: true}
+			_, err = co.Propose(ctx, dir, r.Missing()...)
+		}
+		if err != nil {
+			return err
+		}
+		co.mounting.Lock()
+		defer co.mounting.Unlock()
+		ctx = context.WithoutCancel(ctx) // a command that is not waited for could still be applied, after the lock
+	}
+	_, err := co.Propose(ctx, mount, at)
+	return err
+}
+
+// No recursive change passes through a followed link (see metastore/followed_link.go):
+//
+//   - The masters' own walks stop at it, and a change of its name changes the link itself.
+//   - A writable mount shows it as a link, so programs stop there too.
+//   - Other clients see a directory, and may walk into it. So a removal, a change of attributes or a move out of it is refused, unless
+//     the caller says that its user has named the link ([linkscope]), or has the master do the walk.
+//   - The namespace may not know of a link yet. So the write-back log looks at the folder before each such change, and a command
+//     names the link that was known before its check ([metastore.Header.PassedLink]).
+
+// CheckLinks refuses a change that passes through a followed link at or above p, unless that is on the path which a user has named.
+func (co *Core) CheckLinks(op, p, named string) error {
+	link, target := co.Store.FollowedLinkAt(p)
+	if link == "" || metastore.PathWithin(path.Clean(named), link) {
+		return nil
+	}
+	if target = linkTarget(co.Store.MountAt(link), target); !path.IsAbs(target) {
+		target = path.Join(path.Dir(link), target)
+	}
+	return metastore.NewError(op, p, syscall.EPERM, "%s is a symbolic link to %s, and this change does not follow links: use the path of its target", link, target)
+}
+
+// CheckLinksForAttributes is [Core.CheckLinks] for a change of the attributes of r, and perhaps of its tree.
+func (co *Core) CheckLinksForAttributes(ctx context.Context, op string, r metastore.Resolution, recursive bool) error {
+	switch {
+	case r.Inode == nil:
+		return nil
+	case recursive && r.Inode.Dir:
+		return co.CheckLinks(op, r.Path, path.Dir(r.Path))
+	}
+	return co.CheckLinks(op, r.Path, wire.LinkScopeOf(ctx))
+}
+
+// CheckLinksForMove is [Core.CheckLinks] for a rename. One that stays behind a link takes nothing out of its target.
+func (co *Core) CheckLinksForMove(ctx context.Context, from, to string) error {
+	dir := path.Dir(path.Clean(from))
+	if co.CheckLinks("rename", dir, to) == nil {
+		return nil
+	}
+	return co.CheckLinks("rename", dir, wire.LinkScopeOf(ctx))
+}
+
+// checkLinksForDelete is [Core.CheckLinks] for the removal of r.
+func (co *Core) checkLinksForDelete(ctx context.Context, c metastore.Delete, r metastore.Resolution) error {
+	if r.Inode == nil || !r.Inode.Completed || c.GoosefsOnly || c.Recursive && r.Inode.Dir {
+		return nil
+	}
+	return co.CheckLinks("delete", path.Dir(r.Path), wire.LinkScopeOf(ctx))
+}
+
+// linkTarget returns the target of a followed link for clients: an absolute one is a path of the namespace.
+func linkTarget(m metastore.Mount, target string) string {
+	if path.IsAbs(target) {
+		return path.Join(m.Path, target)
+	}
+	return target
+}
+
+// CheckName refuses a new path that its under file system would never take, such as one that is too long.
+func (co *Core) CheckName(op, p string, dir bool) error {
+	p = path.Clean(p)
+	mount := co.Store.MountAt(p)
+	if mount.ID == 0 {
+		return nil
+	}
+	src, err := co.Sources.Get(mount)
+	if err != nil {
+		return nil // the write-back log reports that
+	}
+	name := strings.Trim(strings.TrimPrefix(p, mount.Path), "/")
+	if dir {
+		name += "/"
+	}
+	var refusal error
+	_ = src.Use(func(u ufs.UFS) error {
+		if checker, able := u.(ufs.NameChecker); able {
+			refusal = checker.CheckName(op, name)
+		}
+		return nil
+	})
+	if reason, ok := errors.AsType[*ufs.Reason](refusal); ok {
+		fault := " cannot be stored: "
+		if reason.Errno == syscall.ENAMETOOLONG {
+			fault = " is too long: "
+		}
+		return &metastore.Error{Text: p + fault + reason.Text, Err: metastore.PathError(op, p, reason.Errno)}
+	}
+	return refusal
+}
+
+// A mount calls by path for a program that means an open file or its working directory. That may be moved while the call is on its way,
+// and another may take its name. So the call says what it takes the path for ([wire.Expect]), and is sent back with EREMCHG.
+
+// CheckExpected fails if something that the caller expects at a path is elsewhere, or if another directory is there.
+func (co *Core) CheckExpected(ctx context.Context) error {
+	for _, e := range wire.ExpectedBy(ctx) {
+		r, err := co.Store.Resolve(e.Path)
+		if err != nil || r.Inode != nil && r.Inode.FileNumber() == e.Number {
+			continue
+		}
+		if _, err := co.Store.File(e.Number); err != nil && (r.Inode == nil || !r.Inode.Dir) {
+			continue // it is gone, or is a new file that has lost its name to another before the masters heard of it
+		}
+		// The answer tells what is not at the path, so the caller must be allowed to look there.
+		if err := co.Rights.Allow(ctx, &pb.GetStatusPRequest{Path: &e.Path}); err == nil || metastore.IsGone(err) {
+			return &metastore.Error{Text: e.Path + " has been moved", Err: metastore.PathError("resolve", e.Path, syscall.EREMCHG)}
+		}
+	}
+	return nil
+}
+
+// CheckHasSource refuses to write at a path outside all mounts, unless the write type keeps the file in the cache anyway. Every call
+// that makes a file or a link, or changes the bytes of one, asks here.
+//
+// Directories are exempt, because mounts lie in them. So are the names and attributes of files that are outside already.
+func (co *Core) CheckHasSource(op, p string, kind pb.WritePType) error {
+	if !Persists(kind) || co.Store.MountAt(p).ID != 0 {
+		return nil
+	}
+	return metastore.NewError(op, p, syscall.EROFS, "%s is outside all sources, so nothing would store it: write into a source, which goosefs fs mount lists, "+
+		"or set goosefs.user.file.writetype.default=MUST_CACHE for files that may be lost", p)
+}
+
+// A directory with a quota takes no file that would exceed it. The metastore keeps the sums. Files count when they are
+// complete, so those that are written at the same moment may exceed the quota together.
+
+// CheckQuota refuses more bytes at a clean path if a quota forbids them.
+func (co *Core) CheckQuota(ctx context.Context, at string, more int64) error {
+	for _, set := range co.Settings.Current().Quotas(at) {
+		used, there, err := co.QuotaUsed(ctx, set)
+		if err != nil {
+			return err
+		}
+		if there && used+more > set.GetQuota() {
+			return &metastore.Error{
+				Text: fmt.Sprintf("%s exceeds the quota of %s: %s of %s are used; remove files there, or raise it by goosefs fs setQuota",
+					at, set.GetPath(), units.BytesSize(float64(used)), units.BytesSize(float64(set.GetQuota()))),
+				Err: metastore.PathError("write", at, syscall.EDQUOT),
+			}
+		}
+	}
+	return nil
+}
+
+// QuotaUsed returns the bytes below the directory that has a quota, if it is still there.
+func (co *Core) QuotaUsed(ctx context.Context, set *clusterpb.PathSettings) (used int64, there bool, err error) {
+	r, err := co.Store.Resolve(set.GetPath())
+	if err != nil || r.Inode == nil || !r.Inode.Dir {
+		return 0, false, nil
+	}
+	used, err = co.Store.Usage(ctx, r.Inode.ID)
+	return used, true, err
+}

@@ -19,7 +19,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/controller-runtime/pkg/client"
+	kube "sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 const (
@@ -198,7 +198,7 @@ func (s *session) add(ctx context.Context, folder string, total *plan.Facts) err
 }
 
 // isOldMaster reports whether a master's pod has the journal, and that hash of the spec as it is now. One of release 0.5 has no hash.
-func isOldMaster(pod *corev1.Pod, runtime client.Object, c plan.Cluster) bool {
+func isOldMaster(pod *corev1.Pod, runtime kube.Object, c plan.Cluster) bool {
 	c.OldMaster = true
 	objects, err := c.Processes() // the caller reports the error
 	if err != nil || c.Durable != nil {

@@ -21,7 +21,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/runtime"
+	apiruntime "k8s.io/apimachinery/pkg/runtime"
 	core "k8s.io/client-go/kubernetes/typed/core/v1"
 	discovery "k8s.io/client-go/kubernetes/typed/discovery/v1"
 	"k8s.io/client-go/tools/cache"
@@ -106,7 +106,7 @@ func answerNames(address, kubeconfig string) error {
 	if err != nil {
 		return err
 	}
-	watch := func(from cache.Getter, resource string, example runtime.Object) cache.Store {
+	watch := func(from cache.Getter, resource string, example apiruntime.Object) cache.Store {
 		store := cache.NewStore(cache.MetaNamespaceKeyFunc)
 		go cache.NewReflector(cache.NewListWatchFromClient(from, resource, "", fields.Everything()), example, store, 0).Run(nil)
 		return store

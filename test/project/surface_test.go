@@ -1,4 +1,4 @@
-package main
+package project
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 
 	"goosefs/internal/conf"
 	_ "goosefs/internal/wire/pb"
+	"goosefs/roles"
 
 	"github.com/urfave/cli/v2"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -25,6 +26,7 @@ const releasedSurface = "test/released/testdata/25fc2cf/surface.txt"
 // TestReleasedSurface keeps the promise to programs that use goosefs: the commands, flags and properties of the newest release, and
 // the calls of GooseFS's official clients, are there still.
 func TestReleasedSurface(t *testing.T) {
+	atRoot(t)
 	now := surface()
 	if *surfaceOut != "" {
 		if err := os.WriteFile(*surfaceOut, []byte(strings.Join(now, "\n")+"\n"), 0o644); err != nil {
@@ -49,7 +51,7 @@ func TestReleasedSurface(t *testing.T) {
 // surface is what others rely on, one line each, sorted.
 func surface() []string {
 	var lines []string
-	app := newApp(nil, nil, nil, nil)
+	app := roles.NewApp(testBuild(), nil, nil, nil, nil)
 	for _, c := range app.Commands {
 		lines = append(lines, commandSurface("goosefs", c)...)
 	}

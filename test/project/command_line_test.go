@@ -1,11 +1,14 @@
-package main
+package project
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"goosefs/roles"
 )
 
 // goosefs runs a command line of the program, without any configuration of this host.
@@ -17,7 +20,7 @@ func goosefs(t *testing.T, args ...string) (stdout, stderr string, code int) {
 	t.Setenv("GOOSEFS_CONF_DIR", t.TempDir())
 	t.Setenv("HOME", t.TempDir())
 	var out, errOut bytes.Buffer
-	code = run(append([]string{"goosefs"}, args...), strings.NewReader(""), &out, &errOut)
+	code = roles.Run(testBuild(), append([]string{"goosefs"}, args...), strings.NewReader(""), &out, &errOut)
 	return out.String(), errOut.String(), code
 }
 
@@ -80,9 +83,9 @@ func TestCommandLine(t *testing.T) {
 		{"up --dirr x", "goosefs up: unknown flag --dirr; did you mean --dir?\nUsage: goosefs up", 2},
 		{"up --dir", "goosefs up: flag --dir needs a value", 2},
 		{"up --dir " + dir + " -f " + dir + "/a,b.yaml", "stat " + dir + "/a,b.yaml: no such file or directory", 1},
-		{"--version", version, 0},
-		{"-v", version, 0},
-		{"version", version, 0},
+		{"--version", testBuild().Version, 0},
+		{"-v", testBuild().Version, 0},
+		{"version", testBuild().Version, 0},
 		{"completion tcsh", "completion: write bash, zsh or fish", 2},
 		{"man nothing", `man: no page of "nothing"`, 2},
 		{"man fs", `goosefs fs unmount`, 0},
@@ -118,7 +121,7 @@ func TestLinks(t *testing.T) {
 	for link, says := range map[string]string{"/entrypoint.sh": "entrypoint: name a service", "/opt/goosefs-fuse": "goosefs goosefs-fuse",
 		"/sbin/mount.goosefs": "usage: goosefs mount", "/sbin/umount.fuse.goosefs-fuse": "usage: goosefs umount"} {
 		var out bytes.Buffer
-		if code := run([]string{link}, strings.NewReader(""), &out, &out); code == 0 || !strings.Contains(out.String(), says) {
+		if code := roles.Run(testBuild(), []string{link}, strings.NewReader(""), &out, &out); code == 0 || !strings.Contains(out.String(), says) {
 			t.Errorf("%s: exit code %d, %s", link, code, out.String())
 		}
 	}
@@ -136,12 +139,42 @@ func TestMountHelp(t *testing.T) {
 
 // The program names the release that the changelog describes first.
 func TestReleaseIsThatOfTheChangelog(t *testing.T) {
+	atRoot(t)
 	text, err := os.ReadFile("CHANGELOG.md")
-	if err != nil {
+	source, err2 := os.ReadFile("main.go")
+	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
+	_, release, _ := strings.Cut(string(source), `var release = "`)
+	release, _, _ = strings.Cut(release, `"`)
 	_, rest, _ := strings.Cut(string(text), "\n## ")
 	if newest := strings.Fields(rest)[0]; newest != strings.TrimSuffix(release, "-dev") {
 		t.Errorf("CHANGELOG.md begins with %s, and the program says %s", newest, release)
+	}
+}
+
+func TestPropertyFlags(t *testing.T) {
+	for _, c := range []struct {
+		args, says string
+		code       int
+	}{
+		{"getConf goosefs.master.rpc.addresses --masters a,b", "a:9200,b:9200\n", 0},
+		{"-masters=a --dir /x getConf goosefs.master.journal.folder", "/x/journal\n", 0},
+		{"getConf -Dgoosefs.work.dir=/y --dir /x goosefs.work.dir", "/y\n", 0},
+		{"getConf -- --masters", "--masters is not a valid configuration key", 255},
+		{"master --masters --dir /x", "flag --masters needs a value", 2},
+		{"fuse --masters a, b /x", "write the list without spaces", 2},
+		{"--masters a version", "goosefs version does not take --masters", 2},
+		{"master --dir", "flag --dir needs a value", 2},
+		{"master --tier HDD:/x:1G", "unknown flag --tier", 2},
+		{"worker --master a", "did you mean --masters?", 2},
+		{"worker --help", "--tier MEDIUM:DIR:QUOTA", 0},
+		{"validateConf --tier HDD:" + t.TempDir() + ":900P", "and the disk has", 0},
+		{"formatJournal --help", "the same as formatMaster", 0},
+	} {
+		stdout, stderr, code := goosefs(t, strings.Fields(c.args)...)
+		if code != c.code || !strings.Contains(stdout+stderr, c.says) {
+			t.Errorf("goosefs %s: exit code %d, want %d; want %q in\n%s%s", c.args, code, c.code, c.says, stdout, stderr)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package project
 
 import (
 	"os"
@@ -12,6 +12,7 @@ import (
 // TestEveryPropertyIsRead: a property that no code reads is a promise that nobody keeps. Either something reads it, or
 // its row says that it has no effect.
 func TestEveryPropertyIsRead(t *testing.T) {
+	atRoot(t)
 	var code strings.Builder
 	for file := range sources(t) {
 		if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(path.Base(file), "table_") {

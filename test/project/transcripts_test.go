@@ -1,4 +1,4 @@
-package main
+package project
 
 import (
 	"bytes"
@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"goosefs/internal/host"
+	"goosefs/roles"
+	"goosefs/roles/daemon"
 	"goosefs/roles/shell"
 	"goosefs/test/need"
 	"goosefs/test/program"
@@ -31,13 +33,24 @@ const asProgram = "TEST_BINARY_IS_GOOSEFS"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
-		main()
+		_ = os.WriteFile("/proc/self/comm", []byte("goosefs"), 0) // as main does
+		os.Exit(roles.Run(testBuild(), os.Args, os.Stdin, os.Stdout, os.Stderr))
 	}
 	os.Exit(m.Run())
 }
 
+// testBuild is the build that the program claims to be in these tests.
+func testBuild() daemon.Build { return daemon.Build{Version: "2.1.0-dev", Release: "0.8.0-dev"} }
+
+// atRoot makes the top folder of the project the working folder for the rest of a test.
+func atRoot(t *testing.T) {
+	if _, err := os.Stat("go.mod"); err != nil {
+		t.Chdir("../..")
+	}
+}
+
 // TestTranscripts plays every file of testdata by processes of their own, each file in a folder and on a loopback address
-// of its own. go test . ./shell -rewrite writes the transcripts anew.
+// of its own. go test ./test/project ./roles/shell -rewrite writes the transcripts anew.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -270,7 +283,8 @@ func unmeasured(report string) string {
 // TestEveryCommandHasATranscript wants each command that the help of the program, or of a command, lists to be played in a
 // transcript, and its help to have an example.
 func TestEveryCommandHasATranscript(t *testing.T) {
-	app := newApp(nil, nil, nil, nil)
+	atRoot(t)
+	app := roles.NewApp(testBuild(), nil, nil, nil, nil)
 	played := make(map[string]bool)
 	for _, line := range transcribed(t) {
 		words, err := shelltest.Words(line)
@@ -290,7 +304,7 @@ func TestEveryCommandHasATranscript(t *testing.T) {
 			if len(c.Subcommands) > 0 {
 				walk(name, c.Subcommands)
 			} else if !played[name] {
-				t.Errorf("goosefs %s has no transcript: add one to shell/testdata, or to testdata if it runs processes, and run go test . ./shell -rewrite", name)
+				t.Errorf("goosefs %s has no transcript: add one to roles/shell/testdata, or to testdata if it runs processes, and run go test ./test/project ./roles/shell -rewrite", name)
 			}
 		}
 	}
@@ -299,6 +313,7 @@ func TestEveryCommandHasATranscript(t *testing.T) {
 
 // TestFluidsContainersHaveATranscript wants the containers that docs/internals/fluid-controller.md lists to be started in a transcript.
 func TestFluidsContainersHaveATranscript(t *testing.T) {
+	atRoot(t)
 	page, err := os.ReadFile("docs/internals/fluid-controller.md")
 	if err != nil {
 		t.Fatal(err)
@@ -317,8 +332,8 @@ func TestFluidsContainersHaveATranscript(t *testing.T) {
 
 // transcribed are the command lines of all transcripts, without goosefs.
 func transcribed(t *testing.T) (lines []string) {
-	ours, err := filepath.Glob("testdata/*.txt")
-	shells, err2 := filepath.Glob("shell/testdata/*.txt")
+	ours, err := filepath.Glob("test/project/testdata/*.txt")
+	shells, err2 := filepath.Glob("roles/shell/testdata/*.txt")
 	if err = errors.Join(err, err2); err != nil || len(ours) == 0 || len(shells) == 0 {
 		t.Fatalf("no transcripts: %v", err)
 	}

@@ -1,19 +1,18 @@
-package main
+package roles
 
 import (
-	"goosefs/roles"
 	"goosefs/roles/mount"
 	"goosefs/roles/shell"
 )
 
 // hostMounts connects the commands of shell to the mounts of goosefs mount.
-func hostMounts(env roles.Env) shell.HostMounts {
+func hostMounts(env Env) shell.HostMounts {
 	return shell.HostMounts{
 		Open:  env.OpenFolder,
 		Conf:  env.FolderConf,
 		Serve: env.ServeSource,
 		Job:   env.RunFolder,
-		Roots: roles.MountRoots,
+		Roots: MountRoots,
 		List: func() (mounts []shell.HostMount, err error) {
 			found, err := mount.List()
 			for _, m := range found {

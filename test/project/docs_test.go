@@ -1,4 +1,4 @@
-package main
+package project
 
 import (
 	"go/ast"
@@ -53,6 +53,7 @@ func pages(t *testing.T) map[string]string {
 
 // TestPagesNameReleasesByNumber allows the commit of a release only in the table of releases, since readers cannot order hashes.
 func TestPagesNameReleasesByNumber(t *testing.T) {
+	atRoot(t)
 	const table = "docs/operate/upgrade.md"
 	changelog, err := os.ReadFile("CHANGELOG.md")
 	records, _ := filepath.Glob("test/released/testdata/*")
@@ -78,6 +79,7 @@ func TestPagesNameReleasesByNumber(t *testing.T) {
 
 // TestPagesNameWhatExists wants each link, and each file and folder of the project that a page names as code, to exist.
 func TestPagesNameWhatExists(t *testing.T) {
+	atRoot(t)
 	top := make(map[string]bool)
 	entries, err := os.ReadDir(".")
 	if err != nil {
@@ -121,6 +123,7 @@ func TestPagesNameWhatExists(t *testing.T) {
 
 // TestPagesNameRealTests wants each test that a page names to exist.
 func TestPagesNameRealTests(t *testing.T) {
+	atRoot(t)
 	tests := make(map[string]bool)
 	for _, file := range codeOf(t, func(file string) bool { return strings.HasSuffix(file, "_test.go") }) {
 		for _, d := range file.Decls {
@@ -200,6 +203,7 @@ func stringsOf(file *ast.File) (all []string) {
 }
 
 func TestOnlyStringsProveAMessage(t *testing.T) {
+	atRoot(t)
 	file, err := parser.ParseFile(token.NewFileSet(), "", `package p
 import "imported"
 // a comment, "quoted"
@@ -226,6 +230,7 @@ func anchors(text string) (all []string) {
 
 // TestTroubleshootingHasRealMessages wants each message in docs/operate/troubleshooting.md to be in a string of the program.
 func TestTroubleshootingHasRealMessages(t *testing.T) {
+	atRoot(t)
 	var texts []string
 	for _, file := range codeOf(t, inProgram) {
 		texts = append(texts, stringsOf(file)...)
@@ -253,6 +258,7 @@ func TestTroubleshootingHasRealMessages(t *testing.T) {
 
 // TestCommandsAreListed wants docs/reference/commands.md to name each command of a user.
 func TestCommandsAreListed(t *testing.T) {
+	atRoot(t)
 	text := pages(t)["docs/reference/commands.md"]
 	var walk func(prefix string, commands []*cli.Command)
 	walk = func(prefix string, commands []*cli.Command) {
@@ -273,6 +279,7 @@ func TestCommandsAreListed(t *testing.T) {
 
 // TestMessagesNameRealPages checks that each page named in a string of the program exists.
 func TestMessagesNameRealPages(t *testing.T) {
+	atRoot(t)
 	pageName := regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
 	all, named := pages(t), 0
 	for _, file := range codeOf(t, inProgram) {
@@ -290,6 +297,7 @@ func TestMessagesNameRealPages(t *testing.T) {
 
 // TestClusterPageHasTheTestedLines ties the start page to the README's four lines, which TestReadmeOnThreeHosts runs.
 func TestClusterPageHasTheTestedLines(t *testing.T) {
+	atRoot(t)
 	all := pages(t)
 	lines := regexp.MustCompile(`(?m)^    goosefs master .*\n(    .*\n){3}`).FindString(all["README.md"])
 	if lines == "" || !strings.Contains(all["docs/start/cluster.md"], lines) {

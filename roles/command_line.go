@@ -1,0 +1,153 @@
+package roles
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"goosefs/internal/secrets"
+	"goosefs/roles/apply"
+	"goosefs/roles/bench"
+	"goosefs/roles/certs"
+	"goosefs/roles/check"
+	"goosefs/roles/csi"
+	"goosefs/roles/daemon"
+	"goosefs/roles/mount"
+	"goosefs/roles/shell"
+	"goosefs/roles/systemd"
+	"goosefs/roles/up"
+	"goosefs/ufs/s3"
+	"goosefs/ufs/scheme"
+
+	"github.com/urfave/cli/v2"
+)
+
+// Run is the whole program: it returns the exit code.
+func Run(build daemon.Build, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	switch filepath.Base(args[0]) { // of a link to the program
+	case shell.FuseProgram:
+		args = slices.Insert(slices.Clone(args), 1, shell.FuseProgram)
+	case EntryPointScript:
+		args = slices.Insert(slices.Clone(args), 1, "entrypoint")
+	case mount.MountHelper, mount.UnmountHelper:
+		words, err := mount.HelperArguments(filepath.Base(args[0]), args[1:])
+		if err != nil {
+			fmt.Fprintln(stderr, err)
+			return 1
+		}
+		args = append([]string{"goosefs"}, words...)
+	}
+	rest, properties := shell.SplitProperties(args)
+	rest, flags, err := splitPropertyFlags(rest)
+	app := NewApp(build, append(flags, properties...), stdin, stdout, stderr)
+	if err == nil {
+		rest, err = flagsFirst("", app.Commands, rest)
+	}
+	if err == nil {
+		err = app.Run(rest)
+	}
+	if err == nil {
+		return 0
+	}
+	if text := err.Error(); text != "" {
+		if daemon.JournalReads(stderr, os.Getenv) {
+			stderr = daemon.JournalAt(stderr, daemon.JournalError)
+		}
+		fmt.Fprintln(stderr, secrets.MaskSignatures(text)) // an error may quote an argument
+	}
+	var coder cli.ExitCoder
+	if errors.As(err, &coder) {
+		return coder.ExitCode()
+	}
+	return 2
+}
+
+// NewApp is the command line: the commands of roles and shell. properties are the -Dkey=value of the arguments, and their short forms.
+func NewApp(build daemon.Build, properties []string, stdin io.Reader, stdout, stderr io.Writer) *cli.App {
+	version, release, commit, date := build.Version, build.Release, build.Commit, build.Date
+	env := Env{Properties: properties, Version: version, Release: release, Commit: commit}
+	app := &cli.App{
+		Name:      "goosefs",
+		Usage:     "a distributed cache file system",
+		UsageText: "goosefs COMMAND [-Dkey=value]... [ARGUMENTS]",
+		Version:   release + " (compatible with GooseFS " + version + ")",
+		Suggest:   true,
+		// A comma is part of a file name, and fuse splits its mount options itself.
+		DisableSliceFlagSeparator: true,
+		Reader:                    stdin,
+		Writer:                    stdout,
+		ErrWriter:                 stderr,
+		ExitErrHandler:            func(*cli.Context, error) {},
+		Commands: slices.Concat([]*cli.Command{up.Command(version, properties), up.GetCommand(), up.DownCommand(), apply.Command(env.Open), apply.CreateCommand(env.Open), systemd.Command(env.Load), certs.Command(env.Conf), certs.TokenCommand(env.Conf),
+			bench.Command(bench.Deps{Open: env.Open, Properties: properties, Version: version}), csi.Command(release)}, env.Commands(),
+			shell.Commands(shell.Deps{HostMounts: hostMounts(env), Open: env.Open, Conf: env.Conf, FormatMaster: env.FormatMaster, MountOptions: scheme.Help(), WithCredentials: s3.WithOwnCredentials, Properties: properties, Version: version, Release: release, Commit: commit, Date: date, Formats: Formats()}), check.Commands(check.Deps{Open: scheme.Open, Options: env.UFSOptions}), shell.ReferenceCommands()),
+		Action: noCommand,
+	}
+	app.CustomAppHelpTemplate = helpTemplate(app.Commands)
+	for _, c := range app.Commands {
+		documentPropertyFlags(c)
+		if len(c.Subcommands) > 0 && c.Action == nil {
+			c.Action = noCommand
+		}
+	}
+	return app
+}
+
+// flagsFirst puts the flags of the command in args before its arguments. urfave/cli takes all words after the first
+// argument for arguments: it would run "formatMaster all -s" without -s. Commands that parse their flags themselves are left
+// alone. args start with the word before the command; path is the words before that one.
+func flagsFirst(path string, commands []*cli.Command, args []string) ([]string, error) {
+	if len(args) < 2 {
+		return args, nil
+	}
+	path = strings.TrimSpace(path + " " + filepath.Base(args[0]))
+	i := slices.IndexFunc(commands, func(c *cli.Command) bool { return c.HasName(args[1]) })
+	if i < 0 || commands[i].SkipFlagParsing {
+		return args, nil
+	}
+	c := commands[i]
+	var rest []string
+	var err error
+	if len(c.Subcommands) > 0 {
+		rest, err = flagsFirst(path, c.Subcommands, args[1:])
+	} else if rest, err = shell.ReorderFlags(append(slices.Clip(c.Flags), cli.HelpFlag), args[2:]); err != nil {
+		err = cli.Exit(fmt.Sprintf("%s %s: %v\nUsage: %s", path, c.Name, err, c.UsageText), 2)
+	} else {
+		if asksHelp(rest) {
+			rest = []string{"--help"} // with arguments, urfave/cli looks for help about them
+		}
+		rest = append([]string{args[1]}, rest...)
+	}
+	return append([]string{args[0]}, rest...), err
+}
+
+// asksHelp looks among the flags, which end at "--".
+func asksHelp(args []string) bool {
+	flags := args[:slices.Index(args, "--")]
+	return slices.ContainsFunc(flags, func(word string) bool { return slices.Contains([]string{"-h", "--h", "-help", "--help"}, word) })
+}
+
+// noCommand prints the help of the program, or of a command that has others below it, if none of them is given, and refuses an
+// unknown one.
+func noCommand(c *cli.Context) error {
+	name, above := c.Args().First(), "goosefs"
+	if c.Command.Name != above {
+		above += " " + c.Command.Name
+	}
+	switch {
+	case name == "" && above == "goosefs":
+		return cli.ShowAppHelp(c)
+	case name == "":
+		return cli.ShowSubcommandHelp(c)
+	}
+	text := fmt.Sprintf("%s: unknown command %q.", above, name)
+	if meant := cmp.Or(shell.Below(name, c.Command.Subcommands), shell.Meant(name, c.Command.Subcommands)); meant != "" {
+		text += fmt.Sprintf(" Did you mean %s?", meant)
+	}
+	return cli.Exit(text+" "+above+" --help lists all of them.", 2)
+}

@@ -15,6 +15,7 @@ import (
 	"goosefs/roles/bench"
 	"goosefs/roles/certs"
 	"goosefs/roles/check"
+	"goosefs/roles/cmdline"
 	"goosefs/roles/csi"
 	"goosefs/roles/daemon"
 	"goosefs/roles/mount"
@@ -42,7 +43,7 @@ func Run(build daemon.Build, args []string, stdin io.Reader, stdout, stderr io.W
 		}
 		args = append([]string{"goosefs"}, words...)
 	}
-	rest, properties := shell.SplitProperties(args)
+	rest, properties := cmdline.SplitProperties(args)
 	rest, flags, err := splitPropertyFlags(rest)
 	app := NewApp(build, append(flags, properties...), stdin, stdout, stderr)
 	if err == nil {
@@ -115,7 +116,7 @@ func flagsFirst(path string, commands []*cli.Command, args []string) ([]string, 
 	var err error
 	if len(c.Subcommands) > 0 {
 		rest, err = flagsFirst(path, c.Subcommands, args[1:])
-	} else if rest, err = shell.ReorderFlags(append(slices.Clip(c.Flags), cli.HelpFlag), args[2:]); err != nil {
+	} else if rest, err = cmdline.ReorderFlags(append(slices.Clip(c.Flags), cli.HelpFlag), args[2:]); err != nil {
 		err = cli.Exit(fmt.Sprintf("%s %s: %v\nUsage: %s", path, c.Name, err, c.UsageText), 2)
 	} else {
 		if asksHelp(rest) {
@@ -146,7 +147,7 @@ func noCommand(c *cli.Context) error {
 		return cli.ShowSubcommandHelp(c)
 	}
 	text := fmt.Sprintf("%s: unknown command %q.", above, name)
-	if meant := cmp.Or(shell.Below(name, c.Command.Subcommands), shell.Meant(name, c.Command.Subcommands)); meant != "" {
+	if meant := cmp.Or(cmdline.Below(name, c.Command.Subcommands), cmdline.Meant(name, c.Command.Subcommands)); meant != "" {
 		text += fmt.Sprintf(" Did you mean %s?", meant)
 	}
 	return cli.Exit(text+" "+above+" --help lists all of them.", 2)

@@ -14,10 +14,10 @@ import (
 	"unicode/utf8"
 
 	"goosefs/internal/wire"
+	"goosefs/roles/cmdline"
 	"goosefs/roles/master"
 	"goosefs/roles/mount"
 	"goosefs/roles/run"
-	"goosefs/roles/shell"
 
 	"github.com/urfave/cli/v2"
 )
@@ -64,7 +64,7 @@ func (e Env) runCommand() *cli.Command {
 		if i := slices.Index(own, "--"); i >= 0 {
 			own, program = own[:i], own[i+1:]
 		}
-		own, err := shell.ReorderFlags(append(slices.Clip(parser.Flags), cli.HelpFlag), own)
+		own, err := cmdline.ReorderFlags(append(slices.Clip(parser.Flags), cli.HelpFlag), own)
 		if err != nil {
 			return runUsageError(err)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/roles/doctor"
 )
 
 type configuration struct {
@@ -46,7 +47,7 @@ func (c *Console) configuration(ctx context.Context, v *visit) (any, error) {
 		workers, _ := c.own.Workers(ctx) // without them there are the masters
 		for _, w := range workers {
 			if w.Live {
-				page.Workers = append(page.Workers, addressOf(w))
+				page.Workers = append(page.Workers, doctor.AddressOf(w))
 			}
 		}
 	}

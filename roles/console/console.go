@@ -51,7 +51,7 @@ type Console struct {
 	own       *client.FS // calls as the master
 	history   *history
 	watch     *sourceWatch
-	doctor    *doctor
+	doctor    *checkups
 	templates templates
 	assets    string        // their version
 	turns     chan struct{} // a token for each page that is being made
@@ -72,7 +72,7 @@ func Start(ctx context.Context, o Options) (*Console, error) {
 		return nil, err
 	}
 	watch := &sourceWatch{}
-	c := &Console{options: o, own: own, assets: assetsVersion(), history: &history{}, watch: watch, doctor: newDoctor(ctx, own, o.Conf, watch), turns: make(chan struct{}, pagesAtOnce)}
+	c := &Console{options: o, own: own, assets: assetsVersion(), history: &history{}, watch: watch, doctor: newCheckups(ctx, own, o.Conf, watch), turns: make(chan struct{}, pagesAtOnce)}
 	c.handler = http.NewCrossOriginProtection().Handler(c.routes())
 	go func() {
 		defer own.Close()

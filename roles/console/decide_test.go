@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
-	"goosefs/roles/shell"
+	"goosefs/roles/doctor"
 )
 
 func TestQuorum(t *testing.T) {
@@ -84,7 +84,7 @@ func TestChart(t *testing.T) {
 func TestDoctorIsAskedSparingly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		checks, takes := int64(0), time.Second/2
-		d := &doctor{check: func() checkup {
+		d := &checkups{check: func() checkup {
 			checks++
 			time.Sleep(takes)
 			return checkup{meanGet: checks}
@@ -115,7 +115,7 @@ func TestDoctorIsAskedSparingly(t *testing.T) {
 }
 
 func TestFindingsOfAVisitor(t *testing.T) {
-	found := []shell.Finding{
+	found := []doctor.Finding{
 		{Category: "security", Problem: "There is no TLS.", Remedy: "docs/operate/security.md shows how.", Hint: true},
 		{Category: "security", Problem: "The credentials of /hidden may be in clear.", Hint: true},
 		{Category: "masters", Problem: "A mount is locked", Remedy: "Run goosefs fs updateMount '/hidden'.", Hint: true},
@@ -124,7 +124,7 @@ func TestFindingsOfAVisitor(t *testing.T) {
 	if all := fmt.Sprint(problems, hints); len(problems) != 1 || len(hints) != 3 || strings.Contains(all, "hidden") || !strings.Contains(all, "no TLS") {
 		t.Error(all)
 	}
-	if problems, _ := findingsFor(true, []shell.Finding{{Problem: "A master does not answer"}}, errors.New("refused")); len(problems) != 1 {
+	if problems, _ := findingsFor(true, []doctor.Finding{{Problem: "A master does not answer"}}, errors.New("refused")); len(problems) != 1 {
 		t.Error(problems)
 	}
 }
@@ -224,7 +224,7 @@ func TestSourceWatch(t *testing.T) {
 }
 
 func TestAMasterHasOneAddress(t *testing.T) {
-	found := byClientAddress([]shell.Finding{{Problem: "Master m:9202 does not answer"}}, []client.Master{{Address: "m:9200", JournalAddress: "m:9202"}})
+	found := byClientAddress([]doctor.Finding{{Problem: "Master m:9202 does not answer"}}, []client.Master{{Address: "m:9200", JournalAddress: "m:9202"}})
 	if found[0].Problem != "Master m:9200 does not answer" {
 		t.Error(found)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
-	"goosefs/roles/shell"
+	"goosefs/roles/doctor"
 )
 
 const (
@@ -20,16 +20,16 @@ const (
 
 // checkup is what takes a call to every process, so all visitors share it.
 type checkup struct {
-	situation string // see [doctor.latest]
+	situation string // see [checkups.latest]
 	ended     time.Time
 	fresh     time.Duration // for how long; a slow checkup is repeated less often
-	findings  []shell.Finding
+	findings  []doctor.Finding
 	failure   error // of the checks that could not be made
 	meanGet   int64 // bytes of a request to a source; 0: none was counted
 }
 
-// doctor makes checkups, one at a time.
-type doctor struct {
+// checkups runs the doctor, one checkup at a time, and keeps the last result.
+type checkups struct {
 	check func() checkup
 
 	mu      sync.Mutex
@@ -37,11 +37,11 @@ type doctor struct {
 	running chan struct{} // closed when the checkup under way has ended; nil: there is none
 }
 
-func newDoctor(ctx context.Context, f *client.FS, cfg *conf.Conf, watch *sourceWatch) *doctor {
-	return &doctor{check: func() (c checkup) {
+func newCheckups(ctx context.Context, f *client.FS, cfg *conf.Conf, watch *sourceWatch) *checkups {
+	return &checkups{check: func() (c checkup) {
 		ctx, cancel := context.WithTimeout(ctx, checkupWithin)
 		defer cancel()
-		c.findings, c.failure = shell.Diagnose(ctx, f, cfg)
+		c.findings, c.failure = doctor.Diagnose(ctx, f, cfg)
 		if report, err := f.SourceReport(ctx); err == nil { // else the doctor has failed, too
 			watch.observe(report, time.Now())
 		}
@@ -51,7 +51,7 @@ func newDoctor(ctx context.Context, f *client.FS, cfg *conf.Conf, watch *sourceW
 }
 
 // latest is a recent checkup of the present situation, which names the processes that answer. It is nil if that takes too long.
-func (d *doctor) latest(ctx context.Context, situation string) *checkup {
+func (d *checkups) latest(ctx context.Context, situation string) *checkup {
 	ctx, cancel := context.WithTimeout(ctx, checkupWait)
 	defer cancel()
 	for {
@@ -68,7 +68,7 @@ func (d *doctor) latest(ctx context.Context, situation string) *checkup {
 }
 
 // look starts a checkup if one is due. The one before is good enough meanwhile, unless it is much older.
-func (d *doctor) look(situation string) (last *checkup, running <-chan struct{}) {
+func (d *checkups) look(situation string) (last *checkup, running <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.last != nil && d.last.situation == situation && time.Since(d.last.ended) < 3*d.last.fresh {
@@ -81,7 +81,7 @@ func (d *doctor) look(situation string) (last *checkup, running <-chan struct{})
 	return last, d.running
 }
 
-func (d *doctor) run(situation string) {
+func (d *checkups) run(situation string) {
 	began := time.Now()
 	c := d.check()
 	c.situation, c.ended, c.fresh = situation, time.Now(), max(checkupEvery, 4*time.Since(began))
@@ -93,14 +93,14 @@ func (d *doctor) run(situation string) {
 
 // findingsFor are the findings as a visitor may see them, problems before hints. What could not be checked is a problem only if no
 // other one explains it.
-func findingsFor(seesAll bool, findings []shell.Finding, failure error) (problems, hints []shell.Finding) {
-	if failure != nil && !slices.ContainsFunc(findings, func(f shell.Finding) bool { return !f.Hint }) {
+func findingsFor(seesAll bool, findings []doctor.Finding, failure error) (problems, hints []doctor.Finding) {
+	if failure != nil && !slices.ContainsFunc(findings, func(f doctor.Finding) bool { return !f.Hint }) {
 		first, _, _ := strings.Cut(failure.Error(), "\n")
-		findings = append(slices.Clip(findings), shell.Finding{Problem: "Some checks could not be made: " + first, Remedy: "To see all of them: goosefs fsadmin doctor"})
+		findings = append(slices.Clip(findings), doctor.Finding{Problem: "Some checks could not be made: " + first, Remedy: "To see all of them: goosefs fsadmin doctor"})
 	}
 	for _, f := range findings {
 		if !seesAll && (hasPath(f.Problem) || hasPath(f.Remedy)) {
-			f = shell.Finding{Category: f.Category, Hint: f.Hint, Problem: "A finding names a path, so only superusers see it here.",
+			f = doctor.Finding{Category: f.Category, Hint: f.Hint, Problem: "A finding names a path, so only superusers see it here.",
 				Remedy: strings.TrimSpace("As a superuser, run: goosefs fsadmin doctor " + f.Category)}
 		}
 		if f.Hint {

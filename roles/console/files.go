@@ -10,7 +10,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/secrets"
-	"goosefs/roles/shell"
+	"goosefs/roles/doctor"
 )
 
 // pageSizes are those that a visitor can choose, the default first.
@@ -136,7 +136,7 @@ func (f files) crumbs() (crumbs []link) {
 
 // file is goosefs fs explain as a picture: a lane for each worker that has blocks of the file, and one for the blocks that none has.
 type file struct {
-	shell.Explanation
+	doctor.Explanation
 	Count int // of blocks
 	Lanes []lane
 
@@ -168,7 +168,8 @@ func fileOf(info client.Info, workers int) *file {
 	if info.Path = shellPattern(info.Path); info.Symlink != "" { // both are put into commands
 		info.Symlink = shellPattern(info.Symlink)
 	}
-	f := &file{Explanation: shell.Explain(info, workers), Count: len(info.Blocks)}
+	everywhere := doctor.View{Here: func(string) bool { return true }, Worker: true, Workers: workers} // for no host in particular
+	f := &file{Explanation: everywhere.Explain(info), Count: len(info.Blocks)}
 	uncached := lane{Name: "Not cached", Kind: "source"}
 	switch {
 	case info.Persistence == "TO_BE_PERSISTED" && info.Length <= client.MaxContent:

@@ -4,19 +4,17 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"goosefs/internal/client"
-	"goosefs/roles/shell"
+	"goosefs/roles/doctor"
 )
 
 type overview struct {
 	Checked         bool // the doctor has answered
-	Problems, Hints []shell.Finding
+	Problems, Hints []doctor.Finding
 
 	Chart         chart
 	MeanGet       int64 // bytes of a request to a source; 0: not known
@@ -40,7 +38,7 @@ type risk struct {
 func (c *Console) overview(ctx context.Context, v *visit) (any, error) {
 	o := overview{Chart: chartOf(c.history.all(), time.Now()), Files: v.quorum.state.Files, Dirs: v.quorum.state.Dirs}
 	if v.quorum.Leader == "" {
-		o.Problems, _ = findingsFor(v.SeesAll, byClientAddress(shell.MasterFindings(v.quorum.state), v.quorum.state.Masters), nil)
+		o.Problems, _ = findingsFor(v.SeesAll, byClientAddress(doctor.MasterFindings(v.quorum.state), v.quorum.state.Masters), nil)
 		return o, nil
 	}
 	workers, err := v.fs.Workers(ctx)
@@ -82,7 +80,7 @@ func (c *Console) overview(ctx context.Context, v *visit) (any, error) {
 }
 
 // byClientAddress has findings name masters as the table of masters does. The doctor names them by the address of their journal.
-func byClientAddress(findings []shell.Finding, masters []client.Master) []shell.Finding {
+func byClientAddress(findings []doctor.Finding, masters []client.Master) []doctor.Finding {
 	findings = slices.Clone(findings)
 	for i := range findings {
 		for _, m := range masters {
@@ -106,7 +104,9 @@ func fleetOf(workers []client.Worker) []fleetRow {
 	const most = 8
 	var faulty, live []fleetRow
 	for _, w := range workers {
-		row := func(state string) fleetRow { return fleetRow{w.ID, addressOf(w), state, sumOf([]client.Worker{w})} }
+		row := func(state string) fleetRow {
+			return fleetRow{w.ID, doctor.AddressOf(w), state, sumOf([]client.Worker{w})}
+		}
 		switch {
 		case !w.Live:
 			faulty = append(faulty, row("lost"))
@@ -265,8 +265,6 @@ func sumOf(workers []client.Worker) (s workerSum) {
 	return s
 }
 
-func addressOf(w client.Worker) string { return net.JoinHostPort(w.Host, strconv.Itoa(w.Port)) }
-
 func workersPage(ctx context.Context, v *visit) (any, error) {
 	list, err := v.fs.Workers(ctx)
 	if err != nil {
@@ -274,7 +272,7 @@ func workersPage(ctx context.Context, v *visit) (any, error) {
 	}
 	page := workers{Sum: sumOf(list), Shares: client.SumShares(list)}
 	for _, w := range list {
-		page.Workers = append(page.Workers, workerRow{w, addressOf(w), v.quorum.state.Now.Sub(w.Started)})
+		page.Workers = append(page.Workers, workerRow{w, doctor.AddressOf(w), v.quorum.state.Now.Sub(w.Started)})
 	}
 	if page.Direct, err = v.fs.LocalReads(ctx); err != nil {
 		return page, err

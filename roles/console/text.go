@@ -12,14 +12,14 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"goosefs/roles/shell"
+	"goosefs/roles/cmdline"
 )
 
 // formats are the functions of templates. None of them returns markup.
 func formats() template.FuncMap {
 	code := regexp.MustCompile(codePattern)
 	return template.FuncMap{
-		"size": size, "count": count, "counted": counted, "span": span, "percent": percent, "share": share, "name": shell.Shown, "word": shellWord, "pattern": shellPattern,
+		"size": size, "count": count, "counted": counted, "span": span, "percent": percent, "share": share, "name": cmdline.Shown, "word": shellWord, "pattern": shellPattern,
 		"sentence": sentence, "join": strings.Join, "lower": strings.ToLower,
 		"ratio":   func(r float64) float64 { return math.Round(r*1000) / 10 },
 		"utc":     func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04") },
@@ -107,7 +107,7 @@ func shellWord(name string) string {
 	if name != "" && !strings.HasSuffix(name, ".") && !strings.ContainsFunc(name, func(r rune) bool { return !plain(r) }) {
 		return name
 	}
-	if shell.Shown(name) == name {
+	if cmdline.Shown(name) == name {
 		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 	}
 	var word strings.Builder
@@ -138,7 +138,7 @@ const codePattern = `\bgoosefs (?:worker|master|console|(?:fsadmin|fs|ns|job|tls
 	`|\bgoosefs(?:\.\w+){2,}(?:=\w+)?`
 
 func piecesOf(code *regexp.Regexp, text string) (pieces []piece) {
-	text, end := shell.Shown(text), 0
+	text, end := cmdline.Shown(text), 0
 	for _, at := range code.FindAllStringIndex(text, -1) {
 		pieces, end = append(pieces, piece{Text: text[end:at[0]]}, piece{text[at[0]:at[1]], true}), at[1]
 	}

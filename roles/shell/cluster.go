@@ -7,11 +7,13 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/wire"
+	"goosefs/roles/doctor"
 )
 
 // cluster is what the commands use of a client. See client.FS for what the methods do.
 type cluster interface {
 	administration
+	doctor.Cluster
 	Close() error
 
 	Stat(ctx context.Context, path string, o client.StatOptions) (client.Info, error)
@@ -25,9 +27,7 @@ type cluster interface {
 	PersistAfter(ctx context.Context, path string, wait time.Duration) error
 	PersistTries(ctx context.Context, path string) (client.PersistTries, error)
 
-	Backlog(ctx context.Context, path string, most int) (client.Backlog, error)
 	Drain(ctx context.Context, path string, patience time.Duration, progress func(client.Backlog)) error
-	Unstored(ctx context.Context, path string) (client.Unstored, error)
 	Dropped(ctx context.Context, q wire.DroppedQuery) (wire.DroppedFiles, error)
 	Resolve(ctx context.Context, path string, keep client.Keep) (first []client.LoggedChange, count int64, err error)
 	DiscardMount(ctx context.Context, path string) (changes, bytes int64, err error)
@@ -41,7 +41,6 @@ type cluster interface {
 	Mount(ctx context.Context, path, ufs string, o client.MountOptions) error
 	UpdateMount(ctx context.Context, path string, o client.MountOptions) error
 	Unmount(ctx context.Context, path string) error
-	Mounts(ctx context.Context) ([]client.MountPoint, error)
 
 	CreateNamespace(ctx context.Context, name, ufs string, o client.NamespaceOptions) error
 	DeleteNamespace(ctx context.Context, name string) error
@@ -60,11 +59,6 @@ type cluster interface {
 	Jobs(ctx context.Context) ([]client.Job, error)
 	CancelJob(ctx context.Context, id int64) (client.Job, error)
 
-	Leader(ctx context.Context) (string, error)
-	Cluster(ctx context.Context) (client.Cluster, error)
-	ClusterOf(ctx context.Context, master string) (client.Cluster, error)
-	Workers(ctx context.Context) ([]client.Worker, error)
-	Health(ctx context.Context, probe bool) (client.Health, error)
 	MasterMetrics(ctx context.Context) (map[string]int64, error)
 	SourceReport(ctx context.Context) (client.SourceReport, error)
 	LostFiles(ctx context.Context, most int64) (files []client.LostFile, count int64, err error)
@@ -74,7 +68,6 @@ type cluster interface {
 	RemoveMaster(ctx context.Context, addr string) error
 	Elect(ctx context.Context, addr string) (string, error)
 	Rejoin(ctx context.Context, master, cluster string) error
-	PlanRecovery(ctx context.Context) (client.Recovery, error)
 	Recover(ctx context.Context, survivor string, force bool) (client.Recovery, error)
 	Checkpoint(ctx context.Context) (host string, err error)
 	Backup(ctx context.Context, dir string) (client.Backup, error)
@@ -120,14 +113,10 @@ type administration interface {
 	SetAttributes(ctx context.Context, path string, a client.Attributes) error
 	CheckConsistency(ctx context.Context, path string) ([]string, error)
 
-	Process(ctx context.Context, addr string) (client.Process, error)
-	CheckPorts(ctx context.Context, addr string, targets []string) (closed map[string]string, webPort int, err error)
 	SetLogLevel(ctx context.Context, addr, level string) (was string, err error)
 	HotFiles(ctx context.Context, addr string) (map[int64]int64, error)
 	FilePath(ctx context.Context, id int64) (string, error)
 	ConsoleLink(ctx context.Context, master string) (client.ConsoleLink, error)
-	MountSessions(ctx context.Context) (sessions []client.MountSession, err error)
-	Uploads(ctx context.Context) ([]client.Upload, error)
 	ClearMetrics(ctx context.Context) error
 	ClearWorkerMetrics(ctx context.Context, addr string) error
 

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"goosefs/internal/conf"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 )
@@ -169,20 +170,20 @@ func collectConfig(ctx context.Context, s *session, a *archive) error {
 	if err := a.add("config/getConf.txt", text.String()); err != nil {
 		return err
 	}
-	return s.eachProcess(ctx, a, func(p process) (string, string, error) {
-		x, err := s.opened.Process(ctx, p.address)
+	return s.eachProcess(ctx, a, func(p doctor.Process) (string, string, error) {
+		x, err := s.opened.Process(ctx, p.Address)
 		var text strings.Builder
 		for _, e := range x.Properties {
 			fmt.Fprintf(&text, "%s=%s (%s)\n", e.Name, e.Value, e.Source)
 		}
-		return "config/" + p.kind + "-" + strings.ReplaceAll(p.address, ":", "-") + ".txt", text.String(), err
+		return "config/" + p.Kind + "-" + strings.ReplaceAll(p.Address, ":", "-") + ".txt", text.String(), err
 	})
 }
 
 // eachProcess adds a file of each process that answers. A cluster that does not is no reason to have no archive.
-func (s *session) eachProcess(ctx context.Context, a *archive, file func(process) (name, text string, err error)) error {
+func (s *session) eachProcess(ctx context.Context, a *archive, file func(doctor.Process) (name, text string, err error)) error {
 	c, err := s.cluster()
-	var list []process
+	var list []doctor.Process
 	if err == nil {
 		list, err = s.processes(ctx, c, "all")
 	}
@@ -217,9 +218,9 @@ func collectEnv(ctx context.Context, s *session, a *archive) error {
 			return err
 		}
 	}
-	return s.eachProcess(ctx, a, func(p process) (string, string, error) {
-		x, err := s.opened.Process(ctx, p.address)
-		return "env/" + p.kind + "-" + strings.ReplaceAll(p.address, ":", "-") + ".json", string(x.Host) + "\n", err
+	return s.eachProcess(ctx, a, func(p doctor.Process) (string, string, error) {
+		x, err := s.opened.Process(ctx, p.Address)
+		return "env/" + p.Kind + "-" + strings.ReplaceAll(p.Address, ":", "-") + ".json", string(x.Host) + "\n", err
 	})
 }
 

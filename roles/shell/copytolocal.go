@@ -19,6 +19,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/host"
 	"goosefs/internal/rights"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -93,7 +94,7 @@ func (s *session) copyTree(ctx context.Context, c cluster, source, target string
 			return err
 		}
 	}
-	m := s.startMeter("Copying "+shown(source), total.bytes, inBytes)
+	m := s.startMeter("Copying "+cmdline.Shown(source), total.bytes, inBytes)
 	var failures []error
 	err = inParallel(ctx, copies(ctx, c, localCopy{top, target, rights.Copying{Umask: s.env.umask()}, new(localRights)}),
 		func(ctx context.Context, x localCopy) error { return x.make(ctx, c, buffer, m) },

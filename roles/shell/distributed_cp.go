@@ -8,6 +8,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/wire"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -95,7 +96,7 @@ func (s *session) copyAsJob(ctx context.Context, c cluster, src, dst string, o c
 		if err != nil {
 			return err
 		}
-		return s.sayf("%s: %d files, %s would be %s to %s\n", s.name(src), t.files, humanSize(t.bytes), done, s.name(dst))
+		return s.sayf("%s: %d files, %s would be %s to %s\n", s.name(src), t.files, cmdline.HumanSize(t.bytes), done, s.name(dst))
 	}
 	if o.Move {
 		err := c.Rename(wire.WithLinkScope(ctx, src), src, dst)
@@ -130,14 +131,14 @@ func (s *session) copyEnded(job client.Job, done string) error {
 	s.reportFailures(job, "copying")
 	switch {
 	case job.Status == "CANCELED":
-		return faultf("copy", job.Path, syscall.EIO, "Job %d was canceled after %d files, %s", job.ID, job.Files, humanSize(job.Bytes))
+		return faultf("copy", job.Path, syscall.EIO, "Job %d was canceled after %d files, %s", job.ID, job.Files, cmdline.HumanSize(job.Bytes))
 	case job.Status == "FAILED":
 		return failed(job.Reason)
 	case job.Failed > 0:
 		return failed(fmt.Sprintf("%d of %d files failed", job.Failed, job.Failed+job.Files+job.CachedFiles))
 	}
 	return s.sayf("Successfully %s %s to %s after 1 attempts\n%d files, %s copied; %d files were copied before\n",
-		done, s.name(job.Path), s.name(job.Target), job.Files, humanSize(job.Bytes), job.CachedFiles)
+		done, s.name(job.Path), s.name(job.Target), job.Files, cmdline.HumanSize(job.Bytes), job.CachedFiles)
 }
 
 func distributedMvVerb() verb {

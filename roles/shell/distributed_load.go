@@ -9,6 +9,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -85,7 +86,7 @@ func (s *session) bandwidth() (int64, error) {
 	}
 	n, err := conf.ParseSize(text)
 	if err != nil || n <= 0 {
-		return 0, usagef("--bandwidth: %s is not a size; write such as 100MB", oneLine(text))
+		return 0, usagef("--bandwidth: %s is not a size; write such as 100MB", cmdline.OneLine(text))
 	}
 	return n, nil
 }
@@ -181,7 +182,7 @@ func (s *session) loadOptions() (o client.LoadOptions, err error) {
 	}
 	text := s.flags.String("expire-time")
 	if o.Expires, err = conf.ParseDuration(text); err != nil || o.Expires <= 0 {
-		return o, usagef("--expire-time: %s is not a time; write such as 12h, or a number of ms", oneLine(text))
+		return o, usagef("--expire-time: %s is not a time; write such as 12h, or a number of ms", cmdline.OneLine(text))
 	}
 	o.Atomic, o.OverCapacity = s.flags.Bool("A"), s.flags.Bool("ignoreCap")
 	return o, nil
@@ -193,7 +194,7 @@ func (s *session) dryLoad(ctx context.Context, path string, o client.LoadOptions
 	if err != nil {
 		return err
 	}
-	return s.sayf("%s: %d files, %s, of which %s are cached; %s would be loaded\n", s.name(path), t.files, humanSize(t.bytes), humanSize(t.cached), humanSize(t.bytes-t.cached))
+	return s.sayf("%s: %d files, %s, of which %s are cached; %s would be loaded\n", s.name(path), t.files, cmdline.HumanSize(t.bytes), cmdline.HumanSize(t.cached), cmdline.HumanSize(t.bytes-t.cached))
 }
 
 // reportFailures tells which files failed.
@@ -211,7 +212,7 @@ func (s *session) loadEnded(path string, job client.Job) error {
 	s.reportFailures(job, "loading")
 	switch {
 	case job.Status == "CANCELED":
-		return faultf("load", path, syscall.EIO, "Job %d was canceled after %d files, %s", job.ID, job.Files, humanSize(job.Bytes))
+		return faultf("load", path, syscall.EIO, "Job %d was canceled after %d files, %s", job.ID, job.Files, cmdline.HumanSize(job.Bytes))
 	case job.Status == "FAILED":
 		return faultf("load", path, syscall.EIO, "Failed to complete loading %s: %s", path, job.Reason)
 	case job.Failed > 0:
@@ -220,7 +221,7 @@ func (s *session) loadEnded(path string, job client.Job) error {
 		return s.sayf("%s is already fully loaded in GooseFS\n", s.name(path))
 	}
 	return s.sayf("Successfully loaded path %s after 1 attempts\n%d files, %s loaded; %d files were cached before\n",
-		s.name(path), job.Files, humanSize(job.Bytes), job.CachedFiles)
+		s.name(path), job.Files, cmdline.HumanSize(job.Bytes), job.CachedFiles)
 }
 
 // watchJob shows how far a job is until it ends. If the user ends the command, the job goes on.
@@ -265,7 +266,7 @@ func progressText(job client.Job) string {
 		of += "+"
 	}
 	doing := map[string]string{"Migrate": "Copying", "Move": "Moving", "Persist": "Persisting"}[job.Name]
-	text := fmt.Sprintf("%s %s: %d of %s files", cmp.Or(doing, "Loading"), shown(job.Path), job.Files+job.CachedFiles, of)
+	text := fmt.Sprintf("%s %s: %d of %s files", cmp.Or(doing, "Loading"), cmdline.Shown(job.Path), job.Files+job.CachedFiles, of)
 	if job.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", job.Failed)
 	}

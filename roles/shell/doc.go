@@ -14,7 +14,7 @@
 //
 // verb.go turns a verb into a command of urfave/cli:
 //
-//   - Flags can stand anywhere among the arguments, with one dash or two ([ReorderFlags]). -h is a normal flag, and help
+//   - Flags can stand anywhere among the arguments, with one dash or two ([cmdline.ReorderFlags]). -h is a normal flag, and help
 //     is --help.
 //   - Standard output is buffered and has only results. Everything else goes to standard error.
 //   - A command that fails prints the reason in one line and exits with 255, as GooseFS does. fs test exits with 1, an

@@ -8,6 +8,8 @@ import (
 	"strconv"
 
 	"goosefs/internal/client"
+	"goosefs/roles/cmdline"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 )
@@ -191,7 +193,7 @@ func (s *session) count(ctx context.Context, path string, o client.StatOptions) 
 	if err != nil {
 		return t, err
 	}
-	m := s.startMeter("Counting "+shown(path), 0, inNames)
+	m := s.startMeter("Counting "+cmdline.Shown(path), 0, inNames)
 	err = visit(ctx, c, path, o, func(i client.Info) {
 		t.add(i)
 		m.add(1)
@@ -245,7 +247,7 @@ func (s *session) liveStorage(ctx context.Context) (storage, error) {
 	if err != nil {
 		return storage{}, err
 	}
-	live, _ := byLife(workers)
+	live, _ := doctor.ByLife(workers)
 	return storageOf(live), nil
 }
 
@@ -283,16 +285,4 @@ func speed(alias string) int {
 		return i
 	}
 	return len(known)
-}
-
-// byLife parts workers into those that report and those that ceased to.
-func byLife(workers []client.Worker) (live, lost []client.Worker) {
-	for _, w := range workers {
-		if w.Live {
-			live = append(live, w)
-		} else {
-			lost = append(lost, w)
-		}
-	}
-	return live, lost
 }

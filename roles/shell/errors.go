@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strconv"
 	"strings"
 	"syscall"
-	"unicode"
+
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -98,33 +98,16 @@ func isNotExist(err error) bool {
 func safe(err error) string {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok {
-		return oneLine(err.Error())
+		return cmdline.OneLine(err.Error())
 	}
 	var lines, texts []string
 	for _, e := range joined.Unwrap() {
 		lines, texts = append(lines, safe(e)), append(texts, e.Error())
 	}
 	if strings.Join(texts, "\n") != err.Error() {
-		return oneLine(err.Error())
+		return cmdline.OneLine(err.Error())
 	}
 	return strings.Join(lines, "\n")
-}
-
-// oneLine escapes what would move a terminal's cursor or change its colours.
-func oneLine(text string) string {
-	if !unsafeForTerminal(text) {
-		return text
-	}
-	quoted := strconv.QuoteToGraphic(text)
-	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
-}
-
-// unsafeForTerminal says whether text has something in it that a terminal would obey rather than show.
-func unsafeForTerminal(text string) bool {
-	if strings.ToValidUTF8(text, "") != text {
-		return true
-	}
-	return strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) })
 }
 
 // errnoOf is the errno in err, EIO if there is none.

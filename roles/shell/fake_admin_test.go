@@ -13,6 +13,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/host/hostcheck"
+	"goosefs/roles/doctor"
 )
 
 func (f *fakeCluster) OpenInfo(i client.Info) file {
@@ -71,7 +72,7 @@ func (f *fakeCluster) Process(_ context.Context, addr string) (client.Process, e
 	if err := f.mu.fails["process "+addr]; err != nil {
 		return client.Process{}, err
 	}
-	p := client.Process{LogLevel: cmp.Or(f.admin.levels[addr], "info"), Host: fmt.Appendf(nil, `{"host":%q,"timeMs":%d}`, hostOf(addr), time.Now().UnixMilli())}
+	p := client.Process{LogLevel: cmp.Or(f.admin.levels[addr], "info"), Host: fmt.Appendf(nil, `{"host":%q,"timeMs":%d}`, doctor.HostOf(addr), time.Now().UnixMilli())}
 	if facts := f.admin.hosts[addr]; facts != "" {
 		p.Host = []byte(facts)
 	}
@@ -93,7 +94,7 @@ func (f *fakeCluster) CheckPorts(context.Context, string, []string) (map[string]
 func (f *fakeCluster) ConsoleLink(_ context.Context, master string) (client.ConsoleLink, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	url := "http://" + hostOf(cmp.Or(master, f.mu.state.Leader)) + ":26001/login#TICKET"
+	url := "http://" + doctor.HostOf(cmp.Or(master, f.mu.state.Leader)) + ":26001/login#TICKET"
 	return client.ConsoleLink{URL: url, User: "hadoop", Valid: 2 * time.Minute}, f.mu.fails["console "+master]
 }
 
@@ -295,3 +296,5 @@ func (f *fakeCluster) LostFiles(_ context.Context, most int64) (files []client.L
 	}
 	return files, count, nil
 }
+
+func (f *fakeCluster) Uploads(context.Context) ([]client.Upload, error) { return nil, nil }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/roles/doctor"
 )
 
 // fakeCluster is a cluster in memory: a tree of names with what is in the files, mounts, and workers that hold blocks.
@@ -474,11 +475,11 @@ func (f *fakeCluster) Decommission(_ context.Context, worker string, stay bool) 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i, w := range f.mu.workers {
-		if w.Live && (w.Host == worker || addressOf(w) == worker) {
+		if w.Live && (w.Host == worker || doctor.AddressOf(w) == worker) {
 			f.mu.workers[i].Leaves, f.mu.workers[i].Left = !stay, !stay
 			return nil
 		}
-		if !stay && addressOf(w) == worker {
+		if !stay && doctor.AddressOf(w) == worker {
 			f.mu.workers = slices.Delete(f.mu.workers, i, i+1)
 			return nil
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"syscall"
@@ -14,6 +13,8 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/wire"
+	"goosefs/roles/cmdline"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 )
@@ -63,7 +64,7 @@ func runFlush(ctx context.Context, s *session) error {
 		err = cmp.Or(err, s.checkNothingDropped(ctx, c, path)) // the files are named in either case
 	}
 	if _, stuck := errors.AsType[*client.StuckError](err); stuck && s.mount.Point != "" { // the path within the mount would not reach it
-		return faultf("flush", path, syscall.EBUSY, "%s", strings.ReplaceAll(err.Error(), "fs resolve /", "fs resolve "+shellWord(s.mount.Point)+"/"))
+		return faultf("flush", path, syscall.EBUSY, "%s", strings.ReplaceAll(err.Error(), "fs resolve /", "fs resolve "+cmdline.ShellWord(s.mount.Point)+"/"))
 	}
 	if err != nil {
 		return err
@@ -94,9 +95,9 @@ func runFlush(ctx context.Context, s *session) error {
 
 // reportFlushed says what the under file systems lack of a path whose pending changes are stored.
 func (s *session) reportFlushed(path string, dir bool, lacking client.Unstored) error {
-	files := allUnstoredFiles(lacking)
+	files := doctor.AllUnstoredFiles(lacking)
 	for _, kind := range files {
-		s.printf("%s\n", oneLine(kind.String()))
+		s.printf("%s\n", cmdline.OneLine(kind.String()))
 	}
 	switch {
 	case lacking.Sourceless.Files > 0:
@@ -118,26 +119,23 @@ func whatIsLeft(left client.MountBacklog) string {
 	case left.Changes == 0:
 		return ""
 	case left.Reason == "":
-		return ": " + amount(left.Changes, left.Bytes) + " left"
+		return ": " + cmdline.Changes(left.Changes, left.Bytes) + " left"
 	}
-	return ": " + amount(left.Changes, left.Bytes) + " left: " + left.Reason
-}
-
-// amount words a number of changes and their bytes.
-func amount(changes, bytes int64) string {
-	return fmt.Sprintf("%d change(s), %s", changes, humanSize(bytes))
+	return ": " + cmdline.Changes(left.Changes, left.Bytes) + " left: " + left.Reason
 }
 
 // drain is [client.FS.Drain] that shows how far it is on standard error. It returns what was left when it last asked.
 func (s *session) drain(ctx context.Context, c cluster, path string, patience time.Duration) (left client.MountBacklog, err error) {
-	m := s.startMeter("Storing "+shown(path), 0, inBytes)
-	lines := client.ProgressLines(func(format string, args ...any) { fmt.Fprintln(s.errOut, oneLine(fmt.Sprintf(format, args...))) })
+	m := s.startMeter("Storing "+cmdline.Shown(path), 0, inBytes)
+	lines := client.ProgressLines(func(format string, args ...any) {
+		fmt.Fprintln(s.errOut, cmdline.OneLine(fmt.Sprintf(format, args...)))
+	})
 	began := time.Now()
 	var total, done int64 // bytes
 	err = c.Drain(ctx, path, patience, func(b client.Backlog) {
 		left = b.Total()
 		total = max(total, done+left.Bytes)
-		m.update(fmt.Sprintf("Storing %s: %d change(s) left", shown(path), left.Changes), total, total-left.Bytes-done)
+		m.update(fmt.Sprintf("Storing %s: %d change(s) left", cmdline.Shown(path), left.Changes), total, total-left.Bytes-done)
 		done = total - left.Bytes
 		if m == nil && time.Since(began) >= s.env.linesAfter {
 			lines(b)
@@ -145,15 +143,6 @@ func (s *session) drain(ctx context.Context, c cluster, path string, patience ti
 	})
 	m.stop(err == nil)
 	return left, err
-}
-
-// backlog is [client.FS.Backlog] for reports. Only superusers get names.
-func backlog(ctx context.Context, c cluster, path string, most int) (client.Backlog, error) {
-	b, err := c.Backlog(ctx, path, most)
-	if most > 0 && errors.Is(err, fs.ErrPermission) {
-		b, err = c.Backlog(ctx, path, 0)
-	}
-	return b, err
 }
 
 // mostChanges is how many changes a command names.
@@ -260,13 +249,13 @@ func (s *session) printLogged(changes []client.LoggedChange, count int64) {
 		case c.From != "":
 			line = c.Kind + " " + s.name(c.From) + " to " + s.name(c.Path)
 		case c.Kind == "put", c.Kind == "write":
-			line += " (" + humanSize(c.Bytes) + ")"
+			line += " (" + cmdline.HumanSize(c.Bytes) + ")"
 		}
 		switch {
 		case c.Parked != "":
-			line += ": parked (" + c.Parked + "): " + oneLine(c.Reason)
+			line += ": parked (" + c.Parked + "): " + cmdline.OneLine(c.Reason)
 		case c.Reason != "":
-			line += ": the last try failed: " + oneLine(c.Reason)
+			line += ": the last try failed: " + cmdline.OneLine(c.Reason)
 		}
 		s.printf("    %s\n", line)
 	}

@@ -19,6 +19,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/host"
 	"goosefs/internal/wire/history"
+	"goosefs/roles/cmdline"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -117,7 +118,7 @@ func (s *session) freeze(ctx context.Context, c cluster, tree, at, flag string) 
 		return err
 	}
 	return s.sayf("Froze %s as %s: %d files and directories, %s. Mount it: goosefs fuse %s <directory>\n",
-		s.name(tree), s.name(path.Base(at)), len(entries), humanSize(image.List.Length()), flag)
+		s.name(tree), s.name(path.Base(at)), len(entries), cmdline.HumanSize(image.List.Length()), flag)
 }
 
 // FreezeForHost makes the frozen state of a tree at a path, for a mount without a cluster. All files in it belong to root, and
@@ -259,7 +260,7 @@ func (s *session) listStates(ctx context.Context, c cluster) error {
 			}
 			continue
 		}
-		table = append(table, []string{s.name(state.Name), humanSize(state.Bytes), clock(dir.Created), s.name(state.Path)})
+		table = append(table, []string{s.name(state.Name), cmdline.HumanSize(state.Bytes), clock(dir.Created), s.name(state.Path)})
 	}
 	switch {
 	case s.wantsJSON():

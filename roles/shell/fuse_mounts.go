@@ -16,6 +16,7 @@ import (
 
 	"goosefs/internal/host"
 	"goosefs/internal/proc"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
@@ -223,7 +224,7 @@ func servesElsewhere(pid int, point string) bool {
 
 // fuseMountOf reads the command line of goosefs fuse, which was run in dir.
 func fuseMountOf(args []string, dir string) (fuseMount, bool) {
-	args, _ = SplitProperties(args)
+	args, _ = cmdline.SplitProperties(args)
 	name := filepath.Base(args[0])
 	if len(args) < 3 || name != "goosefs" && name != "exe" || args[1] != "fuse" {
 		return fuseMount{}, false

@@ -11,6 +11,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -148,7 +149,7 @@ func (s *session) setArguments(command string, args []string) error {
 func (s *session) pathWithin(m HostMount, path string) (string, error) {
 	other, inner, err := s.env.mounts.Locate(path)
 	if err == nil && other.Point != m.Point {
-		err = usagef("%s is not in the mount at %s, as the first path is", oneLine(path), oneLine(m.Point))
+		err = usagef("%s is not in the mount at %s, as the first path is", cmdline.OneLine(path), cmdline.OneLine(m.Point))
 	}
 	return inner, err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -79,7 +80,7 @@ func jobLeaderVerb() verb {
 func (s *session) jobOf(ctx context.Context, do func(c cluster, ctx context.Context, id int64) (client.Job, error)) (client.Job, error) {
 	id, err := strconv.ParseInt(s.arg(0), 10, 64)
 	if err != nil {
-		return client.Job{}, usagef("%s is not the number of a job; goosefs job ls lists them", oneLine(s.arg(0)))
+		return client.Job{}, usagef("%s is not the number of a job; goosefs job ls lists them", cmdline.OneLine(s.arg(0)))
 	}
 	c, err := s.cluster()
 	if err != nil {
@@ -108,7 +109,7 @@ func (s *session) printJob(j client.Job) {
 		done, before = "persisted", "persisted"
 	}
 	s.printf("Files: %d%s %s, %d were %s before, %d failed\nBytes: %s %s, %s were %s before\n",
-		j.Files, total, done, j.CachedFiles, before, j.Failed, humanSize(j.Bytes), done, humanSize(j.CachedBytes), before)
+		j.Files, total, done, j.CachedFiles, before, j.Failed, cmdline.HumanSize(j.Bytes), done, cmdline.HumanSize(j.CachedBytes), before)
 	for _, f := range j.Failures {
 		s.printf("Failed: %s: %s\n", s.name(f.Path), s.name(f.Reason))
 	}
@@ -120,7 +121,7 @@ func (s *session) printTasks(j client.Job) {
 		if !j.Ended() && t.Pending == 0 {
 			status = "CREATED"
 		}
-		s.printf("Task %d\nWorker: %s\nStatus: %s\nPieces: %d done, %s, %d pending\n", i, t.Worker, status, t.Pieces, humanSize(t.Bytes), t.Pending)
+		s.printf("Task %d\nWorker: %s\nStatus: %s\nPieces: %d done, %s, %d pending\n", i, t.Worker, status, t.Pieces, cmdline.HumanSize(t.Bytes), t.Pending)
 	}
 }
 

@@ -20,6 +20,8 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/wire/paths"
+	"goosefs/roles/cmdline"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 )
@@ -116,7 +118,7 @@ func load(ctx context.Context, s *session, path string, o client.StatOptions) er
 	}
 	var loaded totals
 	var failures []error
-	m := s.startMeter("Loading "+shown(path), max(0, total.bytes-total.cached), inBytes)
+	m := s.startMeter("Loading "+cmdline.Shown(path), max(0, total.bytes-total.cached), inBytes)
 	err = inParallel(ctx, files(tree(ctx, c, path, o), path),
 		func(ctx context.Context, i client.Info) error {
 			if i.Symlink != "" {
@@ -215,7 +217,7 @@ func (s *session) localWorker(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	live, _ := byLife(workers)
+	live, _ := doctor.ByLife(workers)
 	near := hostsOn(properties.Node(), live)
 	for _, here := range []func(string) bool{func(other string) bool { return other == host || near[other] }, s.env.isHere} {
 		if i := slices.IndexFunc(live, func(w client.Worker) bool { return here(w.Host) }); i >= 0 {
@@ -285,16 +287,16 @@ func (s *session) readLists(ctx context.Context, o client.StatOptions) (selected
 				return err == nil
 			},
 			Skipped: func(line int, text string) {
-				fmt.Fprintf(s.errOut, "%s: line %d is taken for a heading: %s\n", oneLine(name), line, oneLine(text))
+				fmt.Fprintf(s.errOut, "%s: line %d is taken for a heading: %s\n", cmdline.OneLine(name), line, cmdline.OneLine(text))
 			},
 		}.Parse(conf.DecodeText(data))
 		if err != nil {
-			return nil, faultf("load", name, syscall.EINVAL, "--index: %s: %v", oneLine(name), err)
+			return nil, faultf("load", name, syscall.EINVAL, "--index: %s: %v", cmdline.OneLine(name), err)
 		}
 		selected = append(selected, listed...)
 	}
 	if len(selected) == 0 {
-		return nil, usagef("--index: %s lists no paths", oneLine(s.arg(0)))
+		return nil, usagef("--index: %s lists no paths", cmdline.OneLine(s.arg(0)))
 	}
 	return paths.Normalize(selected), nil
 }
@@ -364,7 +366,7 @@ func checkLoaded(ctx context.Context, s *session, paths []string, reload bool) e
 		case missing == 0:
 			return nil
 		case !reload || check == loadChecks || missing >= before || missing > max(cheapReload, t.cached):
-			return faultf("load", paths[0], syscall.ENOSPC, "only %s of %s stayed in the cache: add workers, free or unpin other files, or load less", humanSize(t.cached), humanSize(t.bytes))
+			return faultf("load", paths[0], syscall.ENOSPC, "only %s of %s stayed in the cache: add workers, free or unpin other files, or load less", cmdline.HumanSize(t.cached), cmdline.HumanSize(t.bytes))
 		}
 		before = missing
 		for _, path := range paths {
@@ -464,7 +466,7 @@ func freeVerb() verb {
 			}
 			return s.each(ctx, 0, func(path string) error {
 				if path == "/" && !s.flags.Bool("f") {
-					return faultf("free", path, syscall.EPERM, "Nothing was freed. To free everything in the cache: free -f %s", shellWord(cmp.Or(s.mount.Point, "/")))
+					return faultf("free", path, syscall.EPERM, "Nothing was freed. To free everything in the cache: free -f %s", cmdline.ShellWord(cmp.Or(s.mount.Point, "/")))
 				}
 				if !s.flags.Bool("f") {
 					settings, err := c.PathSettings(ctx)
@@ -480,9 +482,9 @@ func freeVerb() verb {
 					if err != nil {
 						return err
 					}
-					return s.sayf("%s: %d files, of which %s are cached, would be freed\n", s.name(path), t.files, humanSize(t.cached))
+					return s.sayf("%s: %d files, of which %s are cached, would be freed\n", s.name(path), t.files, cmdline.HumanSize(t.cached))
 				}
-				m := s.startMeter("Freeing "+shown(path), 0, noUnit)
+				m := s.startMeter("Freeing "+cmdline.Shown(path), 0, noUnit)
 				err := c.Free(ctx, path, true)
 				m.stop(err == nil)
 				if err != nil {

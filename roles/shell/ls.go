@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/roles/cmdline"
 	"goosefs/ufs"
 
 	"github.com/urfave/cli/v2"
@@ -106,7 +107,7 @@ func runLs(ctx context.Context, s *session) error {
 		err := ls(ctx, s, c, path, o, order, line, settings)
 		if isNotExist(err) && !s.toPerson && !s.wantsJSON() {
 			// Fluid looks for the words "does not exist" there.
-			s.printf("%s\n", oneLine(err.Error()))
+			s.printf("%s\n", cmdline.OneLine(err.Error()))
 		}
 		return err
 	})
@@ -151,7 +152,7 @@ func ls(ctx context.Context, s *session, c cluster, path string, o client.StatOp
 		}
 	}
 	if dir, err := c.Stat(ctx, path, client.StatOptions{}); err == nil && dir.Omitted() != "" {
-		fmt.Fprintf(s.errOut, "%s: %s\n", s.name(path), oneLine(dir.Omitted()))
+		fmt.Fprintf(s.errOut, "%s: %s\n", s.name(path), cmdline.OneLine(dir.Omitted()))
 	}
 	if order != nil {
 		slices.SortStableFunc(infos, order)

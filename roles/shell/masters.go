@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 )
@@ -42,18 +42,9 @@ func leaderVerb() verb {
 			if s.wantsJSON() {
 				return s.json(map[string]string{"leader": leader})
 			}
-			return s.printf("%s\n", hostOf(leader))
+			return s.printf("%s\n", doctor.HostOf(leader))
 		},
 	}
-}
-
-// hostOf is the host of host:port.
-func hostOf(address string) string {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return address
-	}
-	return host
 }
 
 func masterInfoVerb() verb {

@@ -15,6 +15,8 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/secrets"
+	"goosefs/roles/cmdline"
+	"goosefs/roles/doctor"
 	"goosefs/ufs"
 
 	"github.com/urfave/cli/v2"
@@ -120,7 +122,7 @@ func (s *session) printMounts(mounts []client.MountPoint) {
 	}
 	for _, m := range mounts {
 		s.printf("%-*s  on  %-*s  (%s, capacity=%s, used=%s, %sread-only, %sshared, properties=%s)\n", widestUFS, m.UFS, widestPath, m.Path,
-			m.Type, humanSize(m.Capacity), humanSize(m.Used), no(m.ReadOnly), no(m.Shared), propertiesText(m.Options))
+			m.Type, cmdline.HumanSize(m.Capacity), cmdline.HumanSize(m.Used), no(m.ReadOnly), no(m.Shared), propertiesText(m.Options))
 	}
 }
 
@@ -132,7 +134,7 @@ func propertiesText(properties map[string]string) string {
 		if conf.IsSecret(name) {
 			value = "******"
 		}
-		pairs = append(pairs, name+"="+oneLine(value))
+		pairs = append(pairs, name+"="+cmdline.OneLine(value))
 	}
 	return "{" + strings.Join(pairs, ", ") + "}"
 }
@@ -202,7 +204,7 @@ func (s *session) warnOfWorkers(ctx context.Context, c cluster, at string) {
 	}
 	faults, _ := actual.ProbeSource(ctx, at) // doctor reports a leader that does not answer
 	for _, f := range faults {
-		fmt.Fprintf(s.errOut, "warning: %s\n    %s\n", oneLine(f.Problem), oneLine(f.Remedy))
+		fmt.Fprintf(s.errOut, "warning: %s\n    %s\n", cmdline.OneLine(f.Problem), cmdline.OneLine(f.Remedy))
 	}
 }
 
@@ -325,7 +327,7 @@ func checkNothingCacheOnly(ctx context.Context, c cluster, path string) error {
 		return nil // the removal says why it fails
 	}
 	lacking, err := c.Unstored(ctx, path)
-	if kinds := cacheOnlyFiles(lacking); len(kinds) > 0 {
+	if kinds := doctor.CacheOnlyFiles(lacking); len(kinds) > 0 {
 		return faultf("unmount", path, syscall.EBUSY, "Cannot unmount %s: %s; or add --discard to lose them", path, kinds[0])
 	}
 	return err
@@ -337,7 +339,7 @@ func (s *session) discardMount(ctx context.Context, c cluster, path string) erro
 	if err != nil || changes == 0 {
 		return err
 	}
-	s.printf("Discarded %s, which the under file system never got:\n", amount(changes, bytes))
+	s.printf("Discarded %s, which the under file system never got:\n", cmdline.Changes(changes, bytes))
 	s.printLogged(before.Changes, changes)
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/wire/paths"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -161,7 +162,7 @@ func runCacheRestrict(ctx context.Context, s *session) error {
 	list, err := paths.ParseShares(text)
 	switch {
 	case err != nil:
-		return usagef("-apply: %s", oneLine(err.Error()))
+		return usagef("-apply: %s", cmdline.OneLine(err.Error()))
 	case len(list) == 0:
 		return usagef("-apply names no share; write such as '/data max=50%%'")
 	}
@@ -223,7 +224,7 @@ func runCacheRestrictList(ctx context.Context, s *session) error {
 		if u.Ignoring > 0 {
 			hits += fmt.Sprintf("  (ignored by %d of the workers: their policy is not ADAPTIVE)", u.Ignoring)
 		}
-		fmt.Fprintf(table, "%s\t%d%%\t%d%%\t%d\t%s\t%s\n", s.name(u.Path), u.Min, u.Max, u.Priority, humanSize(u.Used), hits)
+		fmt.Fprintf(table, "%s\t%d%%\t%d%%\t%d\t%s\t%s\n", s.name(u.Path), u.Min, u.Max, u.Priority, cmdline.HumanSize(u.Used), hits)
 	}
 	return table.Flush()
 }

@@ -2,13 +2,14 @@ package shell
 
 import (
 	"encoding/json"
-	"fmt"
 	"io"
 	"os"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"goosefs/roles/cmdline"
 
 	"github.com/jedib0t/go-pretty/v6/progress"
 	"github.com/urfave/cli/v2"
@@ -23,14 +24,6 @@ func isTerminal(w io.Writer) bool {
 	}
 	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
 	return err == nil
-}
-
-// shown is a name as it may be printed where a person reads it.
-func shown(name string) string {
-	if unsafeForTerminal(name) {
-		return strconv.QuoteToGraphic(name)
-	}
-	return name
 }
 
 // colour is an escape sequence of terminals.
@@ -53,7 +46,7 @@ func (s *session) coloured(c colour, text string) string {
 // jsonFlag is of commands that report something.
 func jsonFlag() cli.Flag { return toggle("json", "print JSON, one object a line") }
 
-func (s *session) wantsJSON() bool { return s.flags == nil || s.flags.Bool("json") }
+func (s *session) wantsJSON() bool { return s.flags.Bool("json") }
 
 // json prints one object, on a line of its own.
 func (s *session) json(v any) error {
@@ -64,25 +57,10 @@ func (s *session) json(v any) error {
 
 func onlyJSON() []cli.Flag { return []cli.Flag{jsonFlag()} }
 
-// humanSize prints bytes as GooseFS does: in 1024s, staying in a unit up to five of the next.
-func humanSize(bytes int64) string {
-	const stay = 5 * 1024
-	if bytes <= stay {
-		return strconv.FormatInt(bytes, 10) + "B"
-	}
-	n := float64(bytes)
-	for _, unit := range []string{"KB", "MB", "GB", "TB"} {
-		if n /= 1024; n <= stay {
-			return fmt.Sprintf("%.2f%s", n, unit)
-		}
-	}
-	return fmt.Sprintf("%.2fPB", n/1024)
-}
-
 // size prints bytes for people or for programs.
 func size(bytes int64, human bool) string {
 	if human {
-		return humanSize(bytes)
+		return cmdline.HumanSize(bytes)
 	}
 	return strconv.FormatInt(bytes, 10)
 }
@@ -93,19 +71,6 @@ func percent(part, whole int64) int64 {
 		return 0
 	}
 	return int64(float64(part) / float64(whole) * 100)
-}
-
-// commas groups a number's digits by thousands.
-func commas(n int64) string {
-	text := strconv.FormatInt(n, 10)
-	sign := ""
-	if n < 0 {
-		sign, text = "-", text[1:]
-	}
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return sign + text
 }
 
 // formatTime prints a time by a pattern of Java's SimpleDateFormat, which is what goosefs.user.date.format.pattern
@@ -229,7 +194,7 @@ func (s *session) startMeter(what string, total int64, u unit) *meter {
 	case inNames:
 		m.tracker.Units = progress.Units{Notation: " names", NotationPosition: progress.UnitsNotationPositionAfter}
 	case inBytes:
-		m.tracker.Units = progress.Units{Formatter: humanSize}
+		m.tracker.Units = progress.Units{Formatter: cmdline.HumanSize}
 	}
 	screen := newScreen(s.errOut, total > 0, u != noUnit)
 	screen.AppendTracker(m.tracker)

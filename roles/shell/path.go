@@ -8,9 +8,6 @@ import (
 	"syscall"
 
 	"goosefs/internal/client"
-	"goosefs/internal/conf"
-
-	"github.com/urfave/cli/v2"
 )
 
 // cleanPath reads a path as a user writes it: absolute, or a goosefs://, gfs:// or alluxio:// URI whose authority is of no interest, as the
@@ -201,38 +198,4 @@ func namespacePath(typed, cwd string, roots map[string]string, exists func(strin
 		return typed
 	}
 	return inner
-}
-
-// destructive are the commands that delete data or give up a member of the cluster.
-func destructive() []string {
-	return []string{"formatMaster", "formatJournal", "formatWorker", "format", "formatMasters", "formatWorkers", "rm", "delete", "remove"}
-}
-
-// Below finds a command that stands behind another one: "fs ls" for ls. It is "" where there is none.
-func Below(word string, commands []*cli.Command) string {
-	for _, group := range commands {
-		if group.Hidden {
-			continue
-		}
-		for _, c := range group.Subcommands {
-			if c.HasName(word) && word != "help" {
-				return group.Name + " " + word
-			}
-		}
-	}
-	return ""
-}
-
-// Meant is the command that a mistyped word most likely means, "" when none is near. It is never a destructive one:
-// people repeat what a program proposes without a second look.
-func Meant(word string, commands []*cli.Command) string {
-	var names []string
-	for _, c := range commands {
-		names = append(names, c.Name)
-	}
-	near := conf.Nearest(word, names)
-	if slices.Contains(destructive(), near) {
-		return ""
-	}
-	return near
 }

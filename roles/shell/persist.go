@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -118,12 +119,12 @@ func (s *session) persistAsJobs(ctx context.Context, c cluster) (err error) {
 		s.reportFailures(job, "persisting")
 		switch {
 		case job.Status != "COMPLETED":
-			return faultf("persist", path, syscall.EIO, "Job %d ended as %s after %d files, %s: %s", job.ID, job.Status, job.Files, humanSize(job.Bytes), job.Reason)
+			return faultf("persist", path, syscall.EIO, "Job %d ended as %s after %d files, %s: %s", job.ID, job.Status, job.Files, cmdline.HumanSize(job.Bytes), job.Reason)
 		case job.Failed > 0:
 			return faultf("persist", path, syscall.EIO, "%s: %d of %d files failed to persist", path, job.Failed, job.Failed+job.Files+job.CachedFiles)
 		}
 		return s.sayf("Successfully persisted path %s\n%d files, %s written; %d files were persisted before\n",
-			s.name(path), job.Files, humanSize(job.Bytes), job.CachedFiles)
+			s.name(path), job.Files, cmdline.HumanSize(job.Bytes), job.CachedFiles)
 	})
 }
 
@@ -133,12 +134,12 @@ func dryPersist(ctx context.Context, s *session, c cluster, path string) (totals
 	if err != nil {
 		return t, err
 	}
-	return t, s.sayf("%s: %d files, %s would be persisted\n", s.name(path), t.files, humanSize(t.bytes))
+	return t, s.sayf("%s: %d files, %s would be persisted\n", s.name(path), t.files, cmdline.HumanSize(t.bytes))
 }
 
 // countUnpersisted adds up what there is to do for a path.
 func countUnpersisted(ctx context.Context, s *session, c cluster, path string) (t totals, err error) {
-	m := s.startMeter("Counting "+shown(path), 0, inNames)
+	m := s.startMeter("Counting "+cmdline.Shown(path), 0, inNames)
 	defer func() { m.stop(err == nil) }()
 	for info, err := range unpersisted(ctx, c, path) {
 		if err != nil {

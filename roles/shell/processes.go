@@ -4,37 +4,29 @@ import (
 	"context"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 
 	"goosefs/internal/client"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 )
 
-// A process is a master or a worker that a command speaks to.
-type process struct {
-	kind    string // master or worker
-	address string // host:port
-}
-
-func (p process) String() string { return p.kind + " " + p.address }
-
 // processes are those that a target names: master (the leading one), masters, workers, all, a host, or host:port, and several of these
 // with commas between them.
-func (s *session) processes(ctx context.Context, c cluster, target string) (list []process, err error) {
+func (s *session) processes(ctx context.Context, c cluster, target string) (list []doctor.Process, err error) {
 	for _, word := range strings.Split(target, ",") {
-		var found []process
+		var found []doctor.Process
 		switch word {
 		case "master":
 			found, err = leadingMaster(ctx, c)
 		case "masters":
-			found, err = allMasters(ctx, c)
+			found, err = doctor.AllMasters(ctx, c)
 		case "workers":
 			found, err = liveWorkers(ctx, c)
 		case "all":
-			if found, err = allMasters(ctx, c); err == nil {
-				var workers []process
+			if found, err = doctor.AllMasters(ctx, c); err == nil {
+				var workers []doctor.Process
 				workers, err = liveWorkers(ctx, c)
 				found = append(found, workers...)
 			}
@@ -42,7 +34,7 @@ func (s *session) processes(ctx context.Context, c cluster, target string) (list
 			return nil, usagef("there is no %s: masters and workers do its work", word)
 		default:
 			if _, _, noPort := net.SplitHostPort(word); noPort == nil {
-				found = []process{{"process", word}}
+				found = []doctor.Process{{Kind: "process", Address: word}}
 			} else {
 				found, err = s.processesOn(ctx, c, word)
 			}
@@ -51,7 +43,7 @@ func (s *session) processes(ctx context.Context, c cluster, target string) (list
 			return nil, err
 		}
 		for _, p := range found {
-			if !slices.ContainsFunc(list, func(x process) bool { return x.address == p.address }) {
+			if !slices.ContainsFunc(list, func(x doctor.Process) bool { return x.Address == p.Address }) {
 				list = append(list, p)
 			}
 		}
@@ -60,18 +52,18 @@ func (s *session) processes(ctx context.Context, c cluster, target string) (list
 }
 
 // processesOn returns the master and the live workers of a host.
-func (s *session) processesOn(ctx context.Context, c cluster, host string) ([]process, error) {
-	list, err := allMasters(ctx, c)
+func (s *session) processesOn(ctx context.Context, c cluster, host string) ([]doctor.Process, error) {
+	list, err := doctor.AllMasters(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	list = slices.DeleteFunc(list, func(p process) bool { return !strings.EqualFold(hostOf(p.address), host) })
+	list = slices.DeleteFunc(list, func(p doctor.Process) bool { return !strings.EqualFold(doctor.HostOf(p.Address), host) })
 	workers, err := c.Workers(ctx)
-	live, _ := byLife(workers)
+	live, _ := doctor.ByLife(workers)
 	listed := s.workerName(host, live)
 	for _, w := range live {
 		if w.Host == listed {
-			list = append(list, process{"worker", addressOf(w)})
+			list = append(list, doctor.Process{Kind: "worker", Address: doctor.AddressOf(w)})
 		}
 	}
 	if err == nil && len(list) == 0 {
@@ -80,24 +72,16 @@ func (s *session) processesOn(ctx context.Context, c cluster, host string) ([]pr
 	return list, err
 }
 
-func leadingMaster(ctx context.Context, c cluster) ([]process, error) {
+func leadingMaster(ctx context.Context, c cluster) ([]doctor.Process, error) {
 	leader, err := c.Leader(ctx)
-	return []process{{"master", leader}}, err
+	return []doctor.Process{{Kind: "master", Address: leader}}, err
 }
 
-func allMasters(ctx context.Context, c cluster) (list []process, err error) {
-	state, err := c.Cluster(ctx)
-	for _, m := range state.Masters {
-		list = append(list, process{"master", m.Address})
-	}
-	return list, err
-}
-
-func liveWorkers(ctx context.Context, c cluster) (list []process, err error) {
+func liveWorkers(ctx context.Context, c cluster) (list []doctor.Process, err error) {
 	workers, err := c.Workers(ctx)
-	live, _ := byLife(workers)
+	live, _ := doctor.ByLife(workers)
 	for _, w := range live {
-		list = append(list, process{"worker", addressOf(w)})
+		list = append(list, doctor.Process{Kind: "worker", Address: doctor.AddressOf(w)})
 	}
 	return list, err
 }
@@ -149,14 +133,14 @@ func logLevelOf(text string) (string, error) {
 }
 
 // setLogLevel sets the level of all processes, or prints it where none is given.
-func (s *session) setLogLevel(ctx context.Context, c cluster, list []process, level string) error {
+func (s *session) setLogLevel(ctx context.Context, c cluster, list []doctor.Process, level string) error {
 	for _, p := range list {
 		now, was, err := level, "", error(nil)
 		if level != "" {
-			was, err = c.SetLogLevel(ctx, p.address, level)
+			was, err = c.SetLogLevel(ctx, p.Address, level)
 		} else {
 			var found client.Process
-			found, err = c.Process(ctx, p.address)
+			found, err = c.Process(ctx, p.Address)
 			now, was = found.LogLevel, found.LogLevel
 		}
 		switch {
@@ -166,7 +150,7 @@ func (s *session) setLogLevel(ctx context.Context, c cluster, list []process, le
 			s.report(err)
 			continue
 		case s.wantsJSON():
-			err = s.json(map[string]string{"process": p.kind, "address": p.address, "level": now, "was": was})
+			err = s.json(map[string]string{"process": p.Kind, "address": p.Address, "level": now, "was": was})
 		case level == "":
 			err = s.sayf("%s: %s\n", p, now)
 		default:
@@ -221,7 +205,7 @@ func runMetricsClear(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	live, _ := byLife(workers)
+	live, _ := doctor.ByLife(workers)
 	if named != "" {
 		hosts := strings.Split(named, ",")
 		for i := range hosts {
@@ -235,7 +219,9 @@ func runMetricsClear(ctx context.Context, s *session) error {
 		live = slices.DeleteFunc(live, func(w client.Worker) bool { return !slices.Contains(hosts, w.Host) })
 	}
 	err = inParallelOf(ctx, threads, each(live),
-		func(ctx context.Context, w client.Worker) error { return c.ClearWorkerMetrics(ctx, addressOf(w)) },
+		func(ctx context.Context, w client.Worker) error {
+			return c.ClearWorkerMetrics(ctx, doctor.AddressOf(w))
+		},
 		func(w client.Worker, err error) error {
 			if stops(err) {
 				return err
@@ -251,6 +237,3 @@ func runMetricsClear(ctx context.Context, s *session) error {
 	}
 	return s.result()
 }
-
-// addressOf is where a worker is reached.
-func addressOf(w client.Worker) string { return net.JoinHostPort(w.Host, strconv.Itoa(w.Port)) }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 )
@@ -152,7 +153,7 @@ func runQuorumInfo(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	state, err := leading(ctx, c)
+	state, err := doctor.Leading(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -193,7 +194,7 @@ const (
 // The copy of the journal may take long, so there is no limit while the new master answers the leader.
 func awaitVote(ctx context.Context, c cluster, addr string) error {
 	for heard := time.Now(); ; {
-		state, err := leading(ctx, c)
+		state, err := doctor.Leading(ctx, c)
 		if err != nil {
 			return err
 		}

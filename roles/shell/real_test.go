@@ -15,6 +15,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/wire/auth"
 	"goosefs/roles/daemon/metrics"
+	"goosefs/roles/doctor"
 	"goosefs/test/rolestest"
 
 	"github.com/urfave/cli/v2"
@@ -209,4 +210,19 @@ func TestUsersFlushButDoNotDecide(t *testing.T) {
 	r.says(255, "fs resolve --keep store /m")
 	r.says(255, "fs unmount --discard /m")
 	r.says(0, "fsadmin report", "Parked: 1")
+}
+
+// Doctor's own host reaches both workers, so only a process can find this.
+func TestDoctorNamesPortThatIsClosedToAnotherHost(t *testing.T) {
+	r := newRealStage(t, rolestest.Options{Workers: 2})
+	workers, err := r.fs.Workers(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	from, to := workers[0], workers[1]
+	r.says(0, "fsadmin doctor workers")
+	r.c.Net.Cut(from.Host, to.Host)
+	r.says(1, "fsadmin doctor workers", "The RPC port of the worker at "+doctor.AddressOf(to), "is closed to "+from.Host, "firewall of "+to.Host)
+	r.c.Net.Heal(from.Host, to.Host)
+	r.says(0, "fsadmin doctor workers")
 }

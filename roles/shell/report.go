@@ -11,6 +11,8 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/roles/cmdline"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 )
@@ -48,7 +50,7 @@ func runReport(ctx context.Context, s *session) error {
 	}
 	report, ok := kinds[kind]
 	if !ok {
-		text := "report " + oneLine(kind) + " is an unknown report."
+		text := "report " + cmdline.OneLine(kind) + " is an unknown report."
 		if near := conf.Nearest(kind, sortedNames(kinds)); near != "" {
 			text += " Did you mean " + near + "?"
 		}
@@ -70,7 +72,7 @@ func reportSummary(ctx context.Context, s *session, c cluster) error {
 	if err != nil {
 		return err
 	}
-	state, err := leading(ctx, c)
+	state, err := doctor.Leading(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -78,7 +80,7 @@ func reportSummary(ctx context.Context, s *session, c cluster) error {
 	if err != nil {
 		return err
 	}
-	live, lost := byLife(workers)
+	live, lost := doctor.ByLife(workers)
 	// Fluid takes the host for the name of a pod. A master that is alone may know itself by an address only.
 	if known, err := s.conf(); err != nil {
 		return err
@@ -87,7 +89,7 @@ func reportSummary(ctx context.Context, s *session, c cluster) error {
 	}
 	_, port, _ := net.SplitHostPort(state.Leader)
 
-	pending, err := backlog(ctx, c, "/", 0)
+	pending, err := doctor.Backlog(ctx, c, "/", 0)
 	if err != nil {
 		return err
 	}
@@ -108,34 +110,20 @@ func reportSummary(ctx context.Context, s *session, c cluster) error {
 	s.printf("    Live Workers: %d\n", len(live))
 	s.printf("    Lost Workers: %d\n", len(lost))
 	s.printStorage(all)
-	s.printf("    Free Capacity: %s\n", humanSize(max(0, all.quota-all.used)))
+	s.printf("    Free Capacity: %s\n", cmdline.HumanSize(max(0, all.quota-all.used)))
 	s.printBacklogSummary(pending.Total())
 	return nil
 }
 
-// leading is what the leader says of the cluster.
-func leading(ctx context.Context, c cluster) (client.Cluster, error) {
-	leader, err := c.Leader(ctx)
-	if err != nil {
-		return client.Cluster{}, err
-	}
-	state, err := c.ClusterOf(ctx, leader)
-	if err != nil {
-		return client.Cluster{}, err
-	}
-	state.Leader = leader
-	return state, nil
-}
-
 // printStorage prints total and used capacity, of all and of each tier.
 func (s *session) printStorage(all storage) {
-	s.printf("    Total Capacity: %s\n", humanSize(all.quota))
+	s.printf("    Total Capacity: %s\n", cmdline.HumanSize(all.quota))
 	for _, t := range all.tiers {
-		s.printf("        Tier: %s  Size: %s\n", t.Alias, humanSize(t.Quota))
+		s.printf("        Tier: %s  Size: %s\n", t.Alias, cmdline.HumanSize(t.Quota))
 	}
-	s.printf("    Used Capacity: %s\n", humanSize(all.used))
+	s.printf("    Used Capacity: %s\n", cmdline.HumanSize(all.used))
 	for _, t := range all.tiers {
-		s.printf("        Tier: %s  Size: %s\n", t.Alias, humanSize(t.Used))
+		s.printf("        Tier: %s  Size: %s\n", t.Alias, cmdline.HumanSize(t.Used))
 	}
 }
 
@@ -178,7 +166,7 @@ func reportCapacity(ctx context.Context, s *session, c cluster) error {
 
 // chosenWorkers are those that the flags choose, and a word for the choice.
 func chosenWorkers(s *session, workers []client.Worker) (which string, chosen []client.Worker, err error) {
-	live, lost := byLife(workers)
+	live, lost := doctor.ByLife(workers)
 	hosts := s.flags.String("workers")
 	switch {
 	case s.flags.Bool("live") && s.flags.Bool("lost"), hosts != "" && (s.flags.Bool("live") || s.flags.Bool("lost")):
@@ -234,7 +222,7 @@ func workerTable(workers []client.Worker, tiers []client.Tier) []string {
 	lines := []string{row(header...)}
 	for _, w := range workers {
 		own := storageOf([]client.Worker{w})
-		quota := []string{w.Host, fmt.Sprint(int64(w.LastContact / time.Second)), "capacity", humanSize(own.quota)}
+		quota := []string{w.Host, fmt.Sprint(int64(w.LastContact / time.Second)), "capacity", cmdline.HumanSize(own.quota)}
 		used := []string{"", "", "used", usedText(own.used, own.quota)}
 		for _, t := range tiers {
 			i := slices.IndexFunc(own.tiers, func(x client.Tier) bool { return x.Alias == t.Alias })
@@ -242,7 +230,7 @@ func workerTable(workers []client.Worker, tiers []client.Tier) []string {
 				quota, used = append(quota, "-"), append(used, "-")
 				continue
 			}
-			quota = append(quota, humanSize(own.tiers[i].Quota))
+			quota = append(quota, cmdline.HumanSize(own.tiers[i].Quota))
 			used = append(used, usedText(own.tiers[i].Used, own.tiers[i].Quota))
 		}
 		lines = append(lines, row(quota...), row(used...))
@@ -251,7 +239,7 @@ func workerTable(workers []client.Worker, tiers []client.Tier) []string {
 }
 
 func usedText(used, quota int64) string {
-	return fmt.Sprintf("%s (%d%%)", humanSize(used), percent(used, quota))
+	return fmt.Sprintf("%s (%d%%)", cmdline.HumanSize(used), percent(used, quota))
 }
 
 func reportUFS(ctx context.Context, s *session, c cluster) error {
@@ -259,7 +247,7 @@ func reportUFS(ctx context.Context, s *session, c cluster) error {
 	if err != nil {
 		return err
 	}
-	pending, err := backlog(ctx, c, "/", mostChanges)
+	pending, err := doctor.Backlog(ctx, c, "/", mostChanges)
 	if err != nil {
 		return err
 	}
@@ -301,7 +289,7 @@ func (s *session) printRequests(mounts []client.MountPoint, r client.SourceRepor
 		for _, n := range []int64{c.Get, c.List, c.Head, c.Put, c.Other} {
 			cells = append(cells, fmt.Sprint(n))
 		}
-		rows = append(rows, append(cells, humanSize(c.Received), humanSize(c.Sent), fmt.Sprint(c.Errors), fmt.Sprint(c.Throttled)))
+		rows = append(rows, append(cells, cmdline.HumanSize(c.Received), cmdline.HumanSize(c.Sent), fmt.Sprint(c.Errors), fmt.Sprint(c.Throttled)))
 	}
 	mounted := make(map[int64]bool)
 	for _, m := range mounts {
@@ -348,7 +336,7 @@ func (s *session) printChanges(changes []client.PendingChange, clock func(time.T
 			what += fmt.Sprintf(": %d objects since %s", c.Done, clock(c.Began))
 		}
 		if c.Failure != "" {
-			what += "; the last try failed: " + oneLine(c.Failure)
+			what += "; the last try failed: " + cmdline.OneLine(c.Failure)
 		}
 		s.printf("%s\n", what)
 	}
@@ -362,9 +350,9 @@ type metric struct {
 
 // String is the line that Fluid parses.
 func (m metric) String() string {
-	value := commas(m.value)
+	value := cmdline.Commas(m.value)
 	if strings.Contains(m.name, "Bytes") {
-		value = humanSize(m.value)
+		value = cmdline.HumanSize(m.value)
 	}
 	if strings.Contains(m.name, "Throughput") {
 		value += "/MIN"
@@ -373,7 +361,7 @@ func (m metric) String() string {
 }
 
 func reportMetrics(ctx context.Context, s *session, c cluster) error {
-	state, err := leading(ctx, c)
+	state, err := doctor.Leading(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -400,7 +388,7 @@ func reportMetrics(ctx context.Context, s *session, c cluster) error {
 // same host is Local: clients count it and report it to the leading master, mounts with up to ten seconds' delay. A throughput is
 // the mean since a worker or, for Local, the master began to count.
 func metricsOf(state client.Cluster, workers []client.Worker, counted map[string]int64) []metric {
-	live, lost := byLife(workers)
+	live, lost := doctor.ByLife(workers)
 	all := storageOf(live)
 	var cached, fetched, evicted, damaged, blocks, cachedRate, fetchedRate int64
 	for _, w := range live {
@@ -459,7 +447,7 @@ func reportClients(ctx context.Context, s *session, c cluster) error {
 		if !m.Connected {
 			state = "away"
 		}
-		rows = append(rows, []string{shown(m.Host), shown(cmp.Or(m.Point, "-")), shown(cmp.Or(m.Release, "-")), commas(m.OpenFiles), state})
+		rows = append(rows, []string{cmdline.Shown(m.Host), cmdline.Shown(cmp.Or(m.Point, "-")), cmdline.Shown(cmp.Or(m.Release, "-")), cmdline.Commas(m.OpenFiles), state})
 	}
 	if len(sessions) > 0 {
 		s.printColumns(rows, make([]int, len(rows[0])))
@@ -486,7 +474,7 @@ func reportLost(ctx context.Context, s *session, c cluster) error {
 		if f.Worker != "" {
 			where = "its worker " + f.Worker + " last reported " + f.Contact.Round(time.Second).String() + " ago"
 		}
-		s.printf("    %s  %s  block %d: %s\n", s.name(f.Path), humanSize(f.Length), f.Block, where)
+		s.printf("    %s  %s  block %d: %s\n", s.name(f.Path), cmdline.HumanSize(f.Length), f.Block, where)
 	}
 	if more := count - int64(len(files)); more > 0 {
 		s.printf("    and %d more\n", more)

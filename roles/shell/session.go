@@ -8,13 +8,14 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
 
 // session is one run of one command. It belongs to one goroutine.
 type session struct {
-	flags    *cli.Context // flags and arguments of this command alone; nil in [Diagnose], which takes JSON
+	flags    *cli.Context // flags and arguments of this command alone
 	out      *bufio.Writer
 	errOut   io.Writer
 	toPerson bool // a terminal reads standard output
@@ -24,7 +25,6 @@ type session struct {
 	opened   cluster    // once asked for
 	loaded   *conf.Conf // once asked for
 	reported error      // the last failure that was reported
-	checkup  checkup    // of doctor
 
 	mount HostMount // that the command was redirected to, if any
 }
@@ -106,7 +106,7 @@ func (s *session) sayf(format string, args ...any) error {
 // name is a path as it is printed.
 func (s *session) name(path string) string {
 	if s.toPerson {
-		return shown(path)
+		return cmdline.Shown(path)
 	}
 	return path
 }

@@ -14,6 +14,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/secrets"
+	"goosefs/roles/cmdline"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -112,7 +113,7 @@ func runSnapshotLs(ctx context.Context, s *session) error {
 		case one.ID == "":
 			table = append(table, []string{one.Name, "-", "-", "-", one.state(), s.name(one.Tree)})
 		default:
-			table = append(table, []string{one.Name, strconv.FormatInt(one.Files, 10), humanSize(one.Bytes), clock(one.Created), one.state(), s.name(one.Tree)})
+			table = append(table, []string{one.Name, strconv.FormatInt(one.Files, 10), cmdline.HumanSize(one.Bytes), clock(one.Created), one.state(), s.name(one.Tree)})
 		}
 	}
 	switch {
@@ -248,7 +249,7 @@ func verifySnapshot(ctx context.Context, s *session, c clientCluster, one snapsh
 	for _, f := range found.GetFirst() {
 		state, why := "gone", ""
 		if f.GetRefusal() != "" {
-			state, why = "refused", ": "+oneLine(f.GetRefusal())
+			state, why = "refused", ": "+cmdline.OneLine(f.GetRefusal())
 		}
 		if f.GetCached() {
 			state = "only cached"
@@ -256,7 +257,7 @@ func verifySnapshot(ctx context.Context, s *session, c clientCluster, one snapsh
 		s.printf("%-12s %s%s\n", state, s.name(f.GetPath()), why)
 	}
 	if why := found.GetUnversioned(); why != "" {
-		s.printf("Later changes of the source may take files away: %s\n", oneLine(why))
+		s.printf("Later changes of the source may take files away: %s\n", cmdline.OneLine(why))
 	}
 	if found.GetGone() > 0 {
 		return faultf("verify", one.At, syscall.ESTALE, "The source lacks %d of the %d files of %s; %d of them are still cached",

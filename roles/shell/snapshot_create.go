@@ -16,6 +16,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/roles/cmdline"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -104,9 +105,9 @@ func (s *session) createSnapshot(ctx context.Context, c clientCluster, p snapsho
 		return err
 	}
 	if p.source == "" {
-		s.printf("The snapshot %s of %s is at %s: %d files, %s\n", name, s.name(tree), one.At, one.Files, humanSize(one.Bytes))
+		s.printf("The snapshot %s of %s is at %s: %d files, %s\n", name, s.name(tree), one.At, one.Files, cmdline.HumanSize(one.Bytes))
 	} else {
-		s.printf("The snapshot %s of %s has %d files, %s\n", name, s.name(p.shown(tree)), one.Files, humanSize(one.Bytes))
+		s.printf("The snapshot %s of %s has %d files, %s\n", name, s.name(p.shown(tree)), one.Files, cmdline.HumanSize(one.Bytes))
 	}
 	if !one.Instant.IsZero() {
 		s.printf("It shows the bucket at %s. Versions that a lifecycle rule has removed cannot be seen\n", conf.FormatInstant(one.Instant))
@@ -116,12 +117,12 @@ func (s *session) createSnapshot(ctx context.Context, c clientCluster, p snapsho
 		s.printf("Only you can enter it, because it cannot be told who else could read its files\n")
 	}
 	if why := made.GetUnversioned(); why != "" && (o.Stored || !o.At.IsZero()) {
-		s.printf("Files that have changed since cannot be read: %s\n", oneLine(why))
+		s.printf("Files that have changed since cannot be read: %s\n", cmdline.OneLine(why))
 	}
 	if one.Unversioned > 0 {
 		why, remedy := "", " With --pin they stay cached."
 		if made.GetUnversioned() != "" {
-			why = ", because " + oneLine(made.GetUnversioned())
+			why = ", because " + cmdline.OneLine(made.GetUnversioned())
 		}
 		if s.flags.Bool("pin") || p.source != "" {
 			remedy = ""

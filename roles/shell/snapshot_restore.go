@@ -15,6 +15,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/roles/cmdline"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -437,7 +438,7 @@ func checkExtra(ctx context.Context, one snapshot, plan restorePlan, force bool,
 	}
 	if expiry != "" && !force {
 		conflicts = append(conflicts, faultf("restore", plan.to, syscall.ESTALE, "nothing is deleted, because %s. So %s may lack files that existed at %s "+
-			"and were rewritten since: see what --dry-run --force would delete, and add --force if that is right", oneLine(expiry), one.Name, conf.FormatInstant(one.Instant)))
+			"and were rewritten since: see what --dry-run --force would delete, and add --force if that is right", cmdline.OneLine(expiry), one.Name, conf.FormatInstant(one.Instant)))
 	}
 	for _, rel := range omitted {
 		p := path.Join(plan.to, rel)

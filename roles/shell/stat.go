@@ -10,6 +10,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/secrets"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -63,12 +64,12 @@ func runStat(ctx context.Context, s *session) error {
 		}
 		text := fileInfoText(info, settings)
 		if s.toPerson {
-			text = oneLine(text)
+			text = cmdline.OneLine(text)
 		}
 		s.printf("%s is a %s path.\n%s\n", s.name(info.Path), kind, text)
 		switch {
 		case info.Dir && info.Omitted() != "":
-			s.printf("Of this directory, %s\n", oneLine(info.Omitted()))
+			s.printf("Of this directory, %s\n", cmdline.OneLine(info.Omitted()))
 		case info.Dir:
 		case info.Symlink != "":
 			s.printf("This link leads to %s\n", s.name(info.Symlink))

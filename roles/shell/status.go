@@ -12,6 +12,8 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/proc"
 	"goosefs/internal/wire"
+	"goosefs/roles/cmdline"
+	"goosefs/roles/doctor"
 	"goosefs/ufs"
 )
 
@@ -37,20 +39,20 @@ func statusVerb() verb {
 
 // mountStatus is what goosefs status reports of one mount.
 type mountStatus struct {
-	Point    string            `json:"mountPoint"`
-	Source   string            `json:"source"`
-	State    string            `json:"state"` // mounted, detached, unmounted, dead or unresponsive
-	ReadOnly bool              `json:"readOnly"`
-	Folder   string            `json:"folder,omitempty"`
-	PID      int               `json:"pid,omitempty"`
-	Usage    *mountUsage       `json:"cache,omitempty"`
-	Requests []busyDirectory   `json:"busiestDirectories,omitempty"`
-	Pending  *mountWrites      `json:"pending,omitempty"`
-	Unstored []unstoredFiles   `json:"unstored,omitempty"`
-	Dropped  wire.DroppedFiles `json:"dropped,omitempty"`
-	Problem  string            `json:"problem,omitempty"`
-	Remedy   []string          `json:"remedy,omitempty"`
-	Note     string            `json:"note,omitempty"`
+	Point    string                 `json:"mountPoint"`
+	Source   string                 `json:"source"`
+	State    string                 `json:"state"` // mounted, detached, unmounted, dead or unresponsive
+	ReadOnly bool                   `json:"readOnly"`
+	Folder   string                 `json:"folder,omitempty"`
+	PID      int                    `json:"pid,omitempty"`
+	Usage    *mountUsage            `json:"cache,omitempty"`
+	Requests []busyDirectory        `json:"busiestDirectories,omitempty"`
+	Pending  *mountWrites           `json:"pending,omitempty"`
+	Unstored []doctor.UnstoredFiles `json:"unstored,omitempty"`
+	Dropped  wire.DroppedFiles      `json:"dropped,omitempty"`
+	Problem  string                 `json:"problem,omitempty"`
+	Remedy   []string               `json:"remedy,omitempty"`
+	Note     string                 `json:"note,omitempty"`
 
 	named []client.LoggedChange // parked or failing, by their paths on this host
 }
@@ -130,7 +132,7 @@ func (s *session) statusOf(ctx context.Context, m HostMount) mountStatus {
 	}
 	switch {
 	case answer == syscall.ENOTCONN:
-		st.State, st.Problem, st.Remedy = "dead", "its process has died", []string{"run goosefs umount " + shellWord(m.Point) + ", and " + again}
+		st.State, st.Problem, st.Remedy = "dead", "its process has died", []string{"run goosefs umount " + cmdline.ShellWord(m.Point) + ", and " + again}
 		if !m.Cluster && !m.ReadOnly {
 			st.Problem += ", so changes may not have reached the source"
 		}
@@ -168,7 +170,7 @@ func (s *session) askCluster(ctx context.Context, m HostMount, st *mountStatus) 
 		return
 	}
 	lacking, _ := c.Unstored(ctx, "/")
-	st.Unstored = cacheOnlyFiles(lacking)
+	st.Unstored = doctor.CacheOnlyFiles(lacking)
 	st.Requests = askBusiest(ctx, c, "/")
 	state, _ := c.Cluster(ctx)
 	st.addFullDisk(state.Full, "the masters' journal")
@@ -208,7 +210,7 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	for _, example := range []*string{&lacking.CacheOnly.Example, &lacking.Unclosed.Example} {
 		*example = path.Join(m.Point, *example)
 	}
-	st.Unstored = allUnstoredFiles(lacking)
+	st.Unstored = doctor.AllUnstoredFiles(lacking)
 	st.Usage = usageOfMount(workers, wire.HitsOfClients(metrics))
 	st.addDisks(workers)
 	st.addBacklog(m, pending)
@@ -231,7 +233,7 @@ func (st *mountStatus) addSource(faults []client.Fault) {
 	for _, f := range faults {
 		if f.Kind == "source" && st.Problem == "" {
 			_, cause, _ := strings.Cut(f.Problem, ": ") // what precedes it names the mount's internal path and worker
-			st.Problem = "the source fails: " + oneLine(strings.TrimSuffix(cause, "."))
+			st.Problem = "the source fails: " + cmdline.OneLine(strings.TrimSuffix(cause, "."))
 			st.Remedy = []string{"check that the source runs, that this host reaches it, and that the credentials are valid"}
 		}
 	}
@@ -250,7 +252,7 @@ func (st *mountStatus) addDisks(workers []client.Worker) {
 	for _, w := range workers {
 		for _, d := range w.Disks {
 			if w.Live && (d.State == "damaged" || d.State == "failed") {
-				st.Problem = fmt.Sprintf("%s is on a %s disk: %s", d.Path, d.State, oneLine(d.Detail))
+				st.Problem = fmt.Sprintf("%s is on a %s disk: %s", d.Path, d.State, cmdline.OneLine(d.Detail))
 				st.Remedy = []string{"look at the disk: dmesg, smartctl"}
 			}
 		}
@@ -260,7 +262,7 @@ func (st *mountStatus) addDisks(workers []client.Worker) {
 // usageOfMount sums up the cache. traffic is what was read from its disk without the worker.
 func usageOfMount(workers []client.Worker, traffic wire.Hits) *mountUsage {
 	u := new(mountUsage)
-	live, _ := byLife(workers)
+	live, _ := doctor.ByLife(workers)
 	for _, w := range live {
 		traffic, u.FromSource = traffic.Plus(w.Traffic), u.FromSource+w.FromUFS
 		for _, t := range w.Tiers {
@@ -278,9 +280,9 @@ func usageOfMount(workers []client.Worker, traffic wire.Hits) *mountUsage {
 func resolveCommand(m HostMount, within, side, effect string) string {
 	command, at := "goosefs", path.Join(m.Point, within)
 	if !m.Mounted {
-		command, at = "GOOSEFS_CONF_DIR="+shellWord(m.Folder)+" goosefs", within
+		command, at = "GOOSEFS_CONF_DIR="+cmdline.ShellWord(m.Folder)+" goosefs", within
 	}
-	return command + " fs resolve --keep " + side + " " + shellWord(at) + "   # " + effect
+	return command + " fs resolve --keep " + side + " " + cmdline.ShellWord(at) + "   # " + effect
 }
 
 func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
@@ -321,7 +323,7 @@ func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
 		st.Problem = "parked changes wait for your decision"
 		st.Remedy = []string{resolve("goosefs", "carries them out; the source's versions are lost"), resolve("store", "drops them; your versions are lost")}
 	case t.Failing > 0 || t.Stopped:
-		st.Problem = "changes do not reach the source: " + oneLine(t.Reason)
+		st.Problem = "changes do not reach the source: " + cmdline.OneLine(t.Reason)
 		st.Remedy = []string{"check the network and the keys; the changes are tried again by themselves"}
 	}
 }
@@ -342,17 +344,17 @@ func (s *session) printStatus(st mountStatus) error {
 		line("folder", "%s", s.name(st.Folder))
 	}
 	if u := st.Usage; u != nil {
-		line("cache", "%s of %s", humanSize(u.Used), humanSize(u.Size))
+		line("cache", "%s of %s", cmdline.HumanSize(u.Used), cmdline.HumanSize(u.Size))
 		if u.HitRatio == nil {
 			line("hit ratio", "nothing has been read")
 		} else {
-			line("hit ratio", "%.1f%% (%s from the cache, %s from the source)", 100**u.HitRatio, humanSize(u.FromCache), humanSize(u.FromSource))
+			line("hit ratio", "%.1f%% (%s from the cache, %s from the source)", 100**u.HitRatio, cmdline.HumanSize(u.FromCache), cmdline.HumanSize(u.FromSource))
 		}
 		if u.Wasted > 0 {
-			line("wasted", "%s of readahead was not read", humanSize(u.Wasted))
+			line("wasted", "%s of readahead was not read", cmdline.HumanSize(u.Wasted))
 		}
 		if u.Passthrough > 0 {
-			line("unseen", "up to %s more from the cache, which the kernel read by passthrough", humanSize(u.Passthrough))
+			line("unseen", "up to %s more from the cache, which the kernel read by passthrough", cmdline.HumanSize(u.Passthrough))
 		}
 	}
 	label := "requests"
@@ -361,12 +363,12 @@ func (s *session) printStatus(st mountStatus) error {
 		label = ""
 	}
 	if p := st.Pending; p != nil {
-		line("pending", "%s; %d parked, %d failing", amount(p.Changes, p.Bytes), p.Parked, p.Failing)
+		line("pending", "%s; %d parked, %d failing", cmdline.Changes(p.Changes, p.Bytes), p.Parked, p.Failing)
 		s.printLogged(st.named, p.Parked+p.Failing)
 	}
 	for _, kind := range st.Unstored {
-		line("unstored", "%s", oneLine(kind.Problem))
-		line("", "%s", oneLine(kind.Remedy))
+		line("unstored", "%s", cmdline.OneLine(kind.Problem))
+		line("", "%s", cmdline.OneLine(kind.Remedy))
 	}
 	for _, file := range st.Dropped.Lines() {
 		line("dropped", "%s", file)
@@ -379,18 +381,10 @@ func (s *session) printStatus(st mountStatus) error {
 	}
 	label = "remedy"
 	for _, remedy := range st.Remedy {
-		line(label, "%s", oneLine(remedy))
+		line(label, "%s", cmdline.OneLine(remedy))
 		label = ""
 	}
 	return s.out.Flush()
-}
-
-// shellWord quotes a word for a shell, if it needs that.
-func shellWord(word string) string {
-	if !strings.ContainsAny(word, " \t\n'\"\\$`&|;<>()*?[]{}#~!") {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 // statfsWithin returns the error of a statfs, or that of ctx: the call on a mount that hangs cannot be interrupted.

@@ -6,6 +6,7 @@ import (
 	"path"
 
 	"goosefs/internal/client"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -42,7 +43,7 @@ func runLoadMetadata(ctx context.Context, s *session) error {
 		if err != nil {
 			return err
 		}
-		return s.sayf("Loaded metadata of %s: %d files, %d directories, %s\n", s.name(path), t.files, t.dirs, humanSize(t.bytes))
+		return s.sayf("Loaded metadata of %s: %d files, %d directories, %s\n", s.name(path), t.files, t.dirs, cmdline.HumanSize(t.bytes))
 	})
 	if err == nil && !o.Sync && o.MaxAge <= 0 {
 		fmt.Fprintln(s.errOut, "Directories that were read before were read again only if their sync interval had passed. To see what changed in the source until now, add -F")

@@ -15,6 +15,8 @@ import (
 	"goosefs/internal/client/activity"
 	"goosefs/internal/proc"
 	"goosefs/internal/secrets"
+	"goosefs/roles/cmdline"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 )
@@ -108,9 +110,9 @@ const mostHot = 10
 // hottest adds up what all workers tell. One that does not answer is left out.
 func hottest(ctx context.Context, c cluster, workers []client.Worker) (list []hotFile) {
 	sum := make(map[int64]int64)
-	live, _ := byLife(workers)
+	live, _ := doctor.ByLife(workers)
 	for _, w := range live {
-		files, err := c.HotFiles(ctx, addressOf(w))
+		files, err := c.HotFiles(ctx, doctor.AddressOf(w))
 		if err != nil {
 			continue
 		}
@@ -130,7 +132,7 @@ func hottest(ctx context.Context, c cluster, workers []client.Worker) (list []ho
 }
 
 func takePicture(ctx context.Context, c cluster) (p picture, err error) {
-	if p.state, err = leading(ctx, c); err != nil {
+	if p.state, err = doctor.Leading(ctx, c); err != nil {
 		return p, err
 	}
 	p.leader = p.state.Leader
@@ -205,22 +207,22 @@ func (s *session) printPicture(now, last picture) error {
 	if s.wantsJSON() {
 		return s.json(map[string]any{"leader": now.leader, "files": now.state.Files, "directories": now.state.Dirs, "workers": workers, "mounts": mounts, "hot": now.hot})
 	}
-	live, lost := byLife(now.workers)
+	live, lost := doctor.ByLife(now.workers)
 	s.printf("Leader %s, up %s; %s files, %s directories; %d workers, %d lost\n\n", now.leader, now.state.Now.Sub(now.state.Started).Round(time.Second),
-		commas(now.state.Files), commas(now.state.Dirs), len(live), len(lost))
+		cmdline.Commas(now.state.Files), cmdline.Commas(now.state.Dirs), len(live), len(lost))
 	table := [][]string{{"Worker", "Used", "Of", "Blocks", "From cache", "From source"}}
 	for _, w := range workers {
 		if !w.Live {
 			table = append(table, []string{s.name(w.Host), "lost", "", "", "", ""})
 			continue
 		}
-		table = append(table, []string{s.name(w.Host), fmt.Sprintf("%s (%d%%)", humanSize(w.Used), percent(w.Used, w.Quota)), humanSize(w.Quota),
-			commas(w.Blocks), humanSize(w.Cache) + "/s", humanSize(w.Source) + "/s"})
+		table = append(table, []string{s.name(w.Host), fmt.Sprintf("%s (%d%%)", cmdline.HumanSize(w.Used), percent(w.Used, w.Quota)), cmdline.HumanSize(w.Quota),
+			cmdline.Commas(w.Blocks), cmdline.HumanSize(w.Cache) + "/s", cmdline.HumanSize(w.Source) + "/s"})
 	}
 	s.printColumns(table, make([]int, 6))
 	table = [][]string{{"Mount", "Requests", "Received", "Errors", "Source"}}
 	for _, m := range mounts {
-		table = append(table, []string{s.name(m.Path), commas(m.Requests), humanSize(m.Received), commas(m.Errors), s.name(m.UFS)})
+		table = append(table, []string{s.name(m.Path), cmdline.Commas(m.Requests), cmdline.HumanSize(m.Received), cmdline.Commas(m.Errors), s.name(m.UFS)})
 	}
 	s.printf("\n")
 	err := s.printColumns(table, make([]int, 5))
@@ -229,7 +231,7 @@ func (s *session) printPicture(now, last picture) error {
 	}
 	table = [][]string{{"Read lately", "File"}}
 	for _, f := range now.hot {
-		table = append(table, []string{humanSize(f.Bytes), s.name(f.Path)})
+		table = append(table, []string{cmdline.HumanSize(f.Bytes), s.name(f.Path)})
 	}
 	s.printf("\n")
 	return s.printColumns(table, make([]int, 2))
@@ -254,20 +256,20 @@ func (s *session) topOfMount(ctx context.Context, every time.Duration, live bool
 func (s *session) printSummary(sum activity.Summary) {
 	line := func(label, format string, args ...any) { s.printf("%-12s %s\n", label, fmt.Sprintf(format, args...)) }
 	rate := func(n int64) int64 { return int64(float64(n)/sum.Period.Seconds() + 0.5) }
-	read := func(o activity.Origin) string { return humanSize(rate(sum.Bytes[o])) }
+	read := func(o activity.Origin) string { return cmdline.HumanSize(rate(sum.Bytes[o])) }
 	waited := func(d time.Duration) string { return fmt.Sprintf("%.2f s/s", d.Seconds()/sum.Period.Seconds()) }
 
-	line("bottleneck", "%s: %s\n", shown(sum.Bottleneck), shown(sum.Advice))
-	line("operations", "%s", byValue(sum.Ops, func(n int64) string { return commas(rate(n)) + "/s" }))
+	line("bottleneck", "%s: %s\n", cmdline.Shown(sum.Bottleneck), cmdline.Shown(sum.Advice))
+	line("operations", "%s", byValue(sum.Ops, func(n int64) string { return cmdline.Commas(rate(n)) + "/s" }))
 	line("read", "%s/s from the cache, %s/s from workers, %s/s from the source", read(activity.Cache), read(activity.Worker), read(activity.Source))
-	line("passthrough", "%s opens/s, whose reads only the kernel sees", commas(rate(sum.Passed)))
+	line("passthrough", "%s opens/s, whose reads only the kernel sees", cmdline.Commas(rate(sum.Passed)))
 	line("waiting", "%s", byValue(sum.Waited, waited))
 	line("in flight", "%d operations", sum.InFlight)
 	if sum.Problem != "" {
 		line("cluster", "%s", sum.Problem)
 	} else {
-		line("fetching", "%s/s in %d requests at once, with readahead; %d blocks evicted", humanSize(rate(sum.Fetched)), sum.Fetches, sum.Evicted)
-		line("pending", "%s", amount(sum.Pending, sum.PendingBytes))
+		line("fetching", "%s/s in %d requests at once, with readahead; %d blocks evicted", cmdline.HumanSize(rate(sum.Fetched)), sum.Fetches, sum.Evicted)
+		line("pending", "%s", cmdline.Changes(sum.Pending, sum.PendingBytes))
 	}
 	waiters := func(title string, list []activity.Waiter) {
 		for i, w := range list {
@@ -285,7 +287,7 @@ func (s *session) printSummary(sum activity.Summary) {
 func byValue[V cmp.Ordered](values map[string]V, format func(V) string) string {
 	keys := slices.SortedFunc(maps.Keys(values), func(a, b string) int { return cmp.Or(cmp.Compare(values[b], values[a]), cmp.Compare(a, b)) })
 	for i, key := range keys {
-		keys[i] = shown(key) + " " + format(values[key])
+		keys[i] = cmdline.Shown(key) + " " + format(values[key])
 	}
 	return cmp.Or(strings.Join(keys, ", "), "none")
 }

@@ -16,6 +16,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/roles/cmdline"
 	"goosefs/test/shelltest"
 
 	"github.com/cockroachdb/datadriven"
@@ -51,7 +52,7 @@ func newStage() *stage {
 
 // program is what main is.
 func (s *stage) program(args []string) (*cli.App, []string) {
-	rest, props := SplitProperties(args)
+	rest, props := cmdline.SplitProperties(args)
 	e := s.env
 	e.conf = func(*cli.Context) (*conf.Conf, error) {
 		c, _, err := conf.Load(conf.Input{Args: props, Env: func(string) string { return "" }, EtcDir: "conf", Role: conf.RoleUser})

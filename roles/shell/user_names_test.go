@@ -51,12 +51,3 @@ func TestSnapshotSeries(t *testing.T) {
 		t.Errorf("the next is %s", got)
 	}
 }
-
-func TestListsOfMastersMayLag(t *testing.T) {
-	members := []client.Master{{JournalAddress: "a:1"}, {JournalAddress: "b:1"}, {JournalAddress: "d:1"}}
-	for list, want := range map[string]bool{"a:1,b:1,c:1": true, "a:1,c:1,e:1": false} {
-		if got := eachNamesMajority([]configured{{Value: "a:1,b:1,d:1"}, {Value: list}}, members); got != want {
-			t.Errorf("%s: %t", list, got)
-		}
-	}
-}

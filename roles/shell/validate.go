@@ -3,7 +3,6 @@ package shell
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -16,6 +15,8 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/host/hostcheck"
+	"goosefs/roles/cmdline"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 )
@@ -38,7 +39,7 @@ func validateConfVerb() verb {
 				case s.wantsJSON():
 					s.json(map[string]string{"level": level, "problem": text})
 				default:
-					s.printf("%s %s\n", level, oneLine(text))
+					s.printf("%s %s\n", level, cmdline.OneLine(text))
 				}
 				said[text] = true
 			}
@@ -190,7 +191,7 @@ func (s *session) validateRunning(ctx context.Context, target string) error {
 	}
 	var sum verdicts
 	for _, p := range list {
-		facts, err := factsOf(ctx, c, p)
+		facts, err := doctor.FactsOf(ctx, c, p)
 		if stops(err) {
 			return err
 		}
@@ -201,18 +202,6 @@ func (s *session) validateRunning(ctx context.Context, target string) error {
 		sum.add(s, p.String(), facts.Findings())
 	}
 	return sum.print(s)
-}
-
-// factsOf is what a process finds on its host.
-func factsOf(ctx context.Context, c cluster, p process) (f hostcheck.Facts, err error) {
-	x, err := c.Process(ctx, p.address)
-	if err == nil {
-		err = json.Unmarshal(x.Host, &f)
-	}
-	if p.kind == "master" {
-		f.Folders = nil // it has the properties of workers, but not their folders
-	}
-	return f, err
 }
 
 func only(found []hostcheck.Finding, check string) (chosen []hostcheck.Finding) {
@@ -253,7 +242,7 @@ func (v *verdicts) add(s *session, name string, found []hostcheck.Finding) {
 	}
 	s.sayf("Validating %s... %s\n", name, word)
 	for _, f := range found {
-		s.printf("    %s\n    %s\n", oneLine(f.Problem), oneLine(f.Remedy))
+		s.printf("    %s\n    %s\n", cmdline.OneLine(f.Problem), cmdline.OneLine(f.Remedy))
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/internal/conf"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -128,7 +128,7 @@ func (v verb) parse(c *cli.Context) (*cli.Context, error) {
 	}
 	args, err := c.Args().Slice(), error(nil)
 	if !v.raw {
-		args, err = ReorderFlags(flags, args)
+		args, err = cmdline.ReorderFlags(flags, args)
 	} else if !slices.Contains([]string{"-h", "-help", "--help"}, c.Args().First()) {
 		args = append([]string{"--"}, args...)
 	}
@@ -223,106 +223,16 @@ func group(e env, parent, name, summary string, entries []entry, examples ...str
 
 // unknownCommand words what to say of a word that is no command of c.
 func unknownCommand(c *cli.Command, word string) string {
-	text := fmt.Sprintf("%s is an unknown command.", oneLine(word))
-	if near := Meant(word, c.Subcommands); near != "" {
+	text := fmt.Sprintf("%s is an unknown command.", cmdline.OneLine(word))
+	if near := cmdline.Meant(word, c.Subcommands); near != "" {
 		text += fmt.Sprintf(" Did you mean %s?", near)
 	}
 	return text + "\nUsage: " + c.UsageText
 }
 
-// SplitProperties takes every -Dkey=value out of a command line, wherever it stands before a "--". props are as they
-// were written, -D and all, in their order.
-func SplitProperties(args []string) (rest, props []string) {
-	for i, arg := range args {
-		if arg == "--" {
-			return append(rest, args[i:]...), props
-		}
-		if strings.HasPrefix(arg, "-D") && strings.Contains(arg, "=") {
-			props = append(props, arg)
-			continue
-		}
-		rest = append(rest, arg)
-	}
-	return rest, props
-}
-
 // toggle is a flag that is on when it is there.
 func toggle(name, usage string) cli.Flag {
 	return &cli.BoolFlag{Name: name, Usage: usage, DisableDefaultText: true}
-}
-
-// ReorderFlags puts flags before arguments and "--" between them, as the standard library's parser wants them, because
-// users write them in any order: load /data --local. Flags may have one dash or two; several of one letter may be
-// written as one word, ls -Rh. What follows "--" is never a flag. A flag that there is not is an error that names the
-// nearest one.
-func ReorderFlags(flags []cli.Flag, args []string) ([]string, error) {
-	takesValue := map[string]bool{}
-	var names []string
-	for _, f := range flags {
-		documented, ok := f.(cli.DocGenerationFlag)
-		for _, name := range f.Names() {
-			takesValue[name] = ok && documented.TakesValue()
-			names = append(names, name)
-		}
-	}
-	var ordered, rest []string
-	for i := 0; i < len(args); i++ {
-		arg := args[i]
-		if arg == "--" {
-			rest = append(rest, args[i+1:]...)
-			break
-		}
-		if len(arg) < 2 || arg[0] != '-' {
-			rest = append(rest, arg)
-			continue
-		}
-		name, _, inOne := strings.Cut(strings.TrimPrefix(arg[1:], "-"), "=")
-		value, known := takesValue[name]
-		switch {
-		case known && value && !inOne && i+1 == len(args):
-			return nil, fmt.Errorf("flag %s needs a value", arg)
-		case known && value && !inOne:
-			ordered = append(ordered, arg, args[i+1])
-			i++
-		case known, name == "h":
-			ordered = append(ordered, arg)
-		default:
-			letters, err := splitLetters(arg, takesValue)
-			if err != nil {
-				return nil, unknownFlag(arg, name, names)
-			}
-			ordered = append(ordered, letters...)
-		}
-	}
-	return append(append(ordered, "--"), rest...), nil
-}
-
-var errNoLetters = errors.New("not a word of one-letter flags")
-
-// splitLetters makes -R -h of -Rh.
-func splitLetters(arg string, takesValue map[string]bool) ([]string, error) {
-	var letters []string
-	for _, letter := range arg[1:] {
-		value, known := takesValue[string(letter)]
-		if !known || value {
-			return nil, errNoLetters
-		}
-		letters = append(letters, "-"+string(letter))
-	}
-	return letters, nil
-}
-
-func unknownFlag(arg, name string, names []string) error {
-	dashes := func(name string) string {
-		if len(name) == 1 {
-			return "-" + name
-		}
-		return "--" + name
-	}
-	if near := conf.Nearest(name, names); near != "" {
-		return fmt.Errorf("unknown flag %s; did you mean %s?", oneLine(arg), dashes(near))
-	}
-	return fmt.Errorf("unknown flag %s", oneLine(arg))
 }
 
 // shareNames gives the value of a flag to all of its names: urfave/cli does so only for flags that it parses itself.

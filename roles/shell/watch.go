@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 )
@@ -82,7 +83,7 @@ type feedJSON struct {
 // print reports whether enough changes have been printed.
 func (p *feedPrinter) print(batch client.FeedBatch) (done bool, err error) {
 	if batch.Warning != "" {
-		fmt.Fprintf(p.errOut, "warning: %s\n", oneLine(batch.Warning))
+		fmt.Fprintf(p.errOut, "warning: %s\n", cmdline.OneLine(batch.Warning))
 	}
 	stale := p.wantsJSON() && batch.Cursor != p.printed && time.Since(p.printedAt) >= cursorEvery
 	if len(batch.Changes) == 0 && (p.printed == "" || stale) {
@@ -120,10 +121,10 @@ func changeText(c client.FeedChange) string {
 		slash = "/"
 	}
 	if c.From != "" {
-		text += " " + oneLine(c.From) + slash + " ->"
+		text += " " + cmdline.OneLine(c.From) + slash + " ->"
 	}
 	if c.Path != "" {
-		text += " " + oneLine(c.Path) + slash
+		text += " " + cmdline.OneLine(c.Path) + slash
 	}
 	if c.Populated {
 		text += " (populated)"

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
@@ -52,7 +53,7 @@ func runDecommission(ctx context.Context, s *session) error {
 	for i, name := range named {
 		named[i] = s.workerName(name, before)
 	}
-	live, _ := byLife(before)
+	live, _ := doctor.ByLife(before)
 	var left []string // that are to be waited for
 	for _, worker := range named {
 		if err := c.Decommission(ctx, worker, stay); err != nil {
@@ -108,7 +109,7 @@ func runDecommission(ctx context.Context, s *session) error {
 
 // hasName returns a test for the workers that host:port or a host stands for.
 func hasName(name string) func(client.Worker) bool {
-	return func(w client.Worker) bool { return name == addressOf(w) || name == w.Host }
+	return func(w client.Worker) bool { return name == doctor.AddressOf(w) || name == w.Host }
 }
 
 // leavingText says what a worker that leaves is waiting for.

@@ -18,8 +18,8 @@ import (
 
 	"goosefs/internal/host"
 	"goosefs/roles"
+	"goosefs/roles/cmdline"
 	"goosefs/roles/daemon"
-	"goosefs/roles/shell"
 	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/shelltest"
@@ -291,7 +291,7 @@ func TestEveryCommandHasATranscript(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		words, _ = shell.SplitProperties(words)
+		words, _ = cmdline.SplitProperties(words)
 		played[commandOf(app.Commands, words)] = true
 	}
 	var walk func(above string, list []*cli.Command)

@@ -1,7 +1,6 @@
-package shell
+package doctor
 
 import (
-	"bufio"
 	"context"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/proc"
-	"goosefs/test/rolestest"
 )
 
 func TestWorkersOnLoopback(t *testing.T) {
@@ -24,9 +22,12 @@ func TestWorkersOnLoopback(t *testing.T) {
 	}
 }
 
+// unasked stands for the calls that a test does not expect.
+type unasked = Cluster
+
 // upgradedCluster has a leader of release 2.
 type upgradedCluster struct {
-	cluster
+	unasked
 	mounts             []client.MountSession
 	listErr, leaderErr error
 }
@@ -41,7 +42,7 @@ func (c upgradedCluster) ClusterOf(context.Context, string) (client.Cluster, err
 	return client.Cluster{Release: "2"}, nil
 }
 
-func TestPrintTakeovers(t *testing.T) {
+func TestReportTakeovers(t *testing.T) {
 	mount := func(point, release string) []client.MountSession {
 		return []client.MountSession{{Host: "h", Point: point, Release: release, Connected: true}}
 	}
@@ -61,16 +62,14 @@ func TestPrintTakeovers(t *testing.T) {
 		"no leader":                 {upgradedCluster{mounts: mount("/m", "1"), leaderErr: syscall.EIO}, true, "", nil},
 	} {
 		var out strings.Builder
-		s := &session{out: bufio.NewWriter(&out)}
-		s.env.fallbacks = func() []proc.Fallback { return []proc.Fallback{{PID: 7, Point: "/failed"}} }
-		healthy, err := s.printTakeovers(t.Context(), c.upgradedCluster)
-		if s.out.Flush(); healthy != c.healthy || err != c.err || !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 {
+		d := &checkup{Options: Options{Cluster: c.upgradedCluster, Text: &out}}
+		d.Fallbacks = func() []proc.Fallback { return []proc.Fallback{{PID: 7, Point: "/failed"}} }
+		healthy, err := d.reportTakeovers(t.Context())
+		if healthy != c.healthy || err != c.err || !strings.Contains(out.String(), c.says) || c.says == "" && out.Len() > 0 {
 			t.Errorf("%s: healthy: %t, %v\n%s", name, healthy, err, &out)
 		}
 	}
 }
-
-func (f *fakeCluster) Uploads(context.Context) ([]client.Upload, error) { return nil, nil }
 
 func TestDiagnoseUploads(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -86,21 +85,6 @@ func TestDiagnoseUploads(t *testing.T) {
 			t.Errorf("%s: %q, hint: %v", name, problem, hint)
 		}
 	}
-}
-
-// Doctor's own host reaches both workers, so only a process can find this.
-func TestDoctorNamesPortThatIsClosedToAnotherHost(t *testing.T) {
-	r := newRealStage(t, rolestest.Options{Workers: 2})
-	workers, err := r.fs.Workers(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	from, to := workers[0], workers[1]
-	r.says(0, "fsadmin doctor workers")
-	r.c.Net.Cut(from.Host, to.Host)
-	r.says(1, "fsadmin doctor workers", "The RPC port of the worker at "+addressOf(to), "is closed to "+from.Host, "firewall of "+to.Host)
-	r.c.Net.Heal(from.Host, to.Host)
-	r.says(0, "fsadmin doctor workers")
 }
 
 func TestOpenings(t *testing.T) {
@@ -121,11 +105,20 @@ func TestOpenings(t *testing.T) {
 			properties["goosefs."+name] = value
 		}
 		var got []string
-		for _, o := range openingsOf(process{"worker", c.address}, properties) {
+		for _, o := range openingsOf(Process{"worker", c.address}, properties) {
 			got = append(got, strings.Fields(o.problem)[0])
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s with %s: %v, want %s", c.address, c.properties, got, c.want)
+		}
+	}
+}
+
+func TestListsOfMastersMayLag(t *testing.T) {
+	members := []client.Master{{JournalAddress: "a:1"}, {JournalAddress: "b:1"}, {JournalAddress: "d:1"}}
+	for list, want := range map[string]bool{"a:1,b:1,c:1": true, "a:1,c:1,e:1": false} {
+		if got := eachNamesMajority([]Configured{{Value: "a:1,b:1,d:1"}, {Value: list}}, members); got != want {
+			t.Errorf("%s: %t", list, got)
 		}
 	}
 }

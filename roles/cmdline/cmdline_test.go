@@ -1,7 +1,7 @@
-package shell
+package cmdline
 
 import (
-	"reflect"
+	"math"
 	"strings"
 	"testing"
 
@@ -28,7 +28,7 @@ func TestSplitProperties(t *testing.T) {
 
 func TestReorderFlags(t *testing.T) {
 	flags := []cli.Flag{
-		toggle("R", ""), toggle("h", ""), toggle("readonly", ""),
+		&cli.BoolFlag{Name: "R"}, &cli.BoolFlag{Name: "h"}, &cli.BoolFlag{Name: "readonly"},
 		&cli.StringFlag{Name: "expire-time", Aliases: []string{"e"}}, &cli.StringFlag{Name: "c"},
 	}
 	for _, c := range []struct{ line, want string }{
@@ -58,21 +58,39 @@ func TestReorderFlags(t *testing.T) {
 	}
 }
 
-func TestFits(t *testing.T) {
-	fit := func(pattern string) (names []string) {
-		for _, name := range []string{"a", "ab", "abc", "a*c", "b", "aXbXc"} {
-			if fits(pattern, name) {
-				names = append(names, name)
-			}
-		}
-		return names
-	}
-	for pattern, want := range map[string]string{
-		"*": "a ab abc a*c b aXbXc", "a*": "a ab abc a*c aXbXc", "*c": "abc a*c aXbXc", "a*c": "abc a*c aXbXc", `a\*c`: "a*c",
-		"*b*": "ab abc b aXbXc", "ab": "ab", "a**": "a ab abc a*c aXbXc", "*X*X*": "aXbXc", "ab*b": "", `*\**`: "a*c",
+func TestHumanSize(t *testing.T) {
+	for bytes, want := range map[int64]string{
+		0: "0B", -1: "-1B", 5120: "5120B", 5121: "5.00KB", 5130: "5.01KB", 5 << 20: "5120.00KB", 5<<20 + 6000: "5.01MB",
+		5000000000: "4768.37MB", 10 << 30: "10.00GB", 1610612736000: "1500.00GB", 6 << 40: "6.00TB",
+		math.MaxInt64: "8192.00PB",
 	} {
-		if got := fit(pattern); !reflect.DeepEqual(got, strings.Fields(want)) && len(got)+len(want) > 0 {
-			t.Errorf("%s fits %q, want %q", pattern, got, want)
+		if got := HumanSize(bytes); got != want {
+			t.Errorf("%d is %s, want %s", bytes, got, want)
 		}
+	}
+}
+
+func TestCommas(t *testing.T) {
+	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 6367897: "6,367,897", -1234: "-1,234", -999: "-999"} {
+		if got := Commas(n); got != want {
+			t.Errorf("%d is %s, want %s", n, got, want)
+		}
+	}
+}
+
+func TestShown(t *testing.T) {
+	for name, want := range map[string]string{
+		"/a b/ü/文件":           "/a b/ü/文件",
+		"/a\x1b[31mred":       `"/a\x1b[31mred"`,
+		"/line\nfeed":         `"/line\nfeed"`,
+		"/bad\xff":            `"/bad\xff"`,
+		"/right\u202eto left": `"/right\u202eto left"`,
+	} {
+		if got := Shown(name); got != want {
+			t.Errorf("%q is shown as %s, want %s", name, got, want)
+		}
+	}
+	if got, want := OneLine("read \"/a\n\": gone"), `read "/a\n": gone`; got != want {
+		t.Errorf("an error reads %s, want %s", got, want)
 	}
 }

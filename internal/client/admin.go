@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"goosefs/internal/wire"
-	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -21,32 +20,36 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+// Admin makes the calls of operators and their tools: for the quorum and backups (this file), reports, single processes, mounts and
+// namespaces, snapshots and jobs. It reaches no file's bytes.
+type Admin struct{ conn *connection }
+
 // AddMaster takes the master at addr, where other masters reach it, into the quorum. It must run, with empty folders. It
 // gets a vote by itself once it has the journal.
-func (f *FS) AddMaster(ctx context.Context, addr string) error {
-	_, err := f.changeQuorum(ctx, clusterpb.QuorumChange_ADD, addr)
+func (a *Admin) AddMaster(ctx context.Context, addr string) error {
+	_, err := a.changeQuorum(ctx, clusterpb.QuorumChange_ADD, addr)
 	return err
 }
 
 // RemoveMaster takes a master out of the quorum for good. It is refused if those that are left could not go on.
-func (f *FS) RemoveMaster(ctx context.Context, addr string) error {
-	_, err := f.changeQuorum(ctx, clusterpb.QuorumChange_REMOVE, addr)
+func (a *Admin) RemoveMaster(ctx context.Context, addr string) error {
+	_, err := a.changeQuorum(ctx, clusterpb.QuorumChange_REMOVE, addr)
 	return err
 }
 
 // Elect lets the master at addr lead, or, if addr is empty, whichever has most of the journal. It returns who leads.
-func (f *FS) Elect(ctx context.Context, addr string) (string, error) {
-	return f.changeQuorum(ctx, clusterpb.QuorumChange_ELECT, addr)
+func (a *Admin) Elect(ctx context.Context, addr string) (string, error) {
+	return a.changeQuorum(ctx, clusterpb.QuorumChange_ELECT, addr)
 }
 
-func (f *FS) changeQuorum(ctx context.Context, action clusterpb.QuorumChange_Action, addr string) (string, error) {
-	done, err := clusterpb.NewAdminClient(f.toLeader("quorum", addr)).ChangeQuorum(ctx, &clusterpb.QuorumChange{Action: action, Address: addr})
+func (a *Admin) changeQuorum(ctx context.Context, action clusterpb.QuorumChange_Action, addr string) (string, error) {
+	done, err := clusterpb.NewAdminClient(a.conn.toLeader("quorum", addr)).ChangeQuorum(ctx, &clusterpb.QuorumChange{Action: action, Address: addr})
 	return done.GetAddress(), err
 }
 
 // Checkpoint has the leader write its namespace down and cut its journal. It returns the leader's host.
-func (f *FS) Checkpoint(ctx context.Context) (host string, err error) {
-	done, err := clusterpb.NewAdminClient(f.toLeader("checkpoint", "/")).Checkpoint(ctx, &clusterpb.CheckpointRequest{})
+func (a *Admin) Checkpoint(ctx context.Context) (host string, err error) {
+	done, err := clusterpb.NewAdminClient(a.conn.toLeader("checkpoint", "/")).Checkpoint(ctx, &clusterpb.CheckpointRequest{})
 	return done.GetHost(), err
 }
 
@@ -58,15 +61,15 @@ type Backup struct {
 }
 
 // Backup writes the namespace to a file in the folder dir of the leader's host; "" is the configured folder.
-func (f *FS) Backup(ctx context.Context, dir string) (Backup, error) {
-	done, err := clusterpb.NewAdminClient(f.toLeader("backup", dir)).Backup(ctx, &clusterpb.BackupRequest{Directory: dir})
+func (a *Admin) Backup(ctx context.Context, dir string) (Backup, error) {
+	done, err := clusterpb.NewAdminClient(a.conn.toLeader("backup", dir)).Backup(ctx, &clusterpb.BackupRequest{Directory: dir})
 	return Backup{done.GetHost(), done.GetPath(), done.GetEntries()}, err
 }
 
 // CopyBackup writes a backup into a file of the caller, in place of what that holds, and returns the number of its entries.
-func (f *FS) CopyBackup(ctx context.Context, file *os.File) (entries int64, err error) {
+func (a *Admin) CopyBackup(ctx context.Context, file *os.File) (entries int64, err error) {
 	var local error // of the file: no other master would help
-	entries, err = callLeader(ctx, f, "backup", "/", func(ctx context.Context, conn *grpc.ClientConn) (entries int64, err error) {
+	entries, err = callLeader(ctx, a.conn, "backup", "/", func(ctx context.Context, conn *grpc.ClientConn) (entries int64, err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		stream, err := clusterpb.NewAdminClient(conn).SendBackup(ctx, &clusterpb.BackupRequest{})
@@ -100,8 +103,8 @@ type LostFile struct {
 }
 
 // LostFiles lists files of which something is lost, so many at most, and counts them all. The leader looks at every file.
-func (f *FS) LostFiles(ctx context.Context, most int64) (files []LostFile, count int64, err error) {
-	list, err := clusterpb.NewAdminClient(f.toLeader("report", "/")).LostFiles(ctx, &clusterpb.LostFilesRequest{Most: most})
+func (a *Admin) LostFiles(ctx context.Context, most int64) (files []LostFile, count int64, err error) {
+	list, err := clusterpb.NewAdminClient(a.conn.toLeader("report", "/")).LostFiles(ctx, &clusterpb.LostFilesRequest{Most: most})
 	for _, l := range list.GetFiles() {
 		file := LostFile{Path: l.GetPath(), Length: l.GetLength(), Block: l.GetBlock()}
 		if had := l.GetHolder(); had != nil {
@@ -138,14 +141,14 @@ type Recovery struct {
 	Began    time.Time       // see [Cluster.Recovered]; zero in a plan
 }
 
-// PlanRecovery says what [FS.Recover] would do, and changes nothing. It fails with EALREADY if the masters have or can elect a leader, and
+// PlanRecovery says what [Admin.Recover] would do, and changes nothing. It fails with EALREADY if the masters have or can elect a leader, and
 // with EHOSTUNREACH if no master with a journal answers.
-func (f *FS) PlanRecovery(ctx context.Context) (Recovery, error) {
-	addrs := f.masters.addresses()
+func (a *Admin) PlanRecovery(ctx context.Context) (Recovery, error) {
+	addrs := a.conn.masters.addresses()
 	plans, errs := make([]Recovery, len(addrs)), make([]error, len(addrs))
 	var asking sync.WaitGroup
 	for i, addr := range addrs {
-		asking.Go(func() { plans[i], errs[i] = f.askRecovery(ctx, addr, clusterpb.RecoverRequest_PLAN) })
+		asking.Go(func() { plans[i], errs[i] = a.askRecovery(ctx, addr, clusterpb.RecoverRequest_PLAN) })
 	}
 	asking.Wait()
 	if i := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, syscall.EALREADY) }); i >= 0 {
@@ -153,7 +156,7 @@ func (f *FS) PlanRecovery(ctx context.Context) (Recovery, error) {
 	}
 	if i := slices.Index(errs, nil); i >= 0 {
 		if plans[i].Survivor != addrs[i] {
-			return f.askRecovery(ctx, plans[i].Survivor, clusterpb.RecoverRequest_PLAN)
+			return a.askRecovery(ctx, plans[i].Survivor, clusterpb.RecoverRequest_PLAN)
 		}
 		return plans[i], nil
 	}
@@ -165,12 +168,12 @@ func (f *FS) PlanRecovery(ctx context.Context) (Recovery, error) {
 
 // Recover has the survivor of a plan go on alone, and returns when that has begun. Changes that only other masters had are lost. Without
 // force it fails with EBUSY unless every other master answers, so that no journal is unaccounted for.
-func (f *FS) Recover(ctx context.Context, survivor string, force bool) (Recovery, error) {
+func (a *Admin) Recover(ctx context.Context, survivor string, force bool) (Recovery, error) {
 	mode := clusterpb.RecoverRequest_IF_GONE
 	if force {
 		mode = clusterpb.RecoverRequest_FORCE
 	}
-	r, err := f.askRecovery(ctx, survivor, mode)
+	r, err := a.askRecovery(ctx, survivor, mode)
 	if err == nil && r.Began.IsZero() {
 		err = unreachable("recover", survivor, syscall.ESTALE, r.Survivor+" has a newer journal than "+survivor+": recover from that master")
 	}
@@ -180,10 +183,10 @@ func (f *FS) Recover(ctx context.Context, survivor string, force bool) (Recovery
 // recoveryWithin is how long a master may take to ask the others and to answer.
 const recoveryWithin = 6 * time.Second
 
-func (f *FS) askRecovery(ctx context.Context, addr string, mode clusterpb.RecoverRequest_Mode) (Recovery, error) {
+func (a *Admin) askRecovery(ctx context.Context, addr string, mode clusterpb.RecoverRequest_Mode) (Recovery, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryWithin)
 	defer cancel()
-	plan, err := clusterpb.NewAdminClient(f.toMaster(addr)).Recover(ctx, &clusterpb.RecoverRequest{Mode: mode})
+	plan, err := clusterpb.NewAdminClient(a.conn.toMaster(addr)).Recover(ctx, &clusterpb.RecoverRequest{Mode: mode})
 	switch {
 	case wire.Unreached(err), status.Code(err) == codes.DeadlineExceeded:
 		return Recovery{}, noSurvivor(addr)
@@ -213,10 +216,10 @@ func noSurvivor(at string) error {
 
 // Rejoin has the master at an address for clients leave a cluster, set its journal aside, and join the masters that it lists. It returns
 // when the master has accepted. A master refuses if it is not in that cluster, or finds no other.
-func (f *FS) Rejoin(ctx context.Context, master, cluster string) error {
+func (a *Admin) Rejoin(ctx context.Context, master, cluster string) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryWithin)
 	defer cancel()
-	_, err := clusterpb.NewMembershipClient(f.toMaster(master)).Rejoin(ctx, &clusterpb.RejoinRequest{ClusterId: cluster})
+	_, err := clusterpb.NewMembershipClient(a.conn.toMaster(master)).Rejoin(ctx, &clusterpb.RejoinRequest{ClusterId: cluster})
 	switch {
 	case err == nil:
 		return nil
@@ -231,42 +234,16 @@ func (f *FS) Rejoin(ctx context.Context, master, cluster string) error {
 
 // Decommission has the worker at addr, host:port, leave the cluster, or stay after all. [FS.Workers] tells how far it is. A worker or
 // proxy that is lost is no longer listed afterwards.
-func (f *FS) Decommission(ctx context.Context, addr string, stay bool) error {
+func (a *Admin) Decommission(ctx context.Context, addr string, stay bool) error {
 	call := func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.DecommissionReply, error) {
 		return clusterpb.NewAdminClient(conn).Decommission(ctx, &clusterpb.DecommissionRequest{Worker: addr, Stay: stay})
 	}
-	if _, err := f.Workers(ctx); err != nil { // this finds the leader: a standby may have lost a worker that the leader has not
+	if _, err := a.conn.Workers(ctx); err != nil { // this finds the leader: a standby may have lost a worker that the leader has not
 		return err
 	}
-	reply, err := callLeader(ctx, f, "decommission", addr, call)
+	reply, err := callLeader(ctx, a.conn, "decommission", addr, call)
 	if reply.GetForgotten() {
-		f.callAllMasters(ctx, func(ctx context.Context, conn *grpc.ClientConn) { _, _ = call(ctx, conn) })
-	}
-	return err
-}
-
-// HandOver has another worker than the given one copy a block that only that has.
-func (f *FS) HandOver(ctx context.Context, from, block int64) error {
-	err := unreachable("hand over", "", syscall.ENOENT, "no other worker is there to take what only this one has")
-	f.workers.expireOlder(time.Second) // one may just have been started for it
-	for at := range f.workers.candidatesFor(ctx, byRank(f.workers.list(ctx), block), 0) {
-		if at.WorkerID == from {
-			continue
-		}
-		conn, failed := f.workers.conn(at)
-		if failed == nil {
-			failed = auth.LimitWait(ctx, f.cfg.Log, func() error {
-				_, err := clusterpb.NewPeersClient(conn).TakeBlock(ctx, &clusterpb.TakeBlockRequest{BlockId: block})
-				return err
-			})
-		}
-		if failed == nil || ctx.Err() != nil {
-			return failed
-		}
-		if wire.Unreached(failed) {
-			f.workers.markFailed(at)
-		}
-		err = fmt.Errorf("worker %s cannot take it: %w", at.address(), wire.FromStatus("copy", fmt.Sprint("block ", block), failed))
+		a.conn.callAllMasters(ctx, func(ctx context.Context, conn *grpc.ClientConn) { _, _ = call(ctx, conn) })
 	}
 	return err
 }

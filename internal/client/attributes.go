@@ -253,3 +253,15 @@ func (f *FS) KeepLocks(ctx context.Context, session uint64, locks map[LockedFile
 func UnderLocks(ctx context.Context, lease uint64) context.Context {
 	return wire.WithLockLease(ctx, lease)
 }
+
+// Quota is how many bytes the files below a directory may have together, and how many they have. Bytes is 0 without a limit.
+type Quota struct{ Bytes, Used int64 }
+
+// Quota tells the quota that leaves the least room at a path: its own, or that of a directory above it.
+func (f *FS) Quota(ctx context.Context, path string) (Quota, error) { return f.QuotaFor(ctx, path, 0) }
+
+// QuotaFor is Quota for a caller that wants room for more bytes: if the answer says that they do not fit, it is up to date.
+func (f *FS) QuotaFor(ctx context.Context, path string, more int64) (Quota, error) {
+	reply, err := clusterpb.NewPathsClient(f.toLeader("quota", path)).GetQuota(ctx, &clusterpb.GetQuotaRequest{Path: path, More: more})
+	return Quota{reply.GetBytes(), reply.GetUsed()}, err
+}

@@ -124,7 +124,7 @@ func (f *FS) Mkdir(ctx context.Context, path string, o MkdirOptions) error {
 // The [Session] need not hear of it, if there is only one.
 func (f *FS) NewDirectory(ctx context.Context, path string, mode uint32) (Info, error) {
 	req := f.mkdirRequest(path, MkdirOptions{Mode: mode})
-	reply, err := callLeader(f.changing(f.quietly(ctx)), f, "mkdir", path, func(ctx context.Context, conn *grpc.ClientConn) (*pb.GetStatusPResponse, error) {
+	reply, err := callLeader(f.changing(f.quietly(ctx)), &f.connection, "mkdir", path, func(ctx context.Context, conn *grpc.ClientConn) (*pb.GetStatusPResponse, error) {
 		var trailer metadata.MD
 		reply, err := clusterpb.NewWritesClient(conn).MakeDirectory(ctx, req, grpc.Trailer(&trailer))
 		wire.ReceiveGrant(ctx, trailer)
@@ -193,7 +193,7 @@ func (f *FS) renameBy(ctx context.Context, src, dst string, replace bool, call f
 		req.Options.Replace = &replace
 	}
 	ctx = f.changing(ctx)
-	_, err := callLeader(ctx, f, "rename", src, func(ctx context.Context, conn *grpc.ClientConn) (struct{}, error) {
+	_, err := callLeader(ctx, &f.connection, "rename", src, func(ctx context.Context, conn *grpc.ClientConn) (struct{}, error) {
 		return struct{}{}, call(ctx, conn, req)
 	})
 	return err
@@ -283,14 +283,4 @@ func WithDefaultWriteType(ctx context.Context, t WriteType) context.Context {
 func defaultWriteType(ctx context.Context) WriteType {
 	otherwise, _ := ctx.Value(defaultWriteKey{}).(WriteType)
 	return cmp.Or(otherwise, CacheThrough)
-}
-
-// changing is the context of a call that changes something. It says which client calls, and what that wishes of the write type.
-func (f *FS) changing(ctx context.Context) context.Context {
-	return f.changingAs(ctx, f.cfg.Writes, defaultWriteType(ctx))
-}
-
-// changingAs is changing for a call that has write types of its own.
-func (f *FS) changingAs(ctx context.Context, chosen, otherwise WriteType) context.Context {
-	return wire.AsClient(wire.WithWriteWish(ctx, wire.WriteWish{Chosen: pb.WritePType(chosen), Default: pb.WritePType(otherwise)}), f.id)
 }

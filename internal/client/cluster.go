@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/history"
@@ -20,30 +22,30 @@ import (
 
 // Cluster is what one of the masters says of all of them: the first that knows who leads, or if none does, any that
 // answers.
-func (f *FS) Cluster(ctx context.Context) (Cluster, error) {
+func (c *connection) Cluster(ctx context.Context) (Cluster, error) {
 	var mu sync.Mutex
 	var any Cluster // said by one that knows no leader
 	asking, enough := context.WithCancel(ctx)
 	defer enough()
-	c, err := callAnyMaster(asking, f, "cluster", func(ctx context.Context, conn *grpc.ClientConn) (Cluster, error) {
-		c, err := askStatus(ctx, conn)
-		if err == nil && f.isStray(c.ID) {
+	cl, err := callAnyMaster(asking, c, "cluster", func(ctx context.Context, conn *grpc.ClientConn) (Cluster, error) {
+		cl, err := askStatus(ctx, conn)
+		if err == nil && c.isStray(cl.ID) {
 			return Cluster{}, errLeaderless
 		}
-		if err == nil && c.Leader == "" {
+		if err == nil && cl.Leader == "" {
 			mu.Lock()
 			defer mu.Unlock()
-			any, err = c, errLeaderless
+			any, err = cl, errLeaderless
 			time.AfterFunc(leaderlessWait, enough) // the others may be as silent as they like
 		}
-		return c, err
+		return cl, err
 	})
 	mu.Lock()
 	defer mu.Unlock()
 	if err != nil && any.AnsweredBy != "" && ctx.Err() == nil {
 		return any, nil
 	}
-	return c, err
+	return cl, err
 }
 
 // leaderlessWait is how long the other masters are waited for once one has said that it knows no leader.
@@ -52,30 +54,30 @@ const leaderlessWait = 500 * time.Millisecond
 var errLeaderless = status.Error(codes.Unavailable, "this master knows no leader")
 
 // ClusterOf is what the given master, host:port, says.
-func (f *FS) ClusterOf(ctx context.Context, master string) (Cluster, error) {
+func (c *connection) ClusterOf(ctx context.Context, master string) (Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	c, err := callMaster(ctx, f.masters, master, askStatus)
+	cl, err := callMaster(ctx, c.masters, master, askStatus)
 	if err != nil {
-		return Cluster{}, f.masters.noLeaderError("cluster", err)
+		return Cluster{}, c.masters.noLeaderError("cluster", err)
 	}
-	return c, nil
+	return cl, nil
 }
 
 // Leader is the address, host:port, of the leading master. It waits for one for as long as the client may.
-func (f *FS) Leader(ctx context.Context) (string, error) {
-	for p := newRetry(f.cfg); ; {
-		c, err := f.Cluster(ctx)
-		if err == nil && c.Leader != "" {
-			return c.Leader, nil
+func (c *connection) Leader(ctx context.Context) (string, error) {
+	for p := newLeaderSearch(c.cfg); ; {
+		cl, err := c.Cluster(ctx)
+		if err == nil && cl.Leader != "" {
+			return cl.Leader, nil
 		}
 		if errors.Is(err, syscall.ENOKEY) {
 			return "", err // waiting does not help
 		}
 		u, ok := err.(*unreachableError)
-		if f.ctx.Err() != nil || !p.wait(ctx, ok && u.refused) {
+		if c.ctx.Err() != nil || !p.wait(ctx, ok && u.refused) {
 			if err == nil || ctx.Err() != nil {
-				err = f.masters.callError(ctx, "leader", "/", err)
+				err = c.masters.callError(ctx, "leader", "/", err)
 			}
 			return "", err
 		}
@@ -105,8 +107,8 @@ func clusterOf(s *clusterpb.ClusterStatus) Cluster {
 }
 
 // Workers are all workers that report to the masters or did, by host.
-func (f *FS) Workers(ctx context.Context) ([]Worker, error) {
-	return callLeader(unordered(ctx), f, "workers", "/", askWorkers)
+func (c *connection) Workers(ctx context.Context) ([]Worker, error) {
+	return callLeader(unordered(ctx), c, "workers", "/", askWorkers)
 }
 
 func askWorkers(ctx context.Context, conn *grpc.ClientConn) ([]Worker, error) {
@@ -158,59 +160,59 @@ func (c *Config) otherCluster(addr string, err error) error {
 }
 
 // ownCluster returns the cluster that a mount's or a worker's client is tied to, and "" for other clients.
-func (f *FS) ownCluster() string {
-	if f.cfg.Cluster != nil {
-		return f.cfg.Cluster()
+func (c *connection) ownCluster() string {
+	if c.cfg.Cluster != nil {
+		return c.cfg.Cluster()
 	}
-	return f.binding.Name().Cluster()
+	return c.binding.Name().Cluster()
 }
 
 // isStray reports whether the masters of a cluster are to be passed over, because the client stays with another one.
-func (f *FS) isStray(cluster string) bool {
-	own := f.ownCluster()
-	return cluster != "" && cluster != own && f.masters.roster.Stays(f.ctx, own, f.clusterAt)
+func (c *connection) isStray(cluster string) bool {
+	own := c.ownCluster()
+	return cluster != "" && cluster != own && c.masters.roster.Stays(c.ctx, own, c.clusterAt)
 }
 
 // passOverStray turns a stray leader's refusal of the client's history, which would end that history, into the answer of a standby.
-func (f *FS) passOverStray(err error) error {
-	if server, refused := history.Refused(err); refused && f.isStray(server.Cluster()) {
+func (c *connection) passOverStray(err error) error {
+	if server, refused := history.Refused(err); refused && c.isStray(server.Cluster()) {
 		return wire.NotLeader("")
 	}
 	return err
 }
 
 // clusterAt returns the cluster of the master at an address, or "" if it does not tell.
-func (f *FS) clusterAt(ctx context.Context, addr string) string {
-	c, _ := callMaster(history.Unpinned(ctx), f.masters, addr, askStatus)
-	return c.ID
+func (c *connection) clusterAt(ctx context.Context, addr string) string {
+	cl, _ := callMaster(history.Unpinned(ctx), c.masters, addr, askStatus)
+	return cl.ID
 }
 
 // learnMasters notes the members of the client's cluster. A master without a leader may know only some.
-func (f *FS) learnMasters(c Cluster) {
-	if own := f.ownCluster(); c.Leader == "" || own != "" && own != c.ID {
+func (c *connection) learnMasters(cl Cluster) {
+	if own := c.ownCluster(); cl.Leader == "" || own != "" && own != cl.ID {
 		return
 	}
 	var members []string
-	for _, m := range c.Masters {
+	for _, m := range cl.Masters {
 		members = append(members, m.Address)
 	}
-	f.masters.roster.Learn(c.ID, members)
+	c.masters.roster.Learn(cl.ID, members)
 }
 
 // FollowMasters is for a client that runs long. It directs the first calls to the remembered cluster, if that answers, and keeps the list
 // of masters current until the client is closed, also while it is idle.
-func (f *FS) FollowMasters(ctx context.Context) {
-	known := f.masters.roster
+func (c *connection) FollowMasters(ctx context.Context) {
+	known := c.masters.roster
 	if cluster := known.Cluster(); cluster != "" {
-		addr, _ := known.Find(ctx, cluster, f.clusterAt)
-		f.masters.setLeader(addr)
+		addr, _ := known.Find(ctx, cluster, c.clusterAt)
+		c.masters.setLeader(addr)
 	} else {
-		_ = f.LearnMasters(ctx) // before the only known master can fail; if none answers yet, [FS.History] learns them
+		_ = c.LearnMasters(ctx) // before the only known master can fail; if none answers yet, [FS.History] learns them
 	}
-	f.background(func(ctx context.Context) {
-		for sleep(ctx, refreshMastersEvery); ctx.Err() == nil; sleep(ctx, refreshMastersEvery) {
-			if c, err := f.Cluster(history.Pin(ctx, known.Cluster())); err == nil {
-				f.learnMasters(c)
+	c.background(func(ctx context.Context) {
+		for retry.Sleep(ctx, refreshMastersEvery); ctx.Err() == nil; retry.Sleep(ctx, refreshMastersEvery) {
+			if cl, err := c.Cluster(history.Pin(ctx, known.Cluster())); err == nil {
+				c.learnMasters(cl)
 			}
 		}
 	})
@@ -219,4 +221,10 @@ func (f *FS) FollowMasters(ctx context.Context) {
 // RememberMasters has the client keep the cluster's masters in a file in dir, and use them beside the configured ones from its start.
 func (c *Config) RememberMasters(dir string) {
 	c.Roster = history.NewRoster(c.Masters, dir, c.WithDefaults().Log)
+}
+
+// Source tells a worker where the bytes of a file id come from: the under file system, the object's name in it, and
+// the version of it that the id stands for.
+func (c *connection) Source(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
+	return clusterpb.NewWorkersClient(c.toLeader("source", fmt.Sprint(file))).Source(ctx, &clusterpb.SourceRequest{FileId: file})
 }

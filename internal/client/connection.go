@@ -5,13 +5,75 @@ import (
 	"crypto/rand"
 	"errors"
 	"io/fs"
+	"sync"
+	"sync/atomic"
 
+	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/history"
 	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc"
 )
+
+// A connection is a client's way to the masters: it finds the leader, holds calls back for the barrier, pins them to a history, and runs
+// the client's work in the background. All other parts of the client make their calls to masters through it.
+type connection struct {
+	cfg     Config
+	id      string // by which the masters tell this client from others
+	masters *masters
+	barrier Barrier // see [FS.OrderBehind]; nil: none
+
+	binding      *history.Binding // see [FS.Bind]; nil: none
+	owner        *connection      // of masters and ctx, if there is a binding
+	historyEnded atomic.Bool      // a history has ended since [FS.Reserve] last looked, so its ids are stale
+
+	ctx    context.Context // of what is done in the background
+	cancel context.CancelFunc
+	wg     sync.WaitGroup // of the same
+
+	mu struct {
+		sync.Mutex
+		closed bool // nothing more is begun in the background
+	}
+}
+
+// open prepares a zero connection. It connects when it is first used.
+func (c *connection) open(cfg Config) {
+	c.cfg, c.id, c.masters = cfg, rand.Text(), newMasters(cfg)
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+}
+
+// bound returns the connection of [FS.Bind].
+func (c *connection) bound(b *history.Binding) connection {
+	return connection{cfg: c.cfg, id: rand.Text(), masters: c.masters, binding: b, owner: c, ctx: c.ctx}
+}
+
+// stop cancels the work in the background, and lets none begin.
+func (c *connection) stop() {
+	c.mu.Lock()
+	c.mu.closed = true
+	c.mu.Unlock()
+	c.cancel()
+}
+
+// close drops the connections to the masters after [connection.stop], and waits for the work in the background.
+func (c *connection) close() {
+	c.masters.close()
+	c.wg.Wait()
+}
+
+// background does something that nobody waits for but Close.
+func (c *connection) background(do func(context.Context)) {
+	if c.binding != nil {
+		c = c.owner
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.mu.closed {
+		c.wg.Go(func() { do(c.ctx) })
+	}
+}
 
 // unaryConn is a connection for generated clients. It runs each unary call on connections of its choice, one after the other.
 type unaryConn func(ctx context.Context, call unaryCall) (struct{}, error)
@@ -31,20 +93,20 @@ func (unaryConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.Ca
 }
 
 // toLeader sends calls through [callLeader]. Their errors name op and path.
-func (f *FS) toLeader(op, path string) unaryConn {
-	return func(ctx context.Context, call unaryCall) (struct{}, error) { return callLeader(ctx, f, op, path, call) }
+func (c *connection) toLeader(op, path string) unaryConn {
+	return func(ctx context.Context, call unaryCall) (struct{}, error) { return callLeader(ctx, c, op, path, call) }
 }
 
 // toMaster sends calls through [callMaster].
-func (f *FS) toMaster(addr string) unaryConn {
+func (c *connection) toMaster(addr string) unaryConn {
 	return func(ctx context.Context, call unaryCall) (struct{}, error) {
-		return callMaster(ctx, f.masters, addr, call)
+		return callMaster(ctx, c.masters, addr, call)
 	}
 }
 
 // files returns the leader's file service.
-func (f *FS) files(op, path string) pb.FileSystemMasterClientServiceClient {
-	return pb.NewFileSystemMasterClientServiceClient(f.toLeader(op, path))
+func (c *connection) files(op, path string) pb.FileSystemMasterClientServiceClient {
+	return pb.NewFileSystemMasterClientServiceClient(c.toLeader(op, path))
 }
 
 // change runs a call that answers nothing but that it was done.
@@ -53,46 +115,27 @@ func change[Request, Reply any](ctx context.Context, call func(context.Context, 
 	return err
 }
 
-// Bind returns a client whose calls reach only the history of b, and fail with ESTALE once that has ended. It is a client of its own to
-// the masters, with its own reserved ids. It shares the connections of f, and ends with f.
-func (f *FS) Bind(b *history.Binding) *FS {
-	bound := &FS{
-		cfg: f.cfg, id: rand.Text(), parent: f, binding: b, ctx: f.ctx,
-		masters: f.masters, workers: f.workers, sockets: f.sockets, packs: f.packs, readers: f.readers,
-	}
-	bound.stats = &statBatcher{fs: bound}
-	return bound
-}
-
 // History returns the history that the cluster is in. It waits for a leader.
-func (f *FS) History(ctx context.Context) (history.Name, error) {
-	return callLeader(unordered(ctx), f, "cluster", "/", func(ctx context.Context, conn *grpc.ClientConn) (history.Name, error) {
+func (c *connection) History(ctx context.Context) (history.Name, error) {
+	return callLeader(unordered(ctx), c, "cluster", "/", func(ctx context.Context, conn *grpc.ClientConn) (history.Name, error) {
 		s, err := clusterpb.NewClusterClient(conn).Status(ctx, &clusterpb.StatusRequest{})
 		if err == nil && s.GetLeader() == "" {
 			err = errLeaderless
 		}
-		f.learnMasters(clusterOf(s))
+		c.learnMasters(clusterOf(s))
 		return history.Of(s.GetClusterId(), s.GetEpoch()), err
 	})
 }
 
 // ClusterID returns the value for [Config.ClusterID] that names this cluster. It waits for a leader.
-func (f *FS) ClusterID(ctx context.Context) (string, error) {
-	name, err := f.History(ctx)
+func (c *connection) ClusterID(ctx context.Context) (string, error) {
+	name, err := c.History(ctx)
 	return name.Cluster(), err
 }
 
-// unbound returns the client that owns the connections.
-func (f *FS) unbound() *FS {
-	if f.binding != nil {
-		return f.parent
-	}
-	return f
-}
-
 // pin restricts a call to the masters to the history that the client is bound to, if any.
-func (f *FS) pin(ctx context.Context, op, path string) (context.Context, error) {
-	ctx, err := f.binding.Pin(ctx)
+func (c *connection) pin(ctx context.Context, op, path string) (context.Context, error) {
+	ctx, err := c.binding.Pin(ctx)
 	if err != nil {
 		return ctx, &fs.PathError{Op: op, Path: path, Err: err}
 	}
@@ -101,24 +144,24 @@ func (f *FS) pin(ctx context.Context, op, path string) (context.Context, error) 
 
 // endedBy returns the error for a call that the leader has refused for its history, and nil for any other outcome. The client then gives
 // up what it holds of that history.
-func (f *FS) endedBy(op, path string, err error) error {
+func (c *connection) endedBy(op, path string, err error) error {
 	if _, refused := history.Refused(err); !refused {
 		return nil
 	}
-	f.binding.Observe(err)
-	f.reserved.stale.Store(true)
+	c.binding.Observe(err)
+	c.historyEnded.Store(true)
 	return &fs.PathError{Op: op, Path: path, Err: history.ErrEnded}
 }
 
 // checkWorkerRefusal examines the error of a call to a worker. foreign reports that the worker is in another history than the one that ctx
 // is pinned to. Either of the two may be behind, so the leader decides: ended is nil if the worker is, or if no leader answers.
-func (f *FS) checkWorkerRefusal(ctx context.Context, op, path string, err error) (foreign bool, ended error) {
+func (c *connection) checkWorkerRefusal(ctx context.Context, op, path string, err error) (foreign bool, ended error) {
 	if _, foreign = history.Refused(err); !foreign {
 		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, listLimit)
 	defer cancel()
-	if _, err := callLeader(ctx, f, op, path, askWorkers); errors.Is(err, history.ErrEnded) {
+	if _, err := callLeader(ctx, c, op, path, askWorkers); errors.Is(err, history.ErrEnded) {
 		return true, err
 	}
 	return true, nil
@@ -135,10 +178,10 @@ type Barrier interface {
 
 // OrderBehind has the calls of a client wait for a barrier, which may be nil. It is called before the client is used. It returns a
 // connection to the leader whose calls do not wait, for the changes themselves.
-func (f *FS) OrderBehind(b Barrier) grpc.ClientConnInterface {
-	f.barrier = b
+func (c *connection) OrderBehind(b Barrier) grpc.ClientConnInterface {
+	c.barrier = b
 	return unaryConn(func(ctx context.Context, call unaryCall) (struct{}, error) {
-		return callLeader(f.changing(unordered(ctx)), f, "write", "the queued changes", call)
+		return callLeader(c.changing(unordered(ctx)), c, "write", "the queued changes", call)
 	})
 }
 
@@ -161,18 +204,28 @@ func onlyReading(ctx context.Context, path string) context.Context {
 }
 
 // begin is called before each call to the masters, and returns its context.
-func (f *FS) begin(ctx context.Context, op, path string) (context.Context, error) {
-	ctx, err := f.pin(ctx, op, path)
+func (c *connection) begin(ctx context.Context, op, path string) (context.Context, error) {
+	ctx, err := c.pin(ctx, op, path)
 	o, _ := ctx.Value(orderingKey{}).(ordering)
-	if err != nil || f.barrier == nil || o.none {
+	if err != nil || c.barrier == nil || o.none {
 		return ctx, err
 	}
-	behind, err := f.barrier.Await(ctx, o.reads)
+	behind, err := c.barrier.Await(ctx, o.reads)
 	switch {
 	case err == nil:
 		return behind, nil
 	case ctx.Err() != nil:
-		return ctx, f.masters.callError(ctx, op, path, nil)
+		return ctx, c.masters.callError(ctx, op, path, nil)
 	}
 	return ctx, &fs.PathError{Op: op, Path: path, Err: err}
+}
+
+// changing is the context of a call that changes something. It says which client calls, and what that wishes of the write type.
+func (c *connection) changing(ctx context.Context) context.Context {
+	return c.changingAs(ctx, c.cfg.Writes, defaultWriteType(ctx))
+}
+
+// changingAs is changing for a call that has write types of its own.
+func (c *connection) changingAs(ctx context.Context, chosen, otherwise WriteType) context.Context {
+	return wire.AsClient(wire.WithWriteWish(ctx, wire.WriteWish{Chosen: pb.WritePType(chosen), Default: pb.WritePType(otherwise)}), c.id)
 }

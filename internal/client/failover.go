@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/internal/client/reader"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/clusterpb"
@@ -122,7 +123,7 @@ func (o failover) probe(ctx context.Context, conn *grpc.ClientConn, cache bool, 
 	ctx, cancel := context.WithCancelCause(history.Pin(ctx, x.info.ClusterID))
 	defer cancel(nil)
 	defer time.AfterFunc(within, func() { cancel(errSilentWorker) }).Stop()
-	err := x.fs.receive(ctx, conn, x.request(o.block.ID, o.off, 1, cache), &reader.Slice{0}, within)
+	err := receive(ctx, conn, x.request(o.block.ID, o.off, 1, cache), &reader.Slice{0}, within)
 	switch answer := wire.FromStatus("read", x.info.Path, err); {
 	case err == nil:
 		return probeOK
@@ -235,7 +236,7 @@ func (w *routeWatches) run(ctx context.Context, r route, at Location) {
 		default:
 			pause = probeWithin // the worker's link is about to recover
 		}
-		sleep(ctx, pause)
+		retry.Sleep(ctx, pause)
 	}
 }
 
@@ -339,7 +340,7 @@ func (o failover) awaitRecovery(ctx context.Context, at Location) {
 			f.cfg.Log.Warn("a worker cannot read a source that other hosts can, and is avoided; see goosefs fsadmin doctor", "worker", at.address(), "path", info.Path)
 			_, _ = clusterpb.NewFailoversClient(conn).NoteFailover(ctx, &clusterpb.Failover{FileId: info.ID}) // only for doctor
 		}
-		sleep(ctx, detourProbeEvery)
+		retry.Sleep(ctx, detourProbeEvery)
 	}
 }
 

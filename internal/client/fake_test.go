@@ -80,9 +80,8 @@ func (p *play) serve(host string, port int, register func(*grpc.Server)) (stop f
 	return stop
 }
 
-// client is a client with the masters in order, and little patience.
-func (p *play) client(change ...func(*Config)) *FS {
-	p.t.Helper()
+// config has the masters in order, and little patience.
+func (p *play) config(change ...func(*Config)) Config {
 	c := Config{Network: p.net.Host("client"), RetryFor: 5 * time.Second, RefusedFor: 300 * time.Millisecond, RetryPause: 5 * time.Millisecond,
 		RetryPauseMax: 50 * time.Millisecond, ReadRetryFor: time.Second}
 	for i := range max(1, len(p.masters)) {
@@ -91,7 +90,24 @@ func (p *play) client(change ...func(*Config)) *FS {
 	for _, change := range change {
 		change(&c)
 	}
-	f, err := New(c)
+	return c
+}
+
+// connection is a connection to the masters without a client, for the tests of one part.
+func (p *play) connection() *connection {
+	c := new(connection)
+	c.open(p.config().WithDefaults())
+	p.t.Cleanup(func() {
+		c.stop()
+		c.close()
+	})
+	return c
+}
+
+// client is a whole client with [play.config].
+func (p *play) client(change ...func(*Config)) *FS {
+	p.t.Helper()
+	f, err := New(p.config(change...))
 	if err != nil {
 		p.t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -45,9 +46,9 @@ type FeedChange struct {
 // happens to a caller that reads too slowly.
 func (f *FS) Feed(ctx context.Context, path string, o FeedOptions) iter.Seq2[FeedBatch, error] {
 	return func(yield func(FeedBatch, error) bool) {
-		for cursor := o.Cursor; ; sleep(ctx, reconnectPause) {
+		for cursor := o.Cursor; ; retry.Sleep(ctx, reconnectPause) {
 			req := &clusterpb.FeedRequest{Path: path, Cursor: cursor, Cached: o.Cached}
-			s, err := callLeader(ctx, f, "watch", path, func(ctx context.Context, conn *grpc.ClientConn) (*feedStream, error) {
+			s, err := callLeader(ctx, &f.connection, "watch", path, func(ctx context.Context, conn *grpc.ClientConn) (*feedStream, error) {
 				return openFeed(ctx, conn, req)
 			})
 			if err != nil {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/internal/client/reader"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/history"
@@ -136,7 +137,7 @@ func (x *File) callWorker(ctx context.Context, op string, block Block, next func
 		if time.Now().Add(pause).After(end) {
 			return unreachable(op, x.info.Path, syscall.EIO, noWorkerText(op, x.info.Path, last))
 		}
-		sleep(ctx, pause)
+		retry.Sleep(ctx, pause)
 		if ctx.Err() != nil {
 			return &fs.PathError{Op: op, Path: x.info.Path, Err: ctx.Err()}
 		}
@@ -169,7 +170,7 @@ func noWorkerText(op, path string, last error) string {
 var errSilentWorker = errors.New("the worker stopped responding")
 
 // receive reads from one worker, until there is no room in to. The worker may not be silent for longer than patience.
-func (f *FS) receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadRequest, to reader.Sink, patience time.Duration) (err error) {
+func receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadRequest, to reader.Sink, patience time.Duration) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(patience, func() { cancel(errSilentWorker) })
@@ -322,7 +323,7 @@ func (x *File) fetchHedged(ctx context.Context, conn *grpc.ClientConn, block Blo
 	f, address, n, began := x.fs, addressOf(conn), int64(to.Missing()), time.Now()
 	req := x.request(block.ID, end-n, n, !f.workers.standsIn(address, block))
 	if f.cfg.HedgeAfter < 0 || address == f.masters.leader() {
-		return f.receive(ctx, conn, req, to, f.cfg.StreamTimeout)
+		return receive(ctx, conn, req, to, f.cfg.StreamTimeout)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	h := &hedgedRead{Sink: to, after: f.cfg.HedgeAfter * 3 / 4} // the rest is for the ping
@@ -351,7 +352,7 @@ func (x *File) fetchHedged(ctx context.Context, conn *grpc.ClientConn, block Blo
 		}
 	})
 	h.mu.Unlock()
-	err := f.receive(ctx, conn, req, h, f.cfg.StreamTimeout)
+	err := receive(ctx, conn, req, h, f.cfg.StreamTimeout)
 	cancel()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -384,7 +385,7 @@ func (x *File) fetchSpare(ctx context.Context, late string, block Block, off, n 
 		asked++
 		spare := make([]byte, n)
 		patience := max(2*x.fs.cfg.HedgeAfter, defaultHedgeAfter)
-		if x.fs.receive(ctx, conn, x.request(block.ID, off, n, false), new(reader.Slice(spare)), patience) == nil {
+		if receive(ctx, conn, x.request(block.ID, off, n, false), new(reader.Slice(spare)), patience) == nil {
 			return spare
 		}
 	}

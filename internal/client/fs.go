@@ -2,20 +2,26 @@
 // chooses a worker for each block, and reads and writes files. The mount (package fuse), the commands (package shell)
 // and the workers use it.
 //
+// # Parts
+//
+// An [FS] is one client. It has the calls on files itself, and embeds a part for each other group of calls: [Admin], [WriteBack],
+// [Objects] and [WorkerCalls]. Below them lie the connection to the masters (connection.go), which they all use, and the pool of
+// connections to workers (workers.go). The pool uses the connection, and the connection uses no other part.
+//
 // # Calls to masters
 //
 // An [FS] knows the addresses of all masters and remembers the last leader (masters.go). A call goes to the leader,
 // follows the hint of a master that is not the leader, and is repeated while there is no leader, for up to
-// [Config.RetryFor] (retry.go). When no process listens at any address, it gives up after [Config.RefusedFor]. When a
+// [Config.RetryFor]. When no process listens at any address, it gives up after [Config.RefusedFor]. When a
 // leader stops responding, the call waits until another master names a new leader: a silent leader may only be busy. Each
 // change has an operation id, so a repeated call has effect once.
 //
 // # Reading
 //
-// A [File] is one version of a file. Package internal/reader decides what is read ahead and where a read is served from. It reaches the workers
+// A [File] is one version of a file. Package reader decides what is read ahead and where a read is served from. It reaches the workers
 // by hints.go, by short_circuit.go for the disks of this host, and by fetch.go for streams. When a worker fails, the next
 // one continues at the same byte, and the failed worker is asked last until it has recovered (suspects.go). A late read is
-// sent to a second worker (hedge.go), and one that reaches none to the leader (read_through.go). When the source no longer
+// sent to a second worker, and one that reaches none to the leader (fetch.go). When the source no longer
 // has this version, reads fail with ESTALE, and the masters check the source again.
 //
 // # Writing
@@ -26,7 +32,7 @@
 // Paths are absolute, with slashes. Errors carry operation, path and errno; their texts are those of GooseFS.
 //
 // Which worker gets a written block? The first that answers and has room, in an order given by a hash of the block's id. A mount first
-// offers its draft file to a worker on its host (write_stream.go, lend.go).
+// offers its draft file to a worker on its host (write_stream.go).
 package client
 
 import (
@@ -54,36 +60,29 @@ import (
 )
 
 // FS is a client of one cluster. It is safe for concurrent use.
+//
+// Its own methods read and change files and directories. The other calls belong to the parts that it embeds, none of which knows the FS.
 type FS struct {
-	cfg        Config
-	id         string           // by which the masters tell this client from others
-	parent     *FS              // see [FS.For] and [FS.Bind]; nil: none
-	binding    *history.Binding // see [FS.Bind]; nil: none
-	masters    *masters
+	connection
+	Admin
+	WriteBack
+	Objects
+	WorkerCalls
+
+	parent     *FS // see [FS.For] and [FS.Bind]; nil: none
 	workers    *workers
 	stats      *statBatcher
 	sockets    *sockets
 	packs      *packs
 	chunkEdges sync.Pool // for reads from lent files that begin or end within a chunk
 	reserved   reserved
-	barrier    Barrier // see [FS.OrderBehind]; nil: none
 	readers    *reader.Group
 
 	mount atomic.Pointer[MountSession] // see [FS.Introduce]; nil: it was not called
 
 	listings                atomic.Int64 // under way
 	watches                 atomic.Int64 // the same
-	uses                    uses         // see [FS.NoteUse]
 	localReads, passthrough atomic.Int64 // bytes that are not reported yet
-
-	ctx    context.Context // of what is done in the background
-	cancel context.CancelFunc
-	wg     sync.WaitGroup // of the same
-
-	mu struct {
-		sync.Mutex
-		closed bool // nothing more is begun in the background
-	}
 }
 
 // New makes a client. It connects when it is first used.
@@ -98,10 +97,17 @@ func New(cfg Config) (*FS, error) {
 }
 
 func newFS(cfg Config) *FS {
-	f := &FS{cfg: cfg, id: rand.Text(), masters: newMasters(cfg)}
-	f.workers, f.stats = newWorkers(cfg, f), &statBatcher{fs: f}
-	f.ctx, f.cancel = context.WithCancel(context.Background())
+	f := new(FS)
+	f.open(cfg)
+	f.attach(newWorkers(&f.connection))
 	return f
+}
+
+// attach gives the parts the client's connection, and a pool of workers.
+func (f *FS) attach(pool *workers) {
+	c := &f.connection
+	f.Admin, f.WriteBack, f.Objects, f.WorkerCalls = Admin{c}, WriteBack{c}, Objects{c, &f.reserved}, WorkerCalls{c, pool}
+	f.workers, f.stats = pool, &statBatcher{fs: f}
 }
 
 // For makes a client whose calls are made for a user, see [auth.Login.For]. It shares the memory for reading ahead, and what workers on this
@@ -114,33 +120,35 @@ func (f *FS) For(user string) *FS {
 	return other
 }
 
+// Bind returns a client whose calls reach only the history of b, and fail with ESTALE once that has ended. It is a client of its own to
+// the masters, with its own reserved ids. It shares the connections of f, and ends with f.
+func (f *FS) Bind(b *history.Binding) *FS {
+	bound := &FS{connection: f.bound(b), parent: f, sockets: f.sockets, packs: f.packs, readers: f.readers}
+	bound.attach(f.workers)
+	return bound
+}
+
+// unbound returns the client that owns the connections.
+func (f *FS) unbound() *FS {
+	if f.binding != nil {
+		return f.parent
+	}
+	return f
+}
+
 // Close drops all connections. Open files, and calls under way, fail from then on with EBADF. A bound client has none of its own.
 func (f *FS) Close() error {
 	if f.binding != nil {
 		return nil
 	}
-	f.reportUses(f.ctx, directFor)
-	f.mu.Lock()
-	f.mu.closed = true
-	f.mu.Unlock()
-	f.cancel()
+	f.workers.reportUses(f.ctx, directFor)
+	f.stop()
 	f.workers.close()
 	if f.parent == nil {
 		f.sockets.close()
 	}
-	f.masters.close()
-	f.wg.Wait()
+	f.connection.close()
 	return nil
-}
-
-// background does something that nobody waits for but Close.
-func (f *FS) background(do func(context.Context)) {
-	f = f.unbound()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !f.mu.closed {
-		f.wg.Go(func() { do(f.ctx) })
-	}
 }
 
 // newOperation makes the options of a change: its operation id stays the same through all retries.
@@ -293,3 +301,8 @@ func (h timeoutNetwork) Dial(ctx context.Context, addr string) (net.Conn, error)
 	defer cancel()
 	return h.Network.Dial(ctx, addr)
 }
+
+// Umask is the permission bits that new files do not get.
+func (f *FS) Umask() uint32 { return f.cfg.Umask }
+
+func operationID() []byte { return []byte(rand.Text()[:16]) }

@@ -3,10 +3,15 @@ package client
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"io/fs"
+	"path"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/history"
@@ -134,38 +139,38 @@ func (f *FS) NoteUse(info Info) {
 	for _, b := range info.Blocks {
 		if len(b.Locations) > 0 && !slices.Contains(noted, b.Locations[0].WorkerID) && !f.workers.failedLately(b.Locations[0]) {
 			noted = append(noted, b.Locations[0].WorkerID)
-			f.unbound().noteUse(useTarget{b.Locations[0].address(), info.ClusterID}, info.ID)
+			f.workers.noteUse(useTarget{b.Locations[0].address(), info.ClusterID}, info.ID)
 		}
 	}
 }
 
-func (f *FS) noteUse(to useTarget, file int64) {
-	f.uses.mu.Lock()
-	defer f.uses.mu.Unlock()
-	if f.uses.files == nil {
-		f.background(func(ctx context.Context) {
-			sleep(ctx, usesEvery)
-			f.reportUses(ctx, usesTimeout)
+func (w *workers) noteUse(to useTarget, file int64) {
+	w.uses.mu.Lock()
+	defer w.uses.mu.Unlock()
+	if w.uses.files == nil {
+		w.masters.background(func(ctx context.Context) {
+			retry.Sleep(ctx, usesEvery)
+			w.reportUses(ctx, usesTimeout)
 		})
 	}
-	if waiting := f.uses.files[to]; len(waiting) < maxUses {
-		setKey(&f.uses.files, to, append(waiting, file))
+	if waiting := w.uses.files[to]; len(waiting) < maxUses {
+		setKey(&w.uses.files, to, append(waiting, file))
 	}
 }
 
 // reportUses reports each waiting file once. After a failure they are only evicted a little sooner.
-func (f *FS) reportUses(ctx context.Context, timeout time.Duration) {
-	f.uses.mu.Lock()
-	all := f.uses.files
-	f.uses.files = nil
-	f.uses.mu.Unlock()
+func (w *workers) reportUses(ctx context.Context, timeout time.Duration) {
+	w.uses.mu.Lock()
+	all := w.uses.files
+	w.uses.files = nil
+	w.uses.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for to, files := range all {
 		calls.Go(func() {
-			conn, err := f.workers.connTo(to.worker)
+			conn, err := w.connTo(to.worker)
 			slices.Sort(files)
 			for some := range slices.Chunk(slices.Compact(files), wire.MaxUses) {
 				if err == nil {
@@ -173,7 +178,7 @@ func (f *FS) reportUses(ctx context.Context, timeout time.Duration) {
 				}
 			}
 			if err != nil {
-				f.cfg.Log.Debug("cannot report which files were used", "worker", to.worker, "err", err)
+				w.cfg.Log.Debug("cannot report which files were used", "worker", to.worker, "err", err)
 			}
 		})
 	}
@@ -228,19 +233,38 @@ func (f *FS) reportLocalReads(ctx context.Context) {
 	}
 }
 
-// LocalReads is how many such bytes all clients have reported to the leading master since it started.
-func (f *FS) LocalReads(ctx context.Context) (int64, error) {
-	all, err := f.MasterMetrics(ctx)
-	return all["Client."+wire.LocalMetric], err
+// PrefetchWorker is the id of the worker to ask for a file with [FS.Prefetch]. It is false if this client's reads of the file are not
+// cached, if the file is not one plain block, or if only small parts of its neighbors were read.
+func (f *FS) PrefetchWorker(info Info) (worker int64, ok bool) {
+	x := File{fs: f, info: info}
+	if !x.cached() || info.Patched || len(info.Blocks) != 1 || len(info.Blocks[0].Locations) == 0 || f.readers.TakesParts(path.Dir(info.Path), info.Length) {
+		return 0, false
+	}
+	block := x.reroute(info.Blocks[0])
+	return block.Locations[0].WorkerID, !x.detoured(block)
 }
 
-// MasterMetrics are the numbers that the leading master knows, by GooseFS's names: what clients reported, with "Client." before it,
-// and what it did itself.
-func (f *FS) MasterMetrics(ctx context.Context) (map[string]int64, error) {
-	reply, err := pb.NewMetricsMasterClientServiceClient(f.toLeader("metrics", "/")).GetMetrics(ctx, &pb.GetMetricsPOptions{})
-	all := make(map[string]int64)
-	for name, m := range reply.GetMetrics() {
-		all[name] = int64(m.GetDoubleValue())
+// Prefetch has a worker cache small files, given by their ids, with what readers leave of their source. It returns when that is
+// over. It is a hint: the worker skips files that are gone or too large, and no other worker is tried.
+func (f *FS) Prefetch(ctx context.Context, worker int64, files []int64) error {
+	what := fmt.Sprint("files on worker ", worker)
+	live := f.workers.list(ctx)
+	i := slices.IndexFunc(live, func(l Location) bool { return l.WorkerID == worker })
+	if i < 0 {
+		f.workers.expireList()
 	}
-	return all, err
+	if i < 0 || f.workers.failedLately(live[i]) {
+		return &fs.PathError{Op: "prefetch", Path: what, Err: syscall.EHOSTDOWN}
+	}
+	conn, err := f.workers.conn(live[i])
+	if err != nil {
+		return err
+	}
+	ctx = history.Pin(ctx, f.binding.Name().Cluster())
+	for some := range slices.Chunk(files, wire.MaxPrefetch) {
+		if _, err := clusterpb.NewPrefetchClient(conn).PrefetchFiles(ctx, &clusterpb.FileIDs{Ids: some}); err != nil {
+			return wire.FromStatus("prefetch", what, err)
+		}
+	}
+	return nil
 }

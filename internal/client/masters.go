@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/history"
@@ -132,38 +133,38 @@ func (m *masters) callOrder() []string {
 const barredFor = 2 * time.Second
 
 // callLeader runs call against the leading master: it looks for one, follows hints, and tries again while there is none,
-// for as long as [retry] allows. call may run several times and must be harmless when repeated (see [newOperation]).
+// for as long as [leaderSearch] allows. call may run several times and must be harmless when repeated (see [newOperation]).
 // Only a refusal by a leader, or the end of ctx or of patience, ends it in an error.
-func callLeader[T any](ctx context.Context, f *FS, op, path string, call func(context.Context, *grpc.ClientConn) (T, error)) (T, error) {
-	m := f.masters
+func callLeader[T any](ctx context.Context, c *connection, op, path string, call func(context.Context, *grpc.ClientConn) (T, error)) (T, error) {
+	m := c.masters
 	var none T
-	ctx, err := f.begin(ctx, op, path)
+	ctx, err := c.begin(ctx, op, path)
 	if err != nil {
 		return none, err
 	}
 	var before error // of the previous round: a call may end in the middle of one
-	for p := newRetry(f.cfg); ; {
+	for p := newLeaderSearch(c.cfg); ; {
 		var last error
 		refused, barred, hinted := true, true, ""
 		for _, addr := range m.callOrder() {
-			reply, err := callWithFailover(ctx, f, addr, call)
+			reply, err := callWithFailover(ctx, c, addr, call)
 			if hint, standby := wire.LeaderHint(err); standby && hint != "" && hint != hinted {
 				// Follow a hint once a round: it may be as old as the master that gave it.
 				hinted, addr, refused = hint, hint, false
-				reply, err = callWithFailover(ctx, f, addr, call)
+				reply, err = callWithFailover(ctx, c, addr, call)
 			}
 			switch {
 			case err == nil:
 				m.setLeader(addr)
-				f.refreshMasters(addr)
+				c.refreshMasters(addr)
 				return reply, nil
-			case f.ctx.Err() != nil:
+			case c.ctx.Err() != nil:
 				return none, m.closedError(op)
 			case ctx.Err() != nil, before != nil && timedOut(ctx, err):
 				return none, m.callError(ctx, op, path, cmp.Or(last, before))
 			case !tryNextMaster(err):
 				m.setLeader(addr)
-				return none, cmp.Or(f.endedBy(op, path, err), wire.FromStatus(op, path, err))
+				return none, cmp.Or(c.endedBy(op, path, err), wire.FromStatus(op, path, err))
 			}
 			refused, barred = refused && connectionRefused(err), barred && wire.CertificateRefused(err)
 			// A name that does not exist explains most, and a master that knows no leader more than one that does not run.
@@ -186,42 +187,42 @@ func timedOut(ctx context.Context, err error) bool {
 
 // callWithFailover is an attempt at a master that may fall silent. While it does, the others are asked who leads; if one knows
 // of another leader, the attempt is over.
-func callWithFailover[T any](ctx context.Context, f *FS, addr string, call func(context.Context, *grpc.ClientConn) (T, error)) (T, error) {
+func callWithFailover[T any](ctx context.Context, c *connection, addr string, call func(context.Context, *grpc.ClientConn) (T, error)) (T, error) {
 	within, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watch := time.AfterFunc(f.cfg.SuspectAfter, func() {
-		f.background(func(closed context.Context) {
+	watch := time.AfterFunc(c.cfg.SuspectAfter, func() {
+		c.background(func(closed context.Context) {
 			defer context.AfterFunc(closed, func() { cancel(fs.ErrClosed) })()
-			if leader := f.findNewLeader(within, addr); leader != "" {
-				f.masters.setLeader(leader)
+			if leader := c.findNewLeader(within, addr); leader != "" {
+				c.masters.setLeader(leader)
 				cancel(errLeaderReplaced)
 			}
 		})
 	})
 	defer watch.Stop()
-	reply, err := callMaster(within, f.masters, addr, call)
+	reply, err := callMaster(within, c.masters, addr, call)
 	if err != nil && context.Cause(within) == errLeaderReplaced && ctx.Err() == nil {
 		err = errLeaderReplaced
 	}
-	return reply, f.passOverStray(err)
+	return reply, c.passOverStray(err)
 }
 
 // findNewLeader looks for a leader other than the master at addr, until it finds one or ctx ends. That master itself is
 // not asked.
-func (f *FS) findNewLeader(ctx context.Context, addr string) string {
+func (c *connection) findNewLeader(ctx context.Context, addr string) string {
 	for ctx.Err() == nil {
-		for _, other := range f.masters.addresses() {
+		for _, other := range c.masters.addresses() {
 			if other == addr {
 				continue
 			}
-			try, cancel := context.WithTimeout(ctx, f.cfg.SuspectAfter)
-			c, err := callMaster(try, f.masters, other, askStatus)
+			try, cancel := context.WithTimeout(ctx, c.cfg.SuspectAfter)
+			cl, err := callMaster(try, c.masters, other, askStatus)
 			cancel()
-			if err == nil && c.Leader != "" && c.Leader != addr {
-				return c.Leader
+			if err == nil && cl.Leader != "" && cl.Leader != addr {
+				return cl.Leader
 			}
 		}
-		sleep(ctx, f.cfg.RetryPauseMax)
+		retry.Sleep(ctx, c.cfg.RetryPauseMax)
 	}
 	return ""
 }
@@ -329,12 +330,12 @@ const (
 
 // callAnyMaster asks masters until one answers, leader or not: one after the other, and the next as well while one is
 // silent.
-func callAnyMaster[T any](ctx context.Context, f *FS, op string, call func(context.Context, *grpc.ClientConn) (T, error)) (T, error) {
+func callAnyMaster[T any](ctx context.Context, c *connection, op string, call func(context.Context, *grpc.ClientConn) (T, error)) (T, error) {
 	type answer struct {
 		reply T
 		err   error
 	}
-	m := f.masters
+	m := c.masters
 	within, cancel := context.WithTimeout(ctx, anyMasterTimeout)
 	defer cancel()
 	waiting, refused := m.callOrder(), true
@@ -371,7 +372,7 @@ func callAnyMaster[T any](ctx context.Context, f *FS, op string, call func(conte
 				answers <- answer{reply, err}
 			}()
 			stagger.Reset(anyMasterStagger)
-		case <-f.ctx.Done():
+		case <-c.ctx.Done():
 			var none T
 			return none, m.closedError(op)
 		}
@@ -383,25 +384,25 @@ const refreshMastersEvery = 30 * time.Second
 
 // Masters are the addresses, host:port, of all masters that this client knows: those of its configuration, and those
 // that came later.
-func (f *FS) Masters() []string { return f.masters.addresses() }
+func (c *connection) Masters() []string { return c.masters.addresses() }
 
 // LearnMasters asks the masters who they are now.
-func (f *FS) LearnMasters(ctx context.Context) error {
-	c, err := f.Cluster(ctx)
+func (c *connection) LearnMasters(ctx context.Context) error {
+	cl, err := c.Cluster(ctx)
 	if err == nil {
-		f.learnMasters(c)
+		c.learnMasters(cl)
 	}
 	return err
 }
 
 // refreshMasters asks the master at addr, in the background, if that was not done lately.
-func (f *FS) refreshMasters(addr string) {
-	if !f.masters.refreshDue(time.Now()) {
+func (c *connection) refreshMasters(addr string) {
+	if !c.masters.refreshDue(time.Now()) {
 		return
 	}
-	f.background(func(ctx context.Context) {
-		if c, err := f.ClusterOf(ctx, addr); err == nil {
-			f.learnMasters(c)
+	c.background(func(ctx context.Context) {
+		if cl, err := c.ClusterOf(ctx, addr); err == nil {
+			c.learnMasters(cl)
 		}
 	})
 }
@@ -420,23 +421,23 @@ func (m *masters) refreshDue(now time.Time) bool {
 // addresses begins with those of the configuration, in its order.
 func (m *masters) addresses() []string { return m.roster.Addresses() }
 
-// retry says how long a call goes on looking for a leader. An election takes a second or two, so it is worth the
+// leaderSearch says how long a call goes on looking for a leader. An election takes a second or two, so it is worth the
 // wait; where nobody listens at any address there is less to hope for.
-type retry struct {
+type leaderSearch struct {
 	began, end   time.Time
 	refusedFor   time.Duration
 	refusedSince time.Time // zero: somebody listened
 	pause, most  time.Duration
 }
 
-func newRetry(cfg Config) *retry {
+func newLeaderSearch(cfg Config) *leaderSearch {
 	now := time.Now()
-	return &retry{began: now, end: now.Add(cfg.RetryFor), refusedFor: cfg.RefusedFor, refusedSince: now, pause: cfg.RetryPause, most: cfg.RetryPauseMax}
+	return &leaderSearch{began: now, end: now.Add(cfg.RetryFor), refusedFor: cfg.RefusedFor, refusedSince: now, pause: cfg.RetryPause, most: cfg.RetryPauseMax}
 }
 
 // wait pauses before the next round. It is false when there is to be none. refused says that in the last one nobody
 // listened anywhere.
-func (p *retry) wait(ctx context.Context, refused bool) bool {
+func (p *leaderSearch) wait(ctx context.Context, refused bool) bool {
 	next := time.Now().Add(p.pause)
 	switch {
 	case !refused:
@@ -447,15 +448,36 @@ func (p *retry) wait(ctx context.Context, refused bool) bool {
 	if next.After(p.end) || refused && next.Sub(p.refusedSince) > p.refusedFor {
 		return false
 	}
-	sleep(ctx, p.pause-rand.N(p.pause/2+1)) // not all clients at the same moment
+	retry.Sleep(ctx, p.pause-rand.N(p.pause/2+1)) // not all clients at the same moment
 	p.pause = min(2*p.pause, p.most)
 	return ctx.Err() == nil
 }
 
-// sleep waits, but not beyond ctx.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
+// callAllMasters calls the masters at the same time, for what each keeps by itself. One that does not answer misses it.
+func (c *connection) callAllMasters(ctx context.Context, call func(context.Context, *grpc.ClientConn)) {
+	ctx, cancel := context.WithTimeout(ctx, anyMasterTimeout)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, addr := range c.masters.addresses() {
+		if conn, err := c.masters.conn(addr); err == nil {
+			all.Go(func() { call(ctx, conn) })
+		}
 	}
+	all.Wait()
 }
+
+// Leaderless reports whether a call failed because no leader answered, and not because the masters refuse this client.
+func Leaderless(err error) bool {
+	_, unreachable := errors.AsType[*unreachableError](err)
+	return (unreachable || errors.Is(err, context.DeadlineExceeded)) && !wire.CertificateRefused(err)
+}
+
+// textError is an error with words for people, and operation, path and errno for programs.
+type textError struct {
+	text string
+	at   *fs.PathError
+}
+
+func (e *textError) Error() string { return e.text }
+
+func (e *textError) Unwrap() error { return e.at }

@@ -421,7 +421,7 @@ func testTimeoutKeepsTheReasonOfEarlierAttempts(t *testing.T) {
 	defer cancel()
 	for _, ctx := range []context.Context{ended, lateContext{t.Context(), time.Now()}} {
 		attempts := 0
-		_, err := callLeader(ctx, f, "stat", "/a", func(attempt context.Context, _ *grpc.ClientConn) (none struct{}, err error) {
+		_, err := callLeader(ctx, &f.connection, "stat", "/a", func(attempt context.Context, _ *grpc.ClientConn) (none struct{}, err error) {
 			if attempts++; attempts == 1 {
 				return none, wire.NotReady("the source is not attached")
 			}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/history"
@@ -132,7 +133,7 @@ func (x *File) ReadParts(ctx context.Context, p []byte, off int64) error {
 			return err
 		}
 		if part == failed {
-			sleep(ctx, replacingPause)
+			retry.Sleep(ctx, replacingPause)
 		}
 		failed = part
 		x.parts.forgetLayouts()

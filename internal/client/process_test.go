@@ -14,7 +14,7 @@ func TestCheckPortsNeedsNoTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	f := &FS{cfg: Config{Network: timeoutNetwork{&wire.TLS{Network: wire.TCP{}}, time.Minute}}}
+	f := Admin{&connection{cfg: Config{Network: timeoutNetwork{&wire.TLS{Network: wire.TCP{}}, time.Minute}}}}
 	if closed, _, err := f.CheckPorts(t.Context(), "", []string{l.Addr().String()}); err != nil || len(closed) > 0 {
 		t.Errorf("%v, %v", closed, err)
 	}

@@ -28,7 +28,6 @@ const reservedFor = time.Hour
 // reserved are ids for new files.
 type reserved struct {
 	contentRefused atomic.Int64 // when the masters last did, Unix nanoseconds
-	stale          atomic.Bool  // a history has ended since the ids were reserved
 
 	mu struct {
 		sync.Mutex
@@ -44,7 +43,7 @@ func (f *FS) Reserve(ctx context.Context) (Info, error) {
 	r := &f.reserved
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.stale.Swap(false) {
+	if f.historyEnded.Swap(false) {
 		r.mu.ids = nil
 	}
 	if len(r.mu.ids) == 0 || time.Since(r.mu.since) > reservedFor {
@@ -205,7 +204,7 @@ func (f *FS) Patch(ctx context.Context, path string, p Patch) (Patched, error) {
 	ctx = f.changingAs(ctx, f.cfg.Writes, cmp.Or(p.Default, MustCache))
 	reply, err := clusterpb.NewFilesClient(f.toLeader("write", path)).Patch(ctx, req)
 	if err != nil {
-		return Patched{}, f.noteContentRefused(err)
+		return Patched{}, f.reserved.noteContentRefused(err)
 	}
 	done := Patched{Info: infoOf(reply.GetInfo()), Crowded: Span{From: reply.GetCrowdedFrom(), To: reply.GetCrowdedTo()}, Unfinished: reply.GetUnfinished()}
 	if why := reply.GetUnstored(); why != "" {
@@ -218,9 +217,9 @@ func (b NewBytes) message() *clusterpb.NewBytes {
 	return &clusterpb.NewBytes{Id: b.ID, Size: b.Size, Content: b.Content}
 }
 
-func (f *FS) noteContentRefused(err error) error {
+func (r *reserved) noteContentRefused(err error) error {
 	if errors.Is(err, syscall.E2BIG) {
-		f.reserved.contentRefused.Store(time.Now().UnixNano())
+		r.contentRefused.Store(time.Now().UnixNano())
 	}
 	return err
 }
@@ -232,7 +231,7 @@ func (f *FS) Link(ctx context.Context, file Info, path string, copied NewBytes, 
 	ctx = f.changingAs(history.Pin(ctx, file.ClusterID), f.cfg.Writes, cmp.Or(otherwise, MustCache))
 	reply, err := clusterpb.NewFilesClient(f.toLeader("link", path)).Link(ctx, req)
 	if err != nil {
-		return Info{}, f.noteContentRefused(err)
+		return Info{}, f.reserved.noteContentRefused(err)
 	}
 	return infoOf(reply.GetInfo()), nil
 }

@@ -2,14 +2,12 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"goosefs/internal/meter"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
@@ -32,8 +30,8 @@ type Fault struct {
 }
 
 // Health asks the leader. With probe it first sends a request to each source, unless it has just done so.
-func (f *FS) Health(ctx context.Context, probe bool) (Health, error) {
-	r, err := clusterpb.NewHealthClient(f.toLeader("health", "/")).CheckHealth(ctx, &clusterpb.HealthRequest{ProbeSources: probe})
+func (a *Admin) Health(ctx context.Context, probe bool) (Health, error) {
+	r, err := clusterpb.NewHealthClient(a.conn.toLeader("health", "/")).CheckHealth(ctx, &clusterpb.HealthRequest{ProbeSources: probe})
 	h := Health{FilesAtRisk: r.GetFilesAtRisk(), Changes: r.GetChanges()}
 	for _, x := range r.GetFaults() {
 		h.Faults = append(h.Faults, Fault{x.GetKind(), x.GetSubject(), x.GetProblem(), x.GetRemedy()})
@@ -42,8 +40,8 @@ func (f *FS) Health(ctx context.Context, probe bool) (Health, error) {
 }
 
 // ProbeSource has each worker send a request to the source that is mounted at a path, and returns the faults of that source.
-func (f *FS) ProbeSource(ctx context.Context, path string) (faults []Fault, err error) {
-	r, err := clusterpb.NewHealthClient(f.toLeader("health", path)).CheckHealth(ctx, &clusterpb.HealthRequest{ProbeMount: path})
+func (a *Admin) ProbeSource(ctx context.Context, path string) (faults []Fault, err error) {
+	r, err := clusterpb.NewHealthClient(a.conn.toLeader("health", path)).CheckHealth(ctx, &clusterpb.HealthRequest{ProbeMount: path})
 	for _, x := range r.GetFaults() {
 		if x.GetKind() == "source" && x.GetSubject() == path {
 			faults = append(faults, Fault{x.GetKind(), x.GetSubject(), x.GetProblem(), x.GetRemedy()})
@@ -56,15 +54,15 @@ const proxyReportEvery = 5 * time.Second
 
 // ReportProxy tells all masters that a proxy runs at an address, and which faults it finds, until ctx ends. Then it tells them that the
 // proxy has stopped in order.
-func (f *FS) ReportProxy(ctx context.Context, address string, faults func() []Fault) {
+func (a *Admin) ReportProxy(ctx context.Context, address string, faults func() []Fault) {
 	send := func(r *clusterpb.ProxyReport) {
-		f.callAllMasters(context.WithoutCancel(ctx), func(ctx context.Context, conn *grpc.ClientConn) {
+		a.conn.callAllMasters(context.WithoutCancel(ctx), func(ctx context.Context, conn *grpc.ClientConn) {
 			_, _ = clusterpb.NewHealthClient(conn).ReportProxy(ctx, r) // a master that misses it gets the next
 		})
 	}
-	for ; ctx.Err() == nil; sleep(ctx, proxyReportEvery) {
-		if f.masters.refreshDue(time.Now()) {
-			_ = f.LearnMasters(ctx) // or the next time
+	for ; ctx.Err() == nil; retry.Sleep(ctx, proxyReportEvery) {
+		if a.conn.masters.refreshDue(time.Now()) {
+			_ = a.conn.LearnMasters(ctx) // or the next time
 		}
 		r := &clusterpb.ProxyReport{Address: address}
 		for _, x := range faults() {
@@ -73,25 +71,6 @@ func (f *FS) ReportProxy(ctx context.Context, address string, faults func() []Fa
 		send(r)
 	}
 	send(&clusterpb.ProxyReport{Address: address, Stopping: true})
-}
-
-// callAllMasters calls the masters at the same time, for what each keeps by itself. One that does not answer misses it.
-func (f *FS) callAllMasters(ctx context.Context, call func(context.Context, *grpc.ClientConn)) {
-	ctx, cancel := context.WithTimeout(ctx, anyMasterTimeout)
-	defer cancel()
-	var all sync.WaitGroup
-	for _, addr := range f.masters.addresses() {
-		if conn, err := f.masters.conn(addr); err == nil {
-			all.Go(func() { call(ctx, conn) })
-		}
-	}
-	all.Wait()
-}
-
-// Leaderless reports whether a call failed because no leader answered, and not because the masters refuse this client.
-func Leaderless(err error) bool {
-	_, unreachable := errors.AsType[*unreachableError](err)
-	return (unreachable || errors.Is(err, context.DeadlineExceeded)) && !wire.CertificateRefused(err)
 }
 
 // SourceReport says how masters and workers have used the under file systems.
@@ -137,14 +116,14 @@ type PendingChange struct {
 }
 
 // SourceReport asks all masters, and the leader for what workers report.
-func (f *FS) SourceReport(ctx context.Context) (SourceReport, error) {
+func (a *Admin) SourceReport(ctx context.Context) (SourceReport, error) {
 	r := SourceReport{Requests: make(map[int64]SourceRequests), directories: make(map[int64]*meter.Hotspots)}
-	cluster, err := f.Cluster(ctx)
+	cluster, err := a.conn.Cluster(ctx)
 	if err != nil {
 		return r, err
 	}
 	for _, m := range cluster.Masters {
-		said, err := f.sourcesOf(ctx, m.Address)
+		said, err := a.sourcesOf(ctx, m.Address)
 		if err != nil {
 			r.Missing = append(r.Missing, m.Address)
 			continue
@@ -159,7 +138,7 @@ func (f *FS) SourceReport(ctx context.Context) (SourceReport, error) {
 			r.Changes = append(r.Changes, change)
 		}
 	}
-	workers, err := clusterpb.NewClusterClient(f.toLeader("workers", "/")).ListWorkers(ctx, &clusterpb.ListWorkersRequest{})
+	workers, err := clusterpb.NewClusterClient(a.conn.toLeader("workers", "/")).ListWorkers(ctx, &clusterpb.ListWorkersRequest{})
 	for _, w := range workers.GetWorkers() {
 		if c := w.GetCounters(); c.GetSinceMs() > 0 {
 			r.Workers++
@@ -169,10 +148,10 @@ func (f *FS) SourceReport(ctx context.Context) (SourceReport, error) {
 	return r, err
 }
 
-func (f *FS) sourcesOf(ctx context.Context, master string) (*clusterpb.SourcesReport, error) {
+func (a *Admin) sourcesOf(ctx context.Context, master string) (*clusterpb.SourcesReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	return clusterpb.NewClusterClient(f.toMaster(master)).Sources(ctx, &clusterpb.SourcesRequest{})
+	return clusterpb.NewClusterClient(a.conn.toMaster(master)).Sources(ctx, &clusterpb.SourcesRequest{})
 }
 
 // add takes in what one process counted.
@@ -262,12 +241,12 @@ type BlockHolder struct {
 }
 
 // BlockInfo tells which file a block belongs to, and which workers hold it.
-func (f *FS) BlockInfo(ctx context.Context, id int64) (BlockInfo, error) {
-	source, err := f.Source(ctx, wire.FileID(id))
+func (a *Admin) BlockInfo(ctx context.Context, id int64) (BlockInfo, error) {
+	source, err := a.conn.Source(ctx, wire.FileID(id))
 	if err != nil {
 		return BlockInfo{}, err
 	}
-	where, err := clusterpb.NewWorkersClient(f.toLeader("block", source.GetPath())).Whereabouts(ctx, &clusterpb.WhereaboutsRequest{BlockId: id})
+	where, err := clusterpb.NewWorkersClient(a.conn.toLeader("block", source.GetPath())).Whereabouts(ctx, &clusterpb.WhereaboutsRequest{BlockId: id})
 	if err != nil {
 		return BlockInfo{}, err
 	}
@@ -282,14 +261,26 @@ func (f *FS) BlockInfo(ctx context.Context, id int64) (BlockInfo, error) {
 	return b, nil
 }
 
-// CheckFile tells a worker whether one of its callers may use a file.
-func (f *FS) CheckFile(ctx context.Context, req *clusterpb.CheckFileRequest) error {
-	return change(ctx, clusterpb.NewAccessClient(f.toLeader("access", fmt.Sprint("file ", req.GetFileId()))).CheckFile, req)
-}
-
 // CheckConsistency names what the masters know otherwise than the under file system has it, at path and below. Nothing is
 // changed: a look with [StatOptions].Sync brings the masters up to date.
-func (f *FS) CheckConsistency(ctx context.Context, path string) ([]string, error) {
-	reply, err := f.files("check consistency", path).CheckConsistency(ctx, &pb.CheckConsistencyPRequest{Path: &path})
+func (a *Admin) CheckConsistency(ctx context.Context, path string) ([]string, error) {
+	reply, err := a.conn.files("check consistency", path).CheckConsistency(ctx, &pb.CheckConsistencyPRequest{Path: &path})
 	return reply.GetInconsistentPaths(), err
+}
+
+// LocalReads is how many such bytes all clients have reported to the leading master since it started.
+func (a *Admin) LocalReads(ctx context.Context) (int64, error) {
+	all, err := a.MasterMetrics(ctx)
+	return all["Client."+wire.LocalMetric], err
+}
+
+// MasterMetrics are the numbers that the leading master knows, by GooseFS's names: what clients reported, with "Client." before it,
+// and what it did itself.
+func (a *Admin) MasterMetrics(ctx context.Context) (map[string]int64, error) {
+	reply, err := pb.NewMetricsMasterClientServiceClient(a.conn.toLeader("metrics", "/")).GetMetrics(ctx, &pb.GetMetricsPOptions{})
+	all := make(map[string]int64)
+	for name, m := range reply.GetMetrics() {
+		all[name] = int64(m.GetDoubleValue())
+	}
+	return all, err
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/pb"
@@ -67,7 +68,7 @@ func (w *Writer) restore(blocks []*writtenBlock) error {
 		case w.hasAll() || time.Now().After(end):
 			return unreachable("write", w.info.Path, syscall.EIO, fmt.Sprintf("lost a worker that %s was written to", w.info.Path))
 		default:
-			sleep(w.ctx, w.fs.cfg.RetryPauseMax)
+			retry.Sleep(w.ctx, w.fs.cfg.RetryPauseMax)
 		}
 	}
 }
@@ -175,17 +176,8 @@ func (w *Writer) awaitRoom(short *wire.RoomShortage, needed int64) bool {
 }
 
 // LacksCopy reports after [Writer.Finish] whether a host that could be reached has not taken its copy, as when it is full. The file must then
-// not be acknowledged before [FS.AwaitStored] has returned.
+// not be acknowledged before [WriteBack.AwaitStored] has returned.
 func (w *Writer) LacksCopy() bool { return w.lacksCopy }
-
-// AwaitStored is [FS.FlushFirst] for a file that lacks a copy. It fails with EIO.
-func (f *FS) AwaitStored(ctx context.Context, path string) error {
-	err := f.FlushFirst(ctx, path)
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return unreachable("write", path, syscall.EIO, fmt.Sprintf("%s has one copy, because the other hosts have no room, and is not stored yet: %v", path, err))
-}
 
 // writeAgain makes one attempt at the copies that a block lacks.
 func (w *Writer) writeAgain(b *missingBlock) (err error) {

@@ -6,11 +6,13 @@ import (
 	"iter"
 	"path"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 )
@@ -179,7 +181,7 @@ func (s *Session) wakeOpensLocked() {
 func (s *Session) Sync(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, silentLeader)
 	defer stop()
-	for ; ctx.Err() == nil; sleep(ctx, reconnectPause/4) {
+	for ; ctx.Err() == nil; retry.Sleep(ctx, reconnectPause/4) {
 		s.mu.Lock()
 		c := s.current
 		s.mu.Unlock()
@@ -376,4 +378,20 @@ func (s *Session) subscribeKnown() {
 
 func subscriptionMessage(sub wire.Subscription) *clusterpb.Subscription {
 	return &clusterpb.Subscription{Directory: []byte(sub.Dir), Scope: clusterpb.Subscription_Scope(sub.Scope)}
+}
+
+// Introduce has the sessions of this client tell the leader where they are mounted, and the release of their program.
+func (f *FS) Introduce(point, release string) {
+	text := func(s string) string { return strings.ToValidUTF8(s, "?") } // else the report could not be sent
+	f.mount.Store(&MountSession{Host: text(f.cfg.Host), Point: text(point), Release: text(release)})
+}
+
+// Dropped is the mount's ledger of the writes that it could not publish. The session takes them to each leader.
+func (s *Session) Dropped() *wire.DroppedLedger { return s.dropped }
+
+// deliverDropped returns when the leader has the ledger's changes. Without a stream it does not wait: the next first report has them.
+func (s *Session) deliverDropped() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, _ = s.requestLocked(context.Background(), &clusterpb.SessionReport{}) // only a context can make it fail
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/internal/extent"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 
@@ -29,7 +30,7 @@ func (s *Session) Run(ctx context.Context) error {
 	defer s.fs.watches.Add(-1)
 	up := true // so that the first failure is told
 	barred := false
-	for f := s.fs; ctx.Err() == nil; sleep(ctx, reconnectPause) {
+	for f := s.fs; ctx.Err() == nil; retry.Sleep(ctx, reconnectPause) {
 		leader, err := f.Leader(ctx)
 		if err == nil {
 			err = s.serve(ctx, leader, func() { up = true })

@@ -256,7 +256,7 @@ func (x workerSource) Stream(ctx context.Context, to reader.Sink, off int64) err
 		defer cancel()
 		conn, err := f.workers.connTo(local.address)
 		if err == nil {
-			err = f.receive(near, conn, x.request(block.ID, off-block.Offset, end-off, true), to, wait)
+			err = receive(near, conn, x.request(block.ID, off-block.Offset, end-off, true), to, wait)
 		}
 		if f.workers.suspects.noteRead(block.Locations[0].address(), time.Since(began)); err == nil || ctx.Err() != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 
 	"goosefs/blockcache/pack"
 	"goosefs/internal/host/pagecache"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire/clusterpb"
 )
 
@@ -57,7 +58,7 @@ func (x *File) readPacked(p []byte, off int64) bool {
 			continue
 		}
 		if b.idle.Store(0); !x.shortCircuit.reported.Swap(true) {
-			x.fs.noteUse(useTarget{b.worker, b.cluster}, x.info.ID)
+			x.fs.workers.noteUse(useTarget{b.worker, b.cluster}, x.info.ID)
 		}
 		return true
 	}
@@ -156,7 +157,7 @@ func (f *FS) askPack(ctx context.Context, b *borrowedPack, open clusterpb.PackRe
 // keepPack renews the lease of a pack until it is idle, replaced, or not the worker's any more. Then it gives the pack back.
 func (f *FS) keepPack(ctx context.Context, b *borrowedPack) {
 	defer f.packs.remove(b)
-	for sleep(ctx, packConfirmEvery); ctx.Err() == nil && b.idle.Add(1) <= packIdle && slices.Contains(f.packs.list(), b); sleep(ctx, packConfirmEvery) {
+	for retry.Sleep(ctx, packConfirmEvery); ctx.Err() == nil && b.idle.Add(1) <= packIdle && slices.Contains(f.packs.list(), b); retry.Sleep(ctx, packConfirmEvery) {
 		if _, err := f.askPack(ctx, b, clusterpb.PackRequest_NONE); err != nil {
 			return
 		}

@@ -133,12 +133,13 @@ func TestUsesAreReportedInParts(t *testing.T) { synctest.Test(t, testUsesAreRepo
 
 func testUsesAreReportedInParts(t *testing.T) {
 	p := newPlay(t, 1, 1)
-	f, to := p.client(), useTarget{worker: "w0:9203"}
-	f.uses.files = map[useTarget][]int64{} // no report is scheduled
+	pool, to := newWorkers(p.connection()), useTarget{worker: "w0:9203"}
+	defer pool.close()
+	pool.uses.files = map[useTarget][]int64{} // no report is scheduled
 	for id := range int64(maxUses + 5) {
-		f.noteUse(to, id+1)
+		pool.noteUse(to, id+1)
 	}
-	f.reportUses(t.Context(), wait.Limit)
+	pool.reportUses(t.Context(), wait.Limit)
 	if calls := p.workers[0].uses(); len(calls) != maxUses/wire.MaxUses || len(slices.Concat(calls...)) != maxUses {
 		t.Errorf("%d uses in %d calls", len(slices.Concat(calls...)), len(calls))
 	}

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 	"goosefs/ufs"
 
@@ -312,7 +313,7 @@ func (f *FS) askForListing(ctx context.Context, path string, o StatOptions, read
 		_, done, err = followerRead(ctx, f, "list", path, read)
 	}
 	if !done && !*stopped {
-		_, err = callLeader(ctx, f, "list", path, read)
+		_, err = callLeader(ctx, &f.connection, "list", path, read)
 	}
 	return err
 }
@@ -380,4 +381,42 @@ func (b *prefix) add(p *pb.FileInfo) {
 	for _, name := range slices.Sorted(maps.Keys(p.GetXattr())) {
 		b.sum = maphash.Comparable(b.seed, [3]string{fmt.Sprint(b.sum), name, string(p.GetXattr()[name])})
 	}
+}
+
+// PageOptions choose a part of a directory.
+type PageOptions struct {
+	StatOptions
+	After  string // the first entries behind this name
+	Before string // or the last ones before this name
+	Most   int    // up to 1000; with 0 the call only tells whether the caller may list the path
+}
+
+// PageEntry is an entry of a directory, without its blocks and its place in the under file system.
+type PageEntry struct {
+	Info
+	// Of a directory: the files below it that the masters know, and that the caller may list. The masters count only so many.
+	Files, Bytes, Cached int64
+	Partial              bool // there may be more
+}
+
+// ListPage describes a path and, if that is a directory, lists a part of it by name. Unlike those of [FS.List], two pages need not be of
+// the same instant.
+func (f *FS) ListPage(ctx context.Context, path string, o PageOptions) (info Info, entries []PageEntry, err error) {
+	req := &clusterpb.ListPageRequest{Path: path, After: []byte(o.After), Before: []byte(o.Before), Most: int32(o.Most), SyncIntervalMs: o.syncIntervalMs()}
+	page, err := clusterpb.NewConsoleClient(f.toLeader("list", path)).ListPage(ctx, req)
+	if err != nil {
+		return Info{}, nil, err
+	}
+	for _, e := range page.GetEntries() {
+		entries = append(entries, PageEntry{infoOf(e.GetInfo()), e.GetFiles(), e.GetBytes(), e.GetCached(), e.GetPartial()})
+	}
+	return infoOf(page.GetInfo()), entries, nil
+}
+
+// LoadTree has the masters look at all that is below a directory at once, if its under file system lists a tree as fast as a
+// directory. Listings with a negative MaxAge then tell what was found. It is false if each directory is to be looked at.
+func (f *FS) LoadTree(ctx context.Context, path string, o StatOptions) (loaded bool, err error) {
+	req := &clusterpb.LoadTreeRequest{Path: path, SyncIntervalMs: o.syncIntervalMs()}
+	reply, err := clusterpb.NewClusterClient(f.toLeader("list", path)).LoadTree(ctx, req)
+	return reply.GetLoaded(), err
 }

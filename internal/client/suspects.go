@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 
@@ -67,7 +68,7 @@ func (s *suspects) addAs(address string, answers bool) {
 	}
 	s.mu.Unlock()
 	if !known {
-		s.workers.fs.background(func(ctx context.Context) { s.watch(ctx, address) })
+		s.workers.masters.background(func(ctx context.Context) { s.watch(ctx, address) })
 	}
 }
 
@@ -85,7 +86,7 @@ func (s *suspects) has(address string) bool {
 // watch clears a suspect when it has recovered, or when no call has wanted it for long.
 func (s *suspects) watch(ctx context.Context, address string) {
 	for pause := suspectFor; s.wanted(address); {
-		sleep(ctx, pause)
+		retry.Sleep(ctx, pause)
 		if ctx.Err() != nil {
 			return
 		}
@@ -152,7 +153,7 @@ func (s *suspects) noteRead(address string, took time.Duration) {
 	if s.workers.cfg.SlowFactor <= 0 || !s.comparisonDue(address, took, time.Now()) {
 		return
 	}
-	s.workers.fs.background(func(ctx context.Context) {
+	s.workers.masters.background(func(ctx context.Context) {
 		if s.isSlow(ctx, address) {
 			s.workers.cfg.Log.Warn("a worker is far slower than others, and is asked last until it recovers", "worker", address)
 			s.addAs(address, true)

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 
@@ -26,12 +27,12 @@ type laggard struct {
 }
 
 func (l *laggard) Ping(ctx context.Context, _ *clusterpb.PingRequest) (*clusterpb.PingReply, error) {
-	sleep(ctx, time.Duration(l.delay.Load()))
+	retry.Sleep(ctx, time.Duration(l.delay.Load()))
 	return &clusterpb.PingReply{}, nil
 }
 
 func (l *laggard) ReadBlock(stream readStream) error {
-	sleep(stream.Context(), time.Duration(l.delay.Load()))
+	retry.Sleep(stream.Context(), time.Duration(l.delay.Load()))
 	return l.prompter.ReadBlock(stream)
 }
 
@@ -39,7 +40,7 @@ func (l *laggard) ReadBlock(stream readStream) error {
 func (l *laggard) answerAfter(data []byte, queue func(off int64) time.Duration) {
 	l.set(func(w *prompter) {
 		w.mu.do = func(req *pb.ReadRequest, stream readStream) error {
-			sleep(stream.Context(), queue(req.GetOffset()))
+			retry.Sleep(stream.Context(), queue(req.GetOffset()))
 			return say(stream, data[req.GetOffset():][:req.GetLength()])
 		}
 	})

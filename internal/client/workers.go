@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 
 	"golang.org/x/sync/semaphore"
@@ -30,12 +31,13 @@ const (
 // workers keeps connections to each worker, the list of those that live, and the suspects among them.
 type workers struct {
 	cfg     Config
-	fs      *FS
+	masters *connection // lists the workers, and runs the probes in the background
 	listing singleflight.Group
 	probing singleflight.Group // see [workers.accepts]
 	buffers mem.BufferPool     // of what is received
 
 	suspects suspects
+	uses     uses
 	detours  detours
 	watches  routeWatches
 	through  readThrough
@@ -59,8 +61,8 @@ type workers struct {
 	}
 }
 
-func newWorkers(cfg Config, f *FS) *workers {
-	w := &workers{cfg: cfg, fs: f, buffers: new(wire.Buffers), hedges: semaphore.NewWeighted(hedgeBudget)}
+func newWorkers(c *connection) *workers {
+	w := &workers{cfg: c.cfg, masters: c, buffers: new(wire.Buffers), hedges: semaphore.NewWeighted(hedgeBudget)}
 	w.mu.pools = make(map[string]*connPool)
 	w.suspects.workers = w
 	w.mu.sockets = make(map[string]string)
@@ -255,7 +257,7 @@ func (w *workers) freshLocked() bool {
 // refreshSoon has the masters asked in the background.
 func (w *workers) refreshSoon() <-chan singleflight.Result {
 	return w.listing.DoChan("", func() (any, error) {
-		ctx, cancel := context.WithTimeout(w.fs.ctx, listLimit)
+		ctx, cancel := context.WithTimeout(w.masters.ctx, listLimit)
 		defer cancel()
 		return w.refresh(ctx), nil
 	})
@@ -263,7 +265,7 @@ func (w *workers) refreshSoon() <-chan singleflight.Result {
 
 // refresh asks the masters for the live workers.
 func (w *workers) refresh(ctx context.Context) []Location {
-	found, err := w.fs.Workers(ctx)
+	found, err := w.masters.Workers(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.failing = err != nil
@@ -310,7 +312,7 @@ func (w *workers) watchHost(ctx context.Context, at Location, lost func()) (stop
 				lost()
 				return
 			}
-			sleep(ctx, probeHostAfter)
+			retry.Sleep(ctx, probeHostAfter)
 		}
 	})
 	return func() {
@@ -323,7 +325,7 @@ func (w *workers) watchHost(ctx context.Context, at Location, lost func()) (stop
 // Callers share a probe.
 func (w *workers) accepts(at Location) bool {
 	answered, _, _ := w.probing.Do(at.address(), func() (any, error) {
-		ctx, cancel := context.WithTimeout(w.fs.ctx, probeHostWithin)
+		ctx, cancel := context.WithTimeout(w.masters.ctx, probeHostWithin)
 		defer cancel()
 		conn, err := w.cfg.Network.Dial(ctx, at.address())
 		if err == nil {

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/clusterpb"
@@ -165,7 +166,7 @@ func (w *Writer) tryOpen(r request) (to []*outStream, err error) {
 		if len(to) == 0 && last == nil && len(known) > 0 || time.Since(began) > patience || w.ctx.Err() != nil {
 			return to, w.tooFew(len(have), r.least, last)
 		}
-		sleep(w.ctx, f.cfg.RetryPauseMax)
+		retry.Sleep(w.ctx, f.cfg.RetryPauseMax)
 	}
 }
 

@@ -9,12 +9,16 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )
+
+// WriteBack asks the masters for the changes that under file systems have yet to follow, hurries them, and decides the parked ones.
+type WriteBack struct{ conn *connection }
 
 // Backlog is what under file systems have yet to follow, at and below a path.
 type Backlog struct {
@@ -28,7 +32,7 @@ type MountBacklog struct {
 	Changes int64
 	Bytes   int64 // of files that the under file system has not got
 	Oldest  time.Duration
-	Parked  int64  // changes that wait for [FS.Resolve]
+	Parked  int64  // changes that wait for [WriteBack.Resolve]
 	Failing int64  // other changes whose last try failed
 	Reason  string // of the oldest change that is parked, fails or has failed, or why the mount is stopped
 	Stopped bool   // the mount is read-only or without access
@@ -76,13 +80,13 @@ func (m MountBacklog) trouble() int {
 }
 
 // Backlog tells what is pending at and below path, and names up to most changes; for names the caller has to be a superuser.
-func (f *FS) Backlog(ctx context.Context, path string, most int) (Backlog, error) {
-	report, err := f.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Most: int32(min(most, 1<<30))})
+func (wb *WriteBack) Backlog(ctx context.Context, path string, most int) (Backlog, error) {
+	report, err := wb.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Most: int32(min(most, 1<<30))})
 	return backlogOf(report), err
 }
 
-func (f *FS) askBacklog(ctx context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
-	return clusterpb.NewWritebackClient(f.toLeader("backlog", req.Path)).Backlog(ctx, req)
+func (wb *WriteBack) askBacklog(ctx context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
+	return clusterpb.NewWritebackClient(wb.conn.toLeader("backlog", req.Path)).Backlog(ctx, req)
 }
 
 func backlogOf(report *clusterpb.BacklogReport) Backlog {
@@ -116,21 +120,21 @@ const (
 )
 
 // Resolve decides the parked changes at and below path. It returns the first of them, and the number of all.
-func (f *FS) Resolve(ctx context.Context, path string, keep Keep) (first []LoggedChange, count int64, err error) {
-	reply, err := clusterpb.NewWritebackClient(f.toLeader("resolve", path)).Resolve(ctx, &clusterpb.ResolveRequest{Path: path, Keep: keep})
+func (wb *WriteBack) Resolve(ctx context.Context, path string, keep Keep) (first []LoggedChange, count int64, err error) {
+	reply, err := clusterpb.NewWritebackClient(wb.conn.toLeader("resolve", path)).Resolve(ctx, &clusterpb.ResolveRequest{Path: path, Keep: keep})
 	return loggedChanges(reply.GetChanges()), reply.GetCount(), err
 }
 
 // RetryRefused has the masters try the changes at and below path again that are parked because their under file system refused them.
-func (f *FS) RetryRefused(ctx context.Context, path string) (count int64, err error) {
-	_, count, err = f.Resolve(ctx, path, clusterpb.ResolveRequest_RETRY)
+func (wb *WriteBack) RetryRefused(ctx context.Context, path string) (count int64, err error) {
+	_, count, err = wb.Resolve(ctx, path, clusterpb.ResolveRequest_RETRY)
 	return count, err
 }
 
 // CheckWrites has the masters ask the writable under file systems at and below path whether they take writes. In one that does not, changes
 // fail from then on instead of being parked later. refusal describes the first such; it is empty if there is none.
-func (f *FS) CheckWrites(ctx context.Context, path string) (refusal string, err error) {
-	reply, err := clusterpb.NewWritebackClient(f.toLeader("check", path)).CheckWrites(ctx, &clusterpb.CheckWritesRequest{Path: path})
+func (wb *WriteBack) CheckWrites(ctx context.Context, path string) (refusal string, err error) {
+	reply, err := clusterpb.NewWritebackClient(wb.conn.toLeader("check", path)).CheckWrites(ctx, &clusterpb.CheckWritesRequest{Path: path})
 	if len(reply.GetRefusals()) == 0 {
 		return "", err
 	}
@@ -143,8 +147,8 @@ func (f *FS) CheckWrites(ctx context.Context, path string) (refusal string, err 
 
 // CheckWrite returns EACCES if the masters would refuse a write of a file, because its under file system does, and EROFS if it needs one
 // and is in none. doubted is false if that one is not known to refuse any write.
-func (f *FS) CheckWrite(ctx context.Context, path string) (doubted bool, err error) {
-	reply, err := clusterpb.NewWritebackClient(f.toLeader("open", path)).CheckWrites(f.changing(ctx), &clusterpb.CheckWritesRequest{Path: path, File: true})
+func (wb *WriteBack) CheckWrite(ctx context.Context, path string) (doubted bool, err error) {
+	reply, err := clusterpb.NewWritebackClient(wb.conn.toLeader("open", path)).CheckWrites(wb.conn.changing(ctx), &clusterpb.CheckWritesRequest{Path: path, File: true})
 	if len(reply.GetRefusals()) > 0 {
 		err = &fs.PathError{Op: "open", Path: path, Err: fmt.Errorf("the under file system refuses writes: %s: %w", reply.Refusals[0].Reason, syscall.EACCES)}
 	}
@@ -152,8 +156,8 @@ func (f *FS) CheckWrite(ctx context.Context, path string) (doubted bool, err err
 }
 
 // DiscardMount takes the mount at path away together with its pending changes, and counts what is lost by that.
-func (f *FS) DiscardMount(ctx context.Context, path string) (changes, bytes int64, err error) {
-	reply, err := clusterpb.NewWritebackClient(f.toLeader("unmount", path)).DiscardMount(ctx, &clusterpb.DiscardMountRequest{Path: path})
+func (wb *WriteBack) DiscardMount(ctx context.Context, path string) (changes, bytes int64, err error) {
+	reply, err := clusterpb.NewWritebackClient(wb.conn.toLeader("unmount", path)).DiscardMount(ctx, &clusterpb.DiscardMountRequest{Path: path})
 	return reply.GetChanges(), reply.GetBytes(), err
 }
 
@@ -190,28 +194,28 @@ const flushPause = 100 * time.Millisecond
 // Flush starts the changes that are pending at and below path, and waits until the under file systems have them. Later changes are not
 // waited for. progress, which may be nil, is told what is left, about once a second. If changes are parked or their mount is stopped,
 // the error is a [*StuckError]. Changes that only fail are waited for until ctx ends.
-func (f *FS) Flush(ctx context.Context, path string, progress func(Backlog)) error {
-	return f.Drain(ctx, path, -1, progress)
+func (wb *WriteBack) Flush(ctx context.Context, path string, progress func(Backlog)) error {
+	return wb.Drain(ctx, path, -1, progress)
 }
 
-// Drain is [FS.Flush] that also gives up with a [*StuckError] when changes have failed for as long as patience, and none has arrived
+// Drain is [WriteBack.Flush] that also gives up with a [*StuckError] when changes have failed for as long as patience, and none has arrived
 // meanwhile. A negative patience has no end.
-func (f *FS) Drain(ctx context.Context, path string, patience time.Duration, progress func(Backlog)) error {
-	return f.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true}, patience, progress)
+func (wb *WriteBack) Drain(ctx context.Context, path string, patience time.Duration, progress func(Backlog)) error {
+	return wb.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true}, patience, progress)
 }
 
-// FlushFirst is [FS.Drain] for changes that a program waits for. They pass the backlog, and it gives up when they have failed for 30 s.
-func (f *FS) FlushFirst(ctx context.Context, path string) error {
-	return f.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true, Awaited: true}, wire.StorePatience, nil)
+// FlushFirst is [WriteBack.Drain] for changes that a program waits for. They pass the backlog, and it gives up when they have failed for 30 s.
+func (wb *WriteBack) FlushFirst(ctx context.Context, path string) error {
+	return wb.drain(ctx, &clusterpb.BacklogRequest{Path: path, Flush: true, Awaited: true}, wire.StorePatience, nil)
 }
 
-func (f *FS) drain(ctx context.Context, req *clusterpb.BacklogRequest, patience time.Duration, progress func(Backlog)) error {
+func (wb *WriteBack) drain(ctx context.Context, req *clusterpb.BacklogRequest, patience time.Duration, progress func(Backlog)) error {
 	path := req.Path
 	var before int64    // changes that were left in the last round
 	var since time.Time // when one last arrived, or none failed
 	for {
 		asked := time.Now()
-		report, err := f.askBacklog(ctx, req)
+		report, err := wb.askBacklog(ctx, req)
 		left := backlogOf(report)
 		if deadline, has := ctx.Deadline(); err != nil && has && time.Until(deadline) < flushPause { // the master may notice it first
 			<-ctx.Done() // callers tell a timeout by their context
@@ -234,13 +238,13 @@ func (f *FS) drain(ctx context.Context, req *clusterpb.BacklogRequest, patience 
 		// The changes that a parked one holds back look like any other, so a round without progress tells that only they are left.
 		held := total.Parked == total.Changes || still && (total.Parked > 0 || total.Stopped)
 		if held || still && total.Failing > 0 && patience >= 0 && time.Since(since) >= patience {
-			if named, err := f.Backlog(ctx, path, 1); err == nil { // only superusers get names
+			if named, err := wb.Backlog(ctx, path, 1); err == nil { // only superusers get names
 				left.Changes = named.Changes
 			}
 			return &StuckError{Path: path, Left: left}
 		}
 		before = total.Changes
-		sleep(ctx, flushPause-time.Since(asked))
+		retry.Sleep(ctx, flushPause-time.Since(asked))
 		if err := ctx.Err(); err != nil {
 			return &fs.PathError{Op: "flush", Path: path, Err: err}
 		}
@@ -267,8 +271,8 @@ func ProgressLines(say func(format string, args ...any)) func(Backlog) {
 }
 
 // MakeRoom is for a writer that found the caches full. It has the under file systems take what is pending, and waits for so many bytes of it at most.
-func (f *FS) MakeRoom(ctx context.Context, needed int64) wire.RoomProgress {
-	before, err := f.askBacklog(ctx, &clusterpb.BacklogRequest{Path: "/", NeedsRoom: true})
+func (wb *WriteBack) MakeRoom(ctx context.Context, needed int64) wire.RoomProgress {
+	before, err := wb.askBacklog(ctx, &clusterpb.BacklogRequest{Path: "/", NeedsRoom: true})
 	pending := backlogOf(before).Total().Bytes
 	if err != nil || pending == 0 {
 		return wire.NothingPending
@@ -276,7 +280,7 @@ func (f *FS) MakeRoom(ctx context.Context, needed int64) wire.RoomProgress {
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
 	var left MountBacklog
-	err = f.Drain(ctx, "/", 0, func(b Backlog) {
+	err = wb.Drain(ctx, "/", 0, func(b Backlog) {
 		if left = b.Total(); pending-left.Bytes >= needed {
 			enough()
 		}
@@ -316,10 +320,10 @@ func fileTotalOf(m *clusterpb.FileTotal) FileTotal {
 }
 
 // Unstored tells what only the namespace has at and below path.
-func (f *FS) Unstored(ctx context.Context, path string) (Unstored, error) {
-	report, err := f.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Unstored: true, Most: 1})
+func (wb *WriteBack) Unstored(ctx context.Context, path string) (Unstored, error) {
+	report, err := wb.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Unstored: true, Most: 1})
 	if errors.Is(err, fs.ErrPermission) {
-		report, err = f.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Unstored: true})
+		report, err = wb.askBacklog(ctx, &clusterpb.BacklogRequest{Path: path, Unstored: true})
 	}
 	u := report.GetUnstored()
 	return Unstored{
@@ -358,27 +362,29 @@ type PersistTries struct {
 }
 
 // PersistTries tells how the tries to persist a file went that is not persisted.
-func (f *FS) PersistTries(ctx context.Context, path string) (PersistTries, error) {
-	t, err := clusterpb.NewClusterClient(f.toLeader("persist", path)).Persistence(ctx, &clusterpb.PersistenceRequest{Path: path})
+func (wb *WriteBack) PersistTries(ctx context.Context, path string) (PersistTries, error) {
+	t, err := clusterpb.NewClusterClient(wb.conn.toLeader("persist", path)).Persistence(ctx, &clusterpb.PersistenceRequest{Path: path})
 	return PersistTries{Failed: t.GetFailed(), Reason: t.GetReason(), Errno: syscall.Errno(t.GetErrno()), Stuck: t.GetStuck()}, err
 }
 
 // Persist has a file that is only cached brought into the under file system, in the background.
-func (f *FS) Persist(ctx context.Context, path string) error { return f.PersistAfter(ctx, path, 0) }
+func (wb *WriteBack) Persist(ctx context.Context, path string) error {
+	return wb.PersistAfter(ctx, path, 0)
+}
 
 // PersistAfter is Persist of a file that need not be begun before a while has passed.
-func (f *FS) PersistAfter(ctx context.Context, path string, wait time.Duration) error {
+func (wb *WriteBack) PersistAfter(ctx context.Context, path string, wait time.Duration) error {
 	req := &pb.ScheduleAsyncPersistencePRequest{Path: &path, Options: &pb.ScheduleAsyncPersistencePOptions{
 		CommonOptions: newOperation(), PersistenceWaitTime: proto.Int64(wait.Milliseconds()),
 	}}
-	return change(ctx, f.files("persist", path).ScheduleAsyncPersistence, req)
+	return change(ctx, wb.conn.files("persist", path).ScheduleAsyncPersistence, req)
 }
 
 // FailedPersistence names files that could not be brought into the under file system so far. They are tried again.
-func (f *FS) FailedPersistence(ctx context.Context) (paths []string, err error) {
+func (wb *WriteBack) FailedPersistence(ctx context.Context) (paths []string, err error) {
 	for marker := ""; ; {
 		req := &pb.ListFailedPersistencePRequest{Marker: proto.String(marker)}
-		resp, err := f.files("persist", "/").ListFailedPersistence(ctx, req)
+		resp, err := wb.conn.files("persist", "/").ListFailedPersistence(ctx, req)
 		if err != nil {
 			return nil, err
 		}
@@ -390,22 +396,21 @@ func (f *FS) FailedPersistence(ctx context.Context) (paths []string, err error) 
 }
 
 // Dropped lists the files whose written bytes a mount could not publish. Only superusers get names and reasons.
-func (f *FS) Dropped(ctx context.Context, q wire.DroppedQuery) (wire.DroppedFiles, error) {
-	req := &clusterpb.BacklogRequest{Path: q.Path, Dropped: &clusterpb.DroppedQuery{Host: f.cfg.Host, Point: q.Point}, Most: 1}
-	report, err := f.askBacklog(ctx, req)
+func (wb *WriteBack) Dropped(ctx context.Context, q wire.DroppedQuery) (wire.DroppedFiles, error) {
+	req := &clusterpb.BacklogRequest{Path: q.Path, Dropped: &clusterpb.DroppedQuery{Host: wb.conn.cfg.Host, Point: q.Point}, Most: 1}
+	report, err := wb.askBacklog(ctx, req)
 	if errors.Is(err, fs.ErrPermission) {
 		req.Most = 0
-		report, err = f.askBacklog(ctx, req)
+		report, err = wb.askBacklog(ctx, req)
 	}
 	return wire.DroppedFilesOf(report.GetDropped()), err
 }
 
-// Dropped is the mount's ledger of the writes that it could not publish. The session takes them to each leader.
-func (s *Session) Dropped() *wire.DroppedLedger { return s.dropped }
-
-// deliverDropped returns when the leader has the ledger's changes. Without a stream it does not wait: the next first report has them.
-func (s *Session) deliverDropped() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, _ = s.requestLocked(context.Background(), &clusterpb.SessionReport{}) // only a context can make it fail
+// AwaitStored is [WriteBack.FlushFirst] for a file that lacks a copy. It fails with EIO.
+func (wb *WriteBack) AwaitStored(ctx context.Context, path string) error {
+	err := wb.FlushFirst(ctx, path)
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return unreachable("write", path, syscall.EIO, fmt.Sprintf("%s has one copy, because the other hosts have no room, and is not stored yet: %v", path, err))
 }

@@ -42,10 +42,10 @@ func (s *scriptedBacklog) Backlog(_ context.Context, req *clusterpb.BacklogReque
 	return report, nil
 }
 
-func withBacklog(t *testing.T, states ...*clusterpb.MountBacklog) (*FS, *scriptedBacklog) {
+func withBacklog(t *testing.T, states ...*clusterpb.MountBacklog) (*WriteBack, *scriptedBacklog) {
 	p, s := newPlay(t, 0, 0), &scriptedBacklog{states: states}
 	p.serve("m0", 9200, func(server *grpc.Server) { clusterpb.RegisterWritebackServer(server, s) })
-	return p.client(), s
+	return &WriteBack{p.connection()}, s
 }
 
 func TestFlushWaitsForWhatWasPendingAtItsStart(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 )
 
@@ -40,7 +41,7 @@ func trusted(uid uint32) bool { return uid == 0 || int(uid) == os.Geteuid() }
 // Serve answers root and this process's user until ctx ends. It waits while the mount's previous process has the socket.
 func Serve(ctx context.Context, device string, hub *Hub, state func(context.Context) State) {
 	s := server{hub, state, trusted}
-	for s.listen(ctx, device); sleep(ctx, time.Second); {
+	for s.listen(ctx, device); retry.Sleep(ctx, time.Second); {
 		s.listen(ctx, device)
 	}
 }
@@ -118,7 +119,7 @@ func (s server) summarize(ctx context.Context, out *json.Encoder, every time.Dur
 	before, waited := s.state(ctx), ioWait()
 	events := newTally(time.Now())
 	defer s.hub.listen(events.add)()
-	for evicted := (time.Time{}); sleep(ctx, every); {
+	for evicted := (time.Time{}); retry.Sleep(ctx, every); {
 		sum, now := s.hub.cut(&events), s.state(ctx)
 		sum.State, sum.DiskWait = now, ioWait()-waited
 		sum.Passed, sum.Fetched, sum.Evicted = now.Passed-before.Passed, max(0, now.Fetched-before.Fetched), max(0, now.Evicted-before.Evicted)
@@ -134,16 +135,6 @@ func (s server) summarize(ctx context.Context, out *json.Encoder, every time.Dur
 			return
 		}
 		before, waited = now, waited+sum.DiskWait
-	}
-}
-
-// sleep reports whether ctx has lasted.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -87,30 +87,30 @@ type NamespacePolicy struct {
 }
 
 // CreateNamespace makes the under file system at the URI ufs appear at "/" and name.
-func (f *FS) CreateNamespace(ctx context.Context, name, ufs string, o NamespaceOptions) error {
+func (a *Admin) CreateNamespace(ctx context.Context, name, ufs string, o NamespaceOptions) error {
 	req := &pb.CreateNamespacePRequest{Namespace: &name, UfsPath: &ufs, Options: &pb.CreateNamespacePOptions{
 		ReadOnly: &o.ReadOnly, Shared: &o.Shared, Properties: o.Options, Secrets: o.Secrets,
 		WritePType: pb.WritePType(o.Write).Enum(), ReadPType: pb.ReadPType(o.Read).Enum(), CommonOptions: newOperation(),
 	}}
-	return change(ctx, f.files("create", "/"+name).CreateNamespace, req)
+	return change(ctx, a.conn.files("create", "/"+name).CreateNamespace, req)
 }
 
 // DeleteNamespace takes a namespace away. The under file system is not touched.
-func (f *FS) DeleteNamespace(ctx context.Context, name string) error {
+func (a *Admin) DeleteNamespace(ctx context.Context, name string) error {
 	req := &pb.DeleteNamespacePRequest{Namespace: &name, Options: &pb.DeleteNamespacePOptions{CommonOptions: newOperation()}}
-	return change(ctx, f.files("delete", "/"+name).DeleteNamespace, req)
+	return change(ctx, a.conn.files("delete", "/"+name).DeleteNamespace, req)
 }
 
 // UpdateNamespace changes how a namespace is mounted.
-func (f *FS) UpdateNamespace(ctx context.Context, name string, o NamespaceChange) error {
+func (a *Admin) UpdateNamespace(ctx context.Context, name string, o NamespaceChange) error {
 	req := &pb.UpdateNamespacePRequest{Namespace: &name, Options: &pb.UpdateNamespacePOptions{
 		ReadOnly: o.ReadOnly, Shared: o.Shared, Properties: o.Options, Secrets: o.Secrets, CommonOptions: newOperation(),
 	}}
-	return change(ctx, f.files("update", "/"+name).UpdateNamespace, req)
+	return change(ctx, a.conn.files("update", "/"+name).UpdateNamespace, req)
 }
 
 // SetNamespacePolicy changes what a namespace says of its files.
-func (f *FS) SetNamespacePolicy(ctx context.Context, name string, o NamespacePolicy) error {
+func (a *Admin) SetNamespacePolicy(ctx context.Context, name string, o NamespacePolicy) error {
 	options := &pb.SetNamespaceAttributePOptions{CommonOptions: newOperation()}
 	if o.Write != nil {
 		options.WritePType = pb.WritePType(*o.Write).Enum()
@@ -129,16 +129,16 @@ func (f *FS) SetNamespacePolicy(ctx context.Context, name string, o NamespacePol
 		options.TtlAction = pb.TtlAction(*o.Action).Enum()
 	}
 	req := &pb.SetNamespaceAttributePRequest{Namespace: &name, Options: options}
-	return change(ctx, f.files("set", "/"+name).SetNamespaceAttribute, req)
+	return change(ctx, a.conn.files("set", "/"+name).SetNamespaceAttribute, req)
 }
 
 // noTTL is the time to live, on the wire, of what lives for ever.
 const noTTL = -1
 
 // StatNamespace tells of one namespace.
-func (f *FS) StatNamespace(ctx context.Context, name string) (Namespace, error) {
+func (a *Admin) StatNamespace(ctx context.Context, name string) (Namespace, error) {
 	req := &pb.StatNamespacePRequest{Namespace: &name}
-	resp, err := f.files("stat", "/"+name).StatNamespace(ctx, req)
+	resp, err := a.conn.files("stat", "/"+name).StatNamespace(ctx, req)
 	if err != nil {
 		return Namespace{}, err
 	}
@@ -146,8 +146,8 @@ func (f *FS) StatNamespace(ctx context.Context, name string) (Namespace, error) 
 }
 
 // Namespaces are all namespaces, by name.
-func (f *FS) Namespaces(ctx context.Context) ([]Namespace, error) {
-	return callLeader(ctx, f, "namespaces", "/", func(ctx context.Context, conn *grpc.ClientConn) (list []Namespace, err error) {
+func (a *Admin) Namespaces(ctx context.Context) ([]Namespace, error) {
+	return callLeader(ctx, a.conn, "namespaces", "/", func(ctx context.Context, conn *grpc.ClientConn) (list []Namespace, err error) {
 		stream, err := pb.NewFileSystemMasterClientServiceClient(conn).ListNamespace(ctx, &pb.ListNamespacePRequest{})
 		if err != nil {
 			return nil, err
@@ -185,31 +185,31 @@ func namespaceOf(p *pb.FileInfo) Namespace {
 }
 
 // Mount makes the under file system at the URI ufs appear at path.
-func (f *FS) Mount(ctx context.Context, path, ufs string, o MountOptions) error {
+func (a *Admin) Mount(ctx context.Context, path, ufs string, o MountOptions) error {
 	req := &pb.MountPRequest{GoosefsPath: &path, UfsPath: &ufs, Options: &pb.MountPOptions{
 		ReadOnly: &o.ReadOnly, Shared: &o.Shared, Properties: o.Options, Secrets: o.Secrets, CommonOptions: newOperation(),
 	}}
-	return change(ctx, f.files("mount", path).Mount, req)
+	return change(ctx, a.conn.files("mount", path).Mount, req)
 }
 
 // UpdateMount gives the mount at path other settings, all of them. What is cached stays, and readers go on. An option keeps a
 // secret value that is given as [MountPoint] shows it.
-func (f *FS) UpdateMount(ctx context.Context, path string, o MountOptions) error {
+func (a *Admin) UpdateMount(ctx context.Context, path string, o MountOptions) error {
 	req := &pb.UpdateMountPRequest{GoosefsPath: &path, Options: &pb.MountPOptions{
 		ReadOnly: &o.ReadOnly, Shared: &o.Shared, Properties: o.Options, Secrets: o.Secrets, CommonOptions: newOperation(),
 	}}
-	return change(ctx, f.files("update", path).UpdateMount, req)
+	return change(ctx, a.conn.files("update", path).UpdateMount, req)
 }
 
 // Unmount takes the mount at path away. The under file system is not touched.
-func (f *FS) Unmount(ctx context.Context, path string) error {
+func (a *Admin) Unmount(ctx context.Context, path string) error {
 	req := &pb.UnmountPRequest{GoosefsPath: &path, Options: &pb.UnmountPOptions{CommonOptions: newOperation()}}
-	return change(ctx, f.files("unmount", path).Unmount, req)
+	return change(ctx, a.conn.files("unmount", path).Unmount, req)
 }
 
 // Mounts is the mount table, by path.
-func (f *FS) Mounts(ctx context.Context) ([]MountPoint, error) {
-	resp, err := f.files("mounts", "/").GetMountTable(ctx, &pb.GetMountTablePRequest{})
+func (a *Admin) Mounts(ctx context.Context) ([]MountPoint, error) {
+	resp, err := a.conn.files("mounts", "/").GetMountTable(ctx, &pb.GetMountTablePRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -235,14 +235,14 @@ const (
 )
 
 // SetUFSMode says what may be done with the under file system at the URI ufs, through all of its mounts.
-func (f *FS) SetUFSMode(ctx context.Context, ufs string, mode UFSMode) error {
+func (a *Admin) SetUFSMode(ctx context.Context, ufs string, mode UFSMode) error {
 	req := &pb.UpdateUfsModePRequest{UfsPath: &ufs, Options: &pb.UpdateUfsModePOptions{UfsMode: &mode}}
-	return change(ctx, f.files("ufs mode", ufs).UpdateUfsMode, req)
+	return change(ctx, a.conn.files("ufs mode", ufs).UpdateUfsMode, req)
 }
 
 // StateLockHolders names what holds up all changes of the namespace.
-func (f *FS) StateLockHolders(ctx context.Context) (holders []string, err error) {
-	reply, err := f.files("state lock", "/").GetStateLockHolders(ctx, &pb.GetStateLockHoldersPRequest{})
+func (a *Admin) StateLockHolders(ctx context.Context) (holders []string, err error) {
+	reply, err := a.conn.files("state lock", "/").GetStateLockHolders(ctx, &pb.GetStateLockHoldersPRequest{})
 	return reply.GetThreads(), err
 }
 
@@ -285,24 +285,12 @@ func (c SettingsChange) Request(path string) *clusterpb.ChangeSettingsRequest {
 }
 
 // ChangeSettings changes what is set for a path.
-func (f *FS) ChangeSettings(ctx context.Context, path string, c SettingsChange) error {
-	return change(ctx, clusterpb.NewPathsClient(f.toLeader("set", path)).ChangeSettings, c.Request(path))
+func (a *Admin) ChangeSettings(ctx context.Context, path string, c SettingsChange) error {
+	return change(ctx, clusterpb.NewPathsClient(a.conn.toLeader("set", path)).ChangeSettings, c.Request(path))
 }
 
 // PathSettings tells what is set for all paths.
-func (f *FS) PathSettings(ctx context.Context) (PathSettings, error) {
-	list, err := clusterpb.NewPathsClient(f.toLeader("settings", "/")).ListSettings(ctx, &clusterpb.ListSettingsRequest{})
+func (a *Admin) PathSettings(ctx context.Context) (PathSettings, error) {
+	list, err := clusterpb.NewPathsClient(a.conn.toLeader("settings", "/")).ListSettings(ctx, &clusterpb.ListSettingsRequest{})
 	return paths.SettingsFrom(list), err
-}
-
-// Quota is how many bytes the files below a directory may have together, and how many they have. Bytes is 0 without a limit.
-type Quota struct{ Bytes, Used int64 }
-
-// Quota tells the quota that leaves the least room at a path: its own, or that of a directory above it.
-func (f *FS) Quota(ctx context.Context, path string) (Quota, error) { return f.QuotaFor(ctx, path, 0) }
-
-// QuotaFor is Quota for a caller that wants room for more bytes: if the answer says that they do not fit, it is up to date.
-func (f *FS) QuotaFor(ctx context.Context, path string, more int64) (Quota, error) {
-	reply, err := clusterpb.NewPathsClient(f.toLeader("quota", path)).GetQuota(ctx, &clusterpb.GetQuotaRequest{Path: path, More: more})
-	return Quota{reply.GetBytes(), reply.GetUsed()}, err
 }

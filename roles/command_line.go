@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"goosefs/internal/secrets"
 	"goosefs/roles/apply"
@@ -47,7 +46,7 @@ func Run(build daemon.Build, args []string, stdin io.Reader, stdout, stderr io.W
 	rest, flags, err := splitPropertyFlags(rest)
 	app := NewApp(build, append(flags, properties...), stdin, stdout, stderr)
 	if err == nil {
-		rest, err = flagsFirst("", app.Commands, rest)
+		rest, err = cmdline.FlagsFirst(app.Commands, rest)
 	}
 	if err == nil {
 		err = app.Run(rest)
@@ -97,40 +96,6 @@ func NewApp(build daemon.Build, properties []string, stdin io.Reader, stdout, st
 		}
 	}
 	return app
-}
-
-// flagsFirst puts the flags of the command in args before its arguments. urfave/cli takes all words after the first
-// argument for arguments: it would run "formatMaster all -s" without -s. Commands that parse their flags themselves are left
-// alone. args start with the word before the command; path is the words before that one.
-func flagsFirst(path string, commands []*cli.Command, args []string) ([]string, error) {
-	if len(args) < 2 {
-		return args, nil
-	}
-	path = strings.TrimSpace(path + " " + filepath.Base(args[0]))
-	i := slices.IndexFunc(commands, func(c *cli.Command) bool { return c.HasName(args[1]) })
-	if i < 0 || commands[i].SkipFlagParsing {
-		return args, nil
-	}
-	c := commands[i]
-	var rest []string
-	var err error
-	if len(c.Subcommands) > 0 {
-		rest, err = flagsFirst(path, c.Subcommands, args[1:])
-	} else if rest, err = cmdline.ReorderFlags(append(slices.Clip(c.Flags), cli.HelpFlag), args[2:]); err != nil {
-		err = cli.Exit(fmt.Sprintf("%s %s: %v\nUsage: %s", path, c.Name, err, c.UsageText), 2)
-	} else {
-		if asksHelp(rest) {
-			rest = []string{"--help"} // with arguments, urfave/cli looks for help about them
-		}
-		rest = append([]string{args[1]}, rest...)
-	}
-	return append([]string{args[0]}, rest...), err
-}
-
-// asksHelp looks among the flags, which end at "--".
-func asksHelp(args []string) bool {
-	flags := args[:slices.Index(args, "--")]
-	return slices.ContainsFunc(flags, func(word string) bool { return slices.Contains([]string{"-h", "--h", "-help", "--help"}, word) })
 }
 
 // noCommand prints the help of the program, or of a command that has others below it, if none of them is given, and refuses an

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"goosefs/internal/client"
+	"goosefs/roles/cmdline"
 	"goosefs/test/clitest"
 
 	"github.com/urfave/cli/v2"
@@ -29,7 +30,10 @@ func executeBench(t *testing.T, args ...string) (text string, code int) {
 			Properties: []string{"goosefs.a=b", "-Dgoosefs.c=d"}, Version: "test",
 		})},
 	})
-	err := app.RunContext(t.Context(), append([]string{"goosefs", "bench"}, args...))
+	args, err := cmdline.FlagsFirst(app.Commands, append([]string{"goosefs", "bench"}, args...))
+	if err == nil {
+		err = app.RunContext(t.Context(), args)
+	}
 	var coder cli.ExitCoder
 	if errors.As(err, &coder) {
 		return out.String() + err.Error(), coder.ExitCode()

@@ -37,18 +37,15 @@ func filesCommand(d Deps) *cli.Command {
 			"  goosefs bench files /mnt/goosefs --compare /srv/source --data bench --only sequential,files",
 		Flags: filesFlags(),
 		Action: func(c *cli.Context) error {
-			folders, err := trailingFlags(c)
-			if err == nil {
-				var o FilesOptions
-				if o, err = filesOptionsOf(c, folders); err == nil {
-					o.Version = d.Version
-					ctx, stop := signal.NotifyContext(c.Context, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-					defer stop()
-					context.AfterFunc(ctx, stop) // a second one does not wait for a file system that is stuck
-					return runFiles(ctx, c, o)
-				}
+			o, err := filesOptionsOf(c, c.Args().Slice())
+			if err != nil {
+				return cli.Exit("goosefs bench files: "+err.Error(), 2)
 			}
-			return cli.Exit("goosefs bench files: "+err.Error(), 2)
+			o.Version = d.Version
+			ctx, stop := signal.NotifyContext(c.Context, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+			defer stop()
+			context.AfterFunc(ctx, stop) // a second one does not wait for a file system that is stuck
+			return runFiles(ctx, c, o)
 		},
 	}
 }
@@ -80,41 +77,6 @@ func filesFlags() []cli.Flag {
 
 func fileOperations() []string {
 	return []string{"sequential", "random", "files", "stat", "open", "readdir", "list", "create"}
-}
-
-// trailingFlags sets flags that stand behind a folder, and returns the folders.
-func trailingFlags(c *cli.Context) (folders []string, err error) {
-	args := c.Args().Slice()
-	for i := 0; i < len(args); i++ {
-		arg := args[i]
-		if arg == "--" {
-			return append(folders, args[i+1:]...), nil
-		}
-		if len(arg) < 2 || arg[0] != '-' {
-			folders = append(folders, arg)
-			continue
-		}
-		name, value, inOne := strings.Cut(strings.TrimLeft(arg, "-"), "=")
-		at := slices.IndexFunc(c.Command.Flags, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) })
-		if at < 0 {
-			return nil, fmt.Errorf("flag provided but not defined: -%s", name)
-		}
-		documented, ok := c.Command.Flags[at].(cli.DocGenerationFlag)
-		switch takes := ok && documented.TakesValue(); {
-		case inOne:
-		case !takes:
-			value = "true"
-		case i+1 < len(args):
-			i++
-			value = args[i]
-		default:
-			return nil, fmt.Errorf("flag needs an argument: -%s", name)
-		}
-		if err := c.Set(name, value); err != nil {
-			return nil, fmt.Errorf("--%s %s: %w", name, value, err)
-		}
-	}
-	return folders, nil
 }
 
 func runFiles(ctx context.Context, c *cli.Context, o FilesOptions) error {

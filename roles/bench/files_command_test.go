@@ -14,9 +14,6 @@ func TestBadFilesCommandLines(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"", "name a folder to measure"},
 		{"/x /y", `unexpected "/y": a second folder is named by --compare`},
-		{"/x --fly", "flag provided but not defined: -fly"},
-		{"/x --size", "flag needs an argument: -size"},
-		{"/x --runs many", "--runs many: "},
 		{"/x --size 0", "--size 0: want a size above 0, such as 1MiB"},
 		{"/x --block big", "--block big: want a size above 0, such as 1MiB"},
 		{"/x --file-size -1", "--file-size -1: want a size above 0"},
@@ -41,6 +38,19 @@ func TestBadFilesCommandLines(t *testing.T) {
 		text, code := executeBench(t, append([]string{"files"}, strings.Fields(c.args)...)...)
 		if code != 2 || !strings.Contains(text, "goosefs bench files: "+c.want) || strings.Contains(text, "\n") {
 			t.Errorf("%s: %d, %q; want %q", c.args, code, text, c.want)
+		}
+	}
+}
+
+func TestWrongFlagsBehindAFolder(t *testing.T) {
+	for line, want := range map[string]string{
+		"files /x --fly":       "goosefs bench files: unknown flag --fly",
+		"files /x --size":      "goosefs bench files: flag --size needs a value",
+		"files /x --runs many": `invalid value "many" for flag -runs`,
+		"train /x --fly":       "goosefs bench train: unknown flag --fly",
+	} {
+		if text, code := executeBench(t, strings.Fields(line)...); code == 0 || !strings.Contains(text, want) {
+			t.Errorf("%s: %d, %q; want %q", line, code, text, want)
 		}
 	}
 }

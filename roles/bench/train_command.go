@@ -74,10 +74,7 @@ func trainCommand(d Deps) *cli.Command {
 }
 
 func trainOptionsOf(c *cli.Context) (o trainOptions, err error) {
-	folders, err := trailingFlags(c)
-	if err != nil {
-		return o, err
-	}
+	folders := c.Args().Slice()
 	m, known := findModel(c.String("model"))
 	size, badSize := conf.ParseSize(c.String("size"))
 	o = trainOptions{

@@ -166,7 +166,6 @@ func TestBadTrainCommandLines(t *testing.T) {
 		{"", 2, "name a folder"},
 		{"--lay=", 2, "name a folder"},
 		{"DIR /y", 2, `unexpected "/y"`},
-		{"DIR --fly", 2, "flag provided but not defined: -fly"},
 		{"DIR --model bert", 2, "--model bert: want retinanet or unet3d"},
 		{"DIR --size 1GiB", 2, "--size is for --lay"},
 		{"DIR --files 0", 2, "--files 0: want at least 1"},

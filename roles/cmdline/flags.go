@@ -2,12 +2,13 @@
 // mistyped words, and the form in which names and numbers are printed.
 //
 // urfave/cli v2 takes every word after the first argument for an argument, but users write flags anywhere. [ReorderFlags] is
-// the one place that makes up for that.
+// the one place that makes up for that, and [FlagsFirst] applies it to a whole command line.
 package cmdline
 
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -30,6 +31,44 @@ func SplitProperties(args []string) (rest, props []string) {
 		rest = append(rest, arg)
 	}
 	return rest, props
+}
+
+// FlagsFirst puts the flags of the command in args before its arguments: urfave/cli would run "formatMaster all -s" without -s.
+// Commands that parse their flags themselves are left alone. args start with the program's name.
+func FlagsFirst(commands []*cli.Command, args []string) ([]string, error) {
+	return flagsFirst("", commands, args)
+}
+
+// flagsFirst descends to the command. args start with the word before the command; path is the words before that one.
+func flagsFirst(path string, commands []*cli.Command, args []string) ([]string, error) {
+	if len(args) < 2 {
+		return args, nil
+	}
+	path = strings.TrimSpace(path + " " + filepath.Base(args[0]))
+	i := slices.IndexFunc(commands, func(c *cli.Command) bool { return c.HasName(args[1]) })
+	if i < 0 || commands[i].SkipFlagParsing {
+		return args, nil
+	}
+	c := commands[i]
+	var rest []string
+	var err error
+	if len(c.Subcommands) > 0 {
+		rest, err = flagsFirst(path, c.Subcommands, args[1:])
+	} else if rest, err = ReorderFlags(append(slices.Clip(c.Flags), cli.HelpFlag), args[2:]); err != nil {
+		err = cli.Exit(fmt.Sprintf("%s %s: %v\nUsage: %s", path, c.Name, err, c.UsageText), 2)
+	} else {
+		if asksHelp(rest) {
+			rest = []string{"--help"} // with arguments, urfave/cli looks for help about them
+		}
+		rest = append([]string{args[1]}, rest...)
+	}
+	return append([]string{args[0]}, rest...), err
+}
+
+// asksHelp looks among the flags, which end at "--".
+func asksHelp(args []string) bool {
+	flags := args[:slices.Index(args, "--")]
+	return slices.ContainsFunc(flags, func(word string) bool { return slices.Contains([]string{"-h", "--h", "-help", "--help"}, word) })
 }
 
 // ReorderFlags puts flags before arguments and "--" between them, as the standard library's parser wants them, because

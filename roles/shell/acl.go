@@ -36,13 +36,13 @@ func getfaclVerb() verb {
 				if s.wantsJSON() {
 					return s.json(map[string]any{"path": info.Path, "owner": info.Owner, "group": info.Group, "acl": aclTexts(aclOf(info)), "defaultAcl": aclTexts(info.DefaultACL)})
 				}
-				return s.printACL(info)
+				return printACL(s, info)
 			})
 		},
 	}
 }
 
-func (s *session) printACL(info client.Info) error {
+func printACL(s *session, info client.Info) error {
 	s.printf("# file: %s\n# owner: %s\n# group: %s\n", s.name(info.Path), s.name(info.Owner), s.name(info.Group))
 	for _, text := range append(aclTexts(aclOf(info)), aclTexts(info.DefaultACL)...) {
 		if err := s.printf("%s\n", s.name(text)); err != nil {
@@ -79,7 +79,7 @@ func setfaclVerb() verb {
 }
 
 func runSetfacl(ctx context.Context, s *session) error {
-	action, entries, err := s.aclChange()
+	action, entries, err := aclChange(s)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func runSetfacl(ctx context.Context, s *session) error {
 }
 
 // aclChange reads the one change that the flags say.
-func (s *session) aclChange() (action client.ACLAction, entries []client.ACLEntry, err error) {
+func aclChange(s *session) (action client.ACLAction, entries []client.ACLEntry, err error) {
 	given := 0
 	for flag, does := range map[string]client.ACLAction{"set": client.ACLReplace, "m": client.ACLModify, "x": client.ACLRemove, "b": client.ACLRemoveAll, "k": client.ACLRemoveDefault} {
 		if s.flags.IsSet(flag) {

@@ -155,9 +155,9 @@ func chownVerb() verb {
 			a := client.Attributes{Owner: &owner}
 			if both {
 				a.Group = &group
-				return s.setAttributes(ctx, a, "owner:group", owner+":"+group)
+				return setAttributes(ctx, s, a, "owner:group", owner+":"+group)
 			}
-			return s.setAttributes(ctx, a, "owner", owner)
+			return setAttributes(ctx, s, a, "owner", owner)
 		},
 	}
 }
@@ -178,13 +178,13 @@ func chgrpVerb() verb {
 			if strings.HasPrefix(group, "/") {
 				return usagef("%s is a path: the group comes first", s.name(group))
 			}
-			return s.setAttributes(ctx, client.Attributes{Group: &group}, "group", group)
+			return setAttributes(ctx, s, client.Attributes{Group: &group}, "group", group)
 		},
 	}
 }
 
 // setAttributes changes all paths behind the first argument, and says so of each.
-func (s *session) setAttributes(ctx context.Context, a client.Attributes, what, to string) error {
+func setAttributes(ctx context.Context, s *session, a client.Attributes, what, to string) error {
 	a.Recursive = s.flags.Bool("R")
 	c, err := s.cluster()
 	if err != nil {
@@ -222,7 +222,7 @@ func setTTLVerb() verb {
 			if err := s.set(ctx, client.SettingsChange{TTL: &ttl, Action: &action}, said); err != nil {
 				return err
 			}
-			s.warnOfDeletion(action)
+			warnOfDeletion(s, action)
 			return nil
 		},
 	}
@@ -234,7 +234,7 @@ func ttlFlags() []cli.Flag {
 }
 
 // warnOfDeletion says what an action does to data that is not the cache's.
-func (s *session) warnOfDeletion(action client.TTLAction) {
+func warnOfDeletion(s *session, action client.TTLAction) {
 	if action == client.TTLDelete {
 		s.out.Flush()
 		fmt.Fprintln(s.errOut, "Files whose time is over are deleted from the under file system, too.")

@@ -14,7 +14,7 @@ import (
 )
 
 // printBacklogSummary adds pending changes to the summary, if there are any.
-func (s *session) printBacklogSummary(all client.MountBacklog) {
+func printBacklogSummary(s *session, all client.MountBacklog) {
 	if all.Changes == 0 {
 		return
 	}
@@ -29,7 +29,7 @@ func (s *session) printBacklogSummary(all client.MountBacklog) {
 }
 
 // printBacklog prints a table of pending changes by mount, and names those that are parked or fail.
-func (s *session) printBacklog(b client.Backlog) {
+func printBacklog(s *session, b client.Backlog) {
 	if len(b.Mounts) == 0 {
 		return
 	}
@@ -45,7 +45,7 @@ func (s *session) printBacklog(b client.Backlog) {
 		}
 	}
 	all := b.Total()
-	s.printLogged(slices.DeleteFunc(b.Changes, func(c client.LoggedChange) bool { return c.Parked == "" && c.Reason == "" }), all.Parked+all.Failing)
+	printLogged(s, slices.DeleteFunc(b.Changes, func(c client.LoggedChange) bool { return c.Parked == "" && c.Reason == "" }), all.Parked+all.Failing)
 	if all.Parked > 0 {
 		s.printf("To decide the parked changes: goosefs fs resolve\n")
 	}
@@ -81,7 +81,7 @@ func jsonOfChange(c client.LoggedChange) changeJSON {
 
 const droppedRemedy = "Remove the cause and write the files again, or remove them. To accept the loss: goosefs fs resolve --keep store PATH"
 
-func (s *session) printDropped(files wire.DroppedFiles) error {
+func printDropped(s *session, files wire.DroppedFiles) error {
 	s.printf("Writes to %d file(s) were dropped, because a mount could not publish them:\n", len(files))
 	for _, line := range files.Lines() {
 		s.printf("    %s\n", line)
@@ -90,12 +90,12 @@ func (s *session) printDropped(files wire.DroppedFiles) error {
 }
 
 // checkNothingDropped names the files at and below a path whose writes were dropped, and fails if there are any.
-func (s *session) checkNothingDropped(ctx context.Context, c cluster, at string) error {
+func checkNothingDropped(ctx context.Context, s *session, c cluster, at string) error {
 	files, err := c.Dropped(ctx, wire.DroppedQuery{Path: at})
 	if err != nil || len(files) == 0 {
 		return err
 	}
-	s.printDropped(files)
+	printDropped(s, files)
 	return faultf("flush", at, syscall.EIO, "Not all of %s is stored: writes to %d file(s) were dropped", at, len(files))
 }
 

@@ -46,7 +46,7 @@ func collectInfoVerb() verb {
 			if one == nil && part != "all" {
 				return usagef("invalid part %q; one of all, %s", part, strings.Join(sortedNames(parts), ", "))
 			}
-			return s.collect(ctx, "goosefs-info", dir, func(a *archive) error {
+			return collectInto(ctx, s, "goosefs-info", dir, func(a *archive) error {
 				if one != nil {
 					return one(ctx, s, a)
 				}
@@ -69,7 +69,7 @@ func collectLogsVerb() verb {
 		examples: []string{"goosefs collectLogs /tmp"},
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
-			return s.collect(ctx, "goosefs-logs", s.arg(0), func(a *archive) error { return collectLogs(ctx, s, a) })
+			return collectInto(ctx, s, "goosefs-logs", s.arg(0), func(a *archive) error { return collectLogs(ctx, s, a) })
 		},
 	}
 }
@@ -91,8 +91,8 @@ func (a *archive) add(name string, text string) error {
 	return err
 }
 
-// collect makes an archive, and leaves nothing of one that fails.
-func (s *session) collect(ctx context.Context, kind, dir string, fill func(*archive) error) (err error) {
+// collectInto makes an archive, and leaves nothing of one that fails.
+func collectInto(ctx context.Context, s *session, kind, dir string, fill func(*archive) error) (err error) {
 	host, err := s.env.hostname()
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (s *session) collect(ctx context.Context, kind, dir string, fill func(*arch
 	}()
 	packed := gzip.NewWriter(f)
 	a := &archive{tar: tar.NewWriter(packed), prefix: name, now: now, redact: newRedactor(conf.IsSecret)}
-	s.learnSecrets(a.redact)
+	learnSecrets(s, a.redact)
 	if err := fill(a); err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ const mostConfig = 1 << 20
 
 // learnSecrets tells the redactor the secrets of this host's configuration: logs may repeat them. What cannot be read has no effect
 // on it, and is reported when it is collected.
-func (s *session) learnSecrets(r *redactor) {
+func learnSecrets(s *session, r *redactor) {
 	c, err := s.conf()
 	if err != nil {
 		return
@@ -170,7 +170,7 @@ func collectConfig(ctx context.Context, s *session, a *archive) error {
 	if err := a.add("config/getConf.txt", text.String()); err != nil {
 		return err
 	}
-	return s.eachProcess(ctx, a, func(p doctor.Process) (string, string, error) {
+	return eachProcess(ctx, s, a, func(p doctor.Process) (string, string, error) {
 		x, err := s.opened.Process(ctx, p.Address)
 		var text strings.Builder
 		for _, e := range x.Properties {
@@ -181,7 +181,7 @@ func collectConfig(ctx context.Context, s *session, a *archive) error {
 }
 
 // eachProcess adds a file of each process that answers. A cluster that does not is no reason to have no archive.
-func (s *session) eachProcess(ctx context.Context, a *archive, file func(doctor.Process) (name, text string, err error)) error {
+func eachProcess(ctx context.Context, s *session, a *archive, file func(doctor.Process) (name, text string, err error)) error {
 	c, err := s.cluster()
 	var list []doctor.Process
 	if err == nil {
@@ -218,7 +218,7 @@ func collectEnv(ctx context.Context, s *session, a *archive) error {
 			return err
 		}
 	}
-	return s.eachProcess(ctx, a, func(p doctor.Process) (string, string, error) {
+	return eachProcess(ctx, s, a, func(p doctor.Process) (string, string, error) {
 		x, err := s.opened.Process(ctx, p.Address)
 		return "env/" + p.Kind + "-" + strings.ReplaceAll(p.Address, ":", "-") + ".json", string(x.Host) + "\n", err
 	})
@@ -226,26 +226,26 @@ func collectEnv(ctx context.Context, s *session, a *archive) error {
 
 // collectReports takes what the masters say of the cluster.
 func collectReports(ctx context.Context, s *session, a *archive) error {
-	return s.addOutputs(ctx, a, "cluster", map[string]func(context.Context, *session) error{
+	return addOutputs(ctx, s, a, "cluster", map[string]func(context.Context, *session) error{
 		"report-summary.txt": func(ctx context.Context, s *session) error { return reportSummary(ctx, s, s.opened) },
 		"doctor.txt":         runDoctorAll,
 		"masters.txt":        masterInfoVerb().run,
 		"mounts.txt": func(ctx context.Context, s *session) error {
 			mounts, err := s.opened.Mounts(ctx)
-			s.printMounts(mounts)
+			printMounts(s, mounts)
 			return err
 		},
 	})
 }
 
 func collectMetrics(ctx context.Context, s *session, a *archive) error {
-	return s.addOutputs(ctx, a, "metrics", map[string]func(context.Context, *session) error{
+	return addOutputs(ctx, s, a, "metrics", map[string]func(context.Context, *session) error{
 		"report-metrics.txt": func(ctx context.Context, s *session) error { return reportMetrics(ctx, s, s.opened) },
 	})
 }
 
 // addOutputs adds what commands print. One that fails says why in its file.
-func (s *session) addOutputs(ctx context.Context, a *archive, folder string, commands map[string]func(context.Context, *session) error) error {
+func addOutputs(ctx context.Context, s *session, a *archive, folder string, commands map[string]func(context.Context, *session) error) error {
 	if _, err := s.cluster(); err != nil {
 		return a.add(folder+"/error.txt", err.Error()+"\n")
 	}

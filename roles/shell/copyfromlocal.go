@@ -62,7 +62,7 @@ func runCopyFromLocal(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	target, err := s.target(ctx, c, s.arg(1), filepath.Base(named))
+	target, err := targetOf(ctx, c, s.arg(1), filepath.Base(named))
 	if err != nil {
 		return err
 	}
@@ -91,8 +91,8 @@ func runCopyFromLocal(ctx context.Context, s *session) error {
 	return s.result()
 }
 
-// target is the path that a copy has: in dst, under the source's name, if dst is a directory.
-func (s *session) target(ctx context.Context, c cluster, dst, name string) (string, error) {
+// targetOf is the path that a copy has: in dst, under the source's name, if dst is a directory.
+func targetOf(ctx context.Context, c cluster, dst, name string) (string, error) {
 	p, err := cleanPath(dst)
 	if err != nil {
 		return "", err

@@ -65,7 +65,7 @@ func runCopyToLocal(ctx context.Context, s *session) error {
 		}
 	}
 	for _, source := range sources {
-		err := s.copyTree(ctx, c, source, target, into, buffer)
+		err := copyTree(ctx, s, c, source, target, into, buffer)
 		if stops(err) {
 			return err
 		}
@@ -77,7 +77,7 @@ func runCopyToLocal(ctx context.Context, s *session) error {
 }
 
 // copyTree copies what is at source to the local path target or, if into says so, to its name in there.
-func (s *session) copyTree(ctx context.Context, c cluster, source, target string, into bool, buffer int) error {
+func copyTree(ctx context.Context, s *session, c cluster, source, target string, into bool, buffer int) error {
 	top, err := c.Stat(ctx, source, client.StatOptions{})
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (s *session) copyTree(ctx context.Context, c cluster, source, target string
 	}
 	var total totals
 	if s.watched {
-		if total, err = s.count(ctx, source, client.StatOptions{}); err != nil {
+		if total, err = countTree(ctx, s, source, client.StatOptions{}); err != nil {
 			return err
 		}
 	}

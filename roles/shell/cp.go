@@ -70,7 +70,7 @@ func runCp(ctx context.Context, s *session) error {
 		return faultf("copy", dst, syscall.ENOTDIR, "%s must be a directory to hold %d copies", dst, len(sources))
 	}
 	for _, source := range sources {
-		if err := s.copyWithin(ctx, c, source, w); stops(err) {
+		if err := copyWithin(ctx, s, c, source, w); stops(err) {
 			return err
 		} else if err != nil {
 			s.report(err)
@@ -80,7 +80,7 @@ func runCp(ctx context.Context, s *session) error {
 }
 
 // copyWithin copies what is at source to the second argument.
-func (s *session) copyWithin(ctx context.Context, c cluster, source string, w writing) error {
+func copyWithin(ctx context.Context, s *session, c cluster, source string, w writing) error {
 	top, err := c.Stat(ctx, source, client.StatOptions{})
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func (s *session) copyWithin(ctx context.Context, c cluster, source string, w wr
 	if top.Dir && !s.flags.Bool("R") {
 		return faultf("copy", source, syscall.EISDIR, `%s is a directory, to copy it please use "cp -R <src> <dst>"`, source)
 	}
-	target, err := s.target(ctx, c, s.arg(1), top.Name)
+	target, err := targetOf(ctx, c, s.arg(1), top.Name)
 	if err != nil {
 		return err
 	}

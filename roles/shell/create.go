@@ -26,7 +26,7 @@ func mkdirVerb() verb {
 			if err != nil {
 				return err
 			}
-			return s.eachNew(func(path string) error {
+			return eachNew(s, func(path string) error {
 				if err := c.Mkdir(ctx, path, client.MkdirOptions{Recursive: true}); err != nil {
 					return err
 				}
@@ -37,7 +37,7 @@ func mkdirVerb() verb {
 }
 
 // eachNew is each for paths that need not exist: a star in them is a star.
-func (s *session) eachNew(do func(path string) error) error {
+func eachNew(s *session, do func(path string) error) error {
 	for _, arg := range s.flags.Args().Slice() {
 		path, err := cleanPath(arg)
 		if err == nil {
@@ -69,7 +69,7 @@ func touchVerb() verb {
 				return err
 			}
 			ctx = client.WithDefaultWriteType(ctx, w.otherwise) // the client knows the type that is named
-			return s.eachNew(func(path string) error {
+			return eachNew(s, func(path string) error {
 				if err := c.Touch(ctx, path); err != nil {
 					return err
 				}

@@ -44,11 +44,11 @@ func decompressVerb() verb {
 			}
 			return s.each(ctx, 0, func(at string) error {
 				if !s.flags.Bool("a") {
-					return s.decompress(ctx, c, w, at)
+					return decompressArchive(ctx, s, c, w, at)
 				}
 				for info, err := range c.List(ctx, at, client.StatOptions{}) {
 					if err == nil && !info.Dir && isArchive(info.Name) {
-						err = s.decompress(ctx, c, w, info.Path)
+						err = decompressArchive(ctx, s, c, w, info.Path)
 					}
 					if err != nil {
 						return err
@@ -69,8 +69,8 @@ func isArchive(name string) bool {
 	return false
 }
 
-// decompress unpacks one archive.
-func (s *session) decompress(ctx context.Context, c cluster, w writing, at string) error {
+// decompressArchive unpacks one archive.
+func decompressArchive(ctx context.Context, s *session, c cluster, w writing, at string) error {
 	if !isArchive(at) {
 		return faultf("decompress", at, syscall.EINVAL, "%s is not an archive: its name does not end in .tar, .tar.gz, .tgz, .tar.bz2, .zip, .gz or .bz2", at)
 	}

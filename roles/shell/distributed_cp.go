@@ -23,7 +23,7 @@ func distributedCpVerb() verb {
 		examples: []string{"goosefs fs distributedCp /data /backup/data", "goosefs fs distributedCp --bandwidth 100MB --detach /data /backup/data"},
 		flags:    copyFlags,
 		min:      2, max: 2,
-		run: func(ctx context.Context, s *session) error { return s.copyAsJobs(ctx, false) },
+		run: func(ctx context.Context, s *session) error { return copyAsJobs(ctx, s, false) },
 	}
 }
 
@@ -35,8 +35,8 @@ func copyFlags() []cli.Flag {
 }
 
 // copyAsJobs has what the first argument stands for copied, or moved, to the second.
-func (s *session) copyAsJobs(ctx context.Context, move bool) error {
-	o, err := s.copyOptions(move)
+func copyAsJobs(ctx context.Context, s *session, move bool) error {
+	o, err := copyOptions(s, move)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s *session) copyAsJobs(ctx context.Context, move bool) error {
 		if len(sources) > 1 {
 			to = join(dst, path.Base(src))
 		}
-		if err := s.copyAsJob(ctx, c, src, to, o); stops(err) {
+		if err := copyAsJob(ctx, s, c, src, to, o); stops(err) {
 			return err
 		} else if err != nil {
 			s.report(err)
@@ -67,7 +67,7 @@ func (s *session) copyAsJobs(ctx context.Context, move bool) error {
 }
 
 // copyOptions reads the flags.
-func (s *session) copyOptions(move bool) (o client.CopyOptions, err error) {
+func copyOptions(s *session, move bool) (o client.CopyOptions, err error) {
 	if o.StatOptions, err = s.fresh(false); err != nil {
 		return o, err
 	}
@@ -86,13 +86,13 @@ func (s *session) copyOptions(move bool) (o client.CopyOptions, err error) {
 	return o, err
 }
 
-func (s *session) copyAsJob(ctx context.Context, c cluster, src, dst string, o client.CopyOptions) error {
+func copyAsJob(ctx context.Context, s *session, c cluster, src, dst string, o client.CopyOptions) error {
 	doing, done := "Copying", "copied"
 	if o.Move {
 		doing, done = "Moving", "moved"
 	}
 	if s.flags.Bool("dryrun") {
-		t, err := s.count(ctx, src, o.StatOptions)
+		t, err := countTree(ctx, s, src, o.StatOptions)
 		if err != nil {
 			return err
 		}
@@ -120,11 +120,11 @@ func (s *session) copyAsJob(ctx context.Context, c cluster, src, dst string, o c
 	if job, err = s.watchJob(ctx, c, job); err != nil {
 		return err
 	}
-	return s.copyEnded(job, done)
+	return copyEnded(s, job, done)
 }
 
 // copyEnded says what came of a copy, or a move, as GooseFS does, and which files failed.
-func (s *session) copyEnded(job client.Job, done string) error {
+func copyEnded(s *session, job client.Job, done string) error {
 	failed := func(why string) error {
 		return faultf("copy", job.Path, syscall.EIO, "Failed to complete copying %s to %s: %s", job.Path, job.Target, why)
 	}
@@ -150,6 +150,6 @@ func distributedMvVerb() verb {
 		examples: []string{"goosefs fs distributedMv /data/old /archive/old"},
 		flags:    copyFlags,
 		min:      2, max: 2,
-		run: func(ctx context.Context, s *session) error { return s.copyAsJobs(ctx, true) },
+		run: func(ctx context.Context, s *session) error { return copyAsJobs(ctx, s, true) },
 	}
 }

@@ -101,39 +101,39 @@ func (s *session) number(name string, least int) (int, error) {
 }
 
 func runDistributedLoad(ctx context.Context, s *session) error {
-	o, err := s.loadOptions()
+	o, err := loadOptions(s)
 	if err != nil {
 		return err
 	}
-	if o.Only, err = s.hostsToLoad(ctx); err != nil {
+	if o.Only, err = hostsToLoad(ctx, s); err != nil {
 		return err
 	}
 	if s.flags.Bool("index") {
-		return s.loadLists(ctx, o)
+		return loadLists(ctx, s, o)
 	}
 	if s.flags.IsSet("root") {
 		return usagef("--root needs --index")
 	}
-	return s.loadEach(ctx, s.flags.Args().Slice(), o)
+	return loadEach(ctx, s, s.flags.Args().Slice(), o)
 }
 
 // loadEach runs a job for each path.
-func (s *session) loadEach(ctx context.Context, paths []string, o client.LoadOptions) error {
+func loadEach(ctx context.Context, s *session, paths []string, o client.LoadOptions) error {
 	if len(paths) == 1 {
-		return s.distributedLoad(ctx, paths[0], o)
+		return distributedLoad(ctx, s, paths[0], o)
 	}
 	for _, path := range paths {
-		if err := s.distributedLoad(ctx, path, o); stops(err) {
+		if err := distributedLoad(ctx, s, path, o); stops(err) {
 			return err
 		} else if err != nil {
 			s.report(err)
 		}
 	}
-	return s.jobsLoaded(ctx, paths, o)
+	return jobsLoaded(ctx, s, paths, o)
 }
 
 // jobsLoaded is the result of several jobs.
-func (s *session) jobsLoaded(ctx context.Context, paths []string, o client.LoadOptions) error {
+func jobsLoaded(ctx context.Context, s *session, paths []string, o client.LoadOptions) error {
 	if err := s.result(); err != nil || o.OverCapacity || s.flags.Bool("dryrun") || s.flags.Bool("detach") {
 		return err
 	}
@@ -141,13 +141,13 @@ func (s *session) jobsLoaded(ctx context.Context, paths []string, o client.LoadO
 }
 
 // distributedLoad runs the job for one path.
-func (s *session) distributedLoad(ctx context.Context, path string, o client.LoadOptions) error {
+func distributedLoad(ctx context.Context, s *session, path string, o client.LoadOptions) error {
 	c, err := s.cluster()
 	if err != nil {
 		return err
 	}
 	if s.flags.Bool("dryrun") {
-		return s.dryLoad(ctx, path, o)
+		return dryLoad(ctx, s, path, o)
 	}
 	job, err := c.StartLoad(ctx, path, o)
 	if err != nil {
@@ -166,11 +166,11 @@ func (s *session) distributedLoad(ctx context.Context, path string, o client.Loa
 	if job, err = s.watchJob(ctx, c, job); err != nil {
 		return err
 	}
-	return s.loadEnded(path, job)
+	return loadEnded(s, path, job)
 }
 
 // loadOptions reads the flags.
-func (s *session) loadOptions() (o client.LoadOptions, err error) {
+func loadOptions(s *session) (o client.LoadOptions, err error) {
 	if o.StatOptions, err = s.fresh(false); err != nil {
 		return o, err
 	}
@@ -189,8 +189,8 @@ func (s *session) loadOptions() (o client.LoadOptions, err error) {
 }
 
 // dryLoad prints what a load would do.
-func (s *session) dryLoad(ctx context.Context, path string, o client.LoadOptions) error {
-	t, err := s.count(ctx, path, o.StatOptions)
+func dryLoad(ctx context.Context, s *session, path string, o client.LoadOptions) error {
+	t, err := countTree(ctx, s, path, o.StatOptions)
 	if err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (s *session) reportFailures(job client.Job, doing string) {
 }
 
 // loadEnded says what came of a load, as GooseFS does, and which files failed.
-func (s *session) loadEnded(path string, job client.Job) error {
+func loadEnded(s *session, path string, job client.Job) error {
 	s.reportFailures(job, "loading")
 	switch {
 	case job.Status == "CANCELED":

@@ -49,9 +49,9 @@ func runDu(ctx context.Context, s *session) error {
 		}
 		if !headed {
 			headed = true
-			s.printDu("File Size", "In GooseFS", "In Memory", "Worker Host Name", "Path")
+			printDu(s, "File Size", "In GooseFS", "In Memory", "Worker Host Name", "Path")
 		}
-		return s.printUsage(path, u)
+		return printUsage(s, path, u)
 	}
 	return s.each(ctx, 0, func(path string) error {
 		if s.flags.Bool("s") {
@@ -105,23 +105,23 @@ func (u *usage) add(i client.Info) {
 }
 
 // printUsage prints a line for path and, with -g, one for each worker.
-func (s *session) printUsage(path string, u usage) error {
+func printUsage(s *session, path string, u usage) error {
 	human := s.flags.Bool("h")
 	cell := func(n int64) string { return fmt.Sprintf("%s (%d%%)", size(n, human), percent(n, u.bytes)) }
-	err := s.printDu(size(u.bytes, human), cell(u.cached), cell(u.memory), "total", s.name(path))
+	err := printDu(s, size(u.bytes, human), cell(u.cached), cell(u.memory), "total", s.name(path))
 	if !s.flags.Bool("g") {
 		return err
 	}
 	names := sortedNames(u.workers)
 	slices.SortStableFunc(names, func(a, b string) int { return int(min(1, max(-1, u.workers[b]-u.workers[a]))) })
 	for _, host := range names {
-		err = s.printDu("", cell(u.workers[host]), "", host, "")
+		err = printDu(s, "", cell(u.workers[host]), "", host, "")
 	}
 	return err
 }
 
 // printDu prints one line, with the columns that were asked for.
-func (s *session) printDu(bytes, cached, memory, worker, path string) error {
+func printDu(s *session, bytes, cached, memory, worker, path string) error {
 	s.printf("%-13s %-16s ", bytes, cached)
 	if s.flags.Bool("m") {
 		s.printf("%-16s ", memory)
@@ -151,7 +151,7 @@ func countVerb() verb {
 			}
 			headed := false
 			return s.each(ctx, 0, func(path string) error {
-				t, err := s.count(ctx, path, o)
+				t, err := countTree(ctx, s, path, o)
 				if err != nil {
 					return err
 				}
@@ -186,8 +186,8 @@ func (t *totals) add(i client.Info) {
 	t.cached += cachedBytes(i)
 }
 
-// count adds up what is below path, and shows on a terminal how far it is.
-func (s *session) count(ctx context.Context, path string, o client.StatOptions) (totals, error) {
+// countTree adds up what is below path, and shows on a terminal how far it is.
+func countTree(ctx context.Context, s *session, path string, o client.StatOptions) (totals, error) {
 	var t totals
 	c, err := s.cluster()
 	if err != nil {
@@ -208,7 +208,7 @@ func getCapacityBytesVerb() verb {
 		examples: []string{"goosefs fs getCapacityBytes"},
 		flags:    onlyJSON,
 		run: func(ctx context.Context, s *session) error {
-			all, err := s.liveStorage(ctx)
+			all, err := liveStorage(ctx, s)
 			switch {
 			case err != nil:
 				return err
@@ -226,7 +226,7 @@ func getUsedBytesVerb() verb {
 		examples: []string{"goosefs fs getUsedBytes"},
 		flags:    onlyJSON,
 		run: func(ctx context.Context, s *session) error {
-			all, err := s.liveStorage(ctx)
+			all, err := liveStorage(ctx, s)
 			switch {
 			case err != nil:
 				return err
@@ -238,7 +238,7 @@ func getUsedBytesVerb() verb {
 	}
 }
 
-func (s *session) liveStorage(ctx context.Context) (storage, error) {
+func liveStorage(ctx context.Context, s *session) (storage, error) {
 	c, err := s.cluster()
 	if err != nil {
 		return storage{}, err

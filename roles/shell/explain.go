@@ -53,7 +53,7 @@ func explainVerb() verb {
 				}
 				var x doctor.Explanation
 				if info.Dir {
-					x, err = s.explainTree(ctx, c, v, info, o)
+					x, err = explainTree(ctx, c, v, info, o)
 				} else {
 					v.Direct, v.Directly = nil, false
 					if v.Worker && info.Percent >= 100 && info.Length > 0 {
@@ -68,7 +68,7 @@ func explainVerb() verb {
 				if s.wantsJSON() {
 					return s.json(x)
 				}
-				return s.printExplanation(x)
+				return printExplanation(s, x)
 			})
 		},
 	}
@@ -98,7 +98,7 @@ func (s *session) here() (string, error) {
 }
 
 // explainTree tells of all files below a directory together.
-func (s *session) explainTree(ctx context.Context, c cluster, v doctor.View, dir client.Info, o client.StatOptions) (doctor.Explanation, error) {
+func explainTree(ctx context.Context, c cluster, v doctor.View, dir client.Info, o client.StatOptions) (doctor.Explanation, error) {
 	x := doctor.Explanation{Path: dir.Path, Source: secrets.MaskURI(dir.UFSPath), Ways: map[string]int64{}}
 	v.Directly, v.Direct = false, nil // each file would have to be asked for
 	err := visit(ctx, c, dir.Path, o, func(i client.Info) {
@@ -115,7 +115,7 @@ func (s *session) explainTree(ctx context.Context, c cluster, v doctor.View, dir
 	return x, err
 }
 
-func (s *session) printExplanation(x doctor.Explanation) error {
+func printExplanation(s *session, x doctor.Explanation) error {
 	if x.ID == 0 {
 		s.printf("%s: %s in %d files\n", s.name(x.Path), cmdline.HumanSize(x.Length), x.Files)
 	} else {

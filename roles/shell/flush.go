@@ -61,7 +61,7 @@ func runFlush(ctx context.Context, s *session) error {
 		return faultf("flush", path, syscall.ETIMEDOUT, "Timed out waiting for %s to be stored%s; it goes on in the background", path, whatIsLeft(left))
 	}
 	if _, stuck := errors.AsType[*client.StuckError](err); err == nil || stuck {
-		err = cmp.Or(err, s.checkNothingDropped(ctx, c, path)) // the files are named in either case
+		err = cmp.Or(err, checkNothingDropped(ctx, s, c, path)) // the files are named in either case
 	}
 	if _, stuck := errors.AsType[*client.StuckError](err); stuck && s.mount.Point != "" { // the path within the mount would not reach it
 		return faultf("flush", path, syscall.EBUSY, "%s", strings.ReplaceAll(err.Error(), "fs resolve /", "fs resolve "+cmdline.ShellWord(s.mount.Point)+"/"))
@@ -90,11 +90,11 @@ func runFlush(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	return s.reportFlushed(path, info.Dir, lacking)
+	return reportFlushed(s, path, info.Dir, lacking)
 }
 
 // reportFlushed says what the under file systems lack of a path whose pending changes are stored.
-func (s *session) reportFlushed(path string, dir bool, lacking client.Unstored) error {
+func reportFlushed(s *session, path string, dir bool, lacking client.Unstored) error {
 	files := doctor.AllUnstoredFiles(lacking)
 	for _, kind := range files {
 		s.printf("%s\n", cmdline.OneLine(kind.String()))
@@ -184,7 +184,7 @@ func runResolve(ctx context.Context, s *session) error {
 		return err
 	}
 	if !decides {
-		return s.listParked(ctx, c, path)
+		return listParked(ctx, s, c, path)
 	}
 	decided, count, err := c.Resolve(ctx, path, keep)
 	switch {
@@ -202,11 +202,11 @@ func runResolve(ctx context.Context, s *session) error {
 	for i := range decided {
 		decided[i].Parked, decided[i].Reason = "", "" // no longer
 	}
-	s.printLogged(decided, count)
+	printLogged(s, decided, count)
 	return nil
 }
 
-func (s *session) listParked(ctx context.Context, c cluster, path string) error {
+func listParked(ctx context.Context, s *session, c cluster, path string) error {
 	b, err := c.Backlog(ctx, path, mostChanges)
 	if err != nil {
 		return err
@@ -222,12 +222,12 @@ func (s *session) listParked(ctx context.Context, c cluster, path string) error 
 	case count == 0 && len(lost) == 0:
 		return s.printf("No change of %s is parked\n", s.name(path))
 	case count == 0:
-		return s.printDropped(lost)
+		return printDropped(s, lost)
 	case len(lost) > 0:
-		s.printDropped(lost)
+		printDropped(s, lost)
 	}
 	s.printf("%d change(s) are parked:\n", count)
-	s.printLogged(parked, count)
+	printLogged(s, parked, count)
 	if slices.ContainsFunc(parked, client.LoggedChange.Lost) {
 		err := s.printf("A lost file cannot be stored or copied. Write it again, or drop it: goosefs fs resolve --keep store PATH\n")
 		if decidable := slices.DeleteFunc(parked, client.LoggedChange.Lost); err != nil || len(decidable) == 0 {
@@ -242,7 +242,7 @@ To keep both versions of a file, copy it to another name first: goosefs fs cp PA
 }
 
 // printLogged prints a line for each change, and says how many of count are left out.
-func (s *session) printLogged(changes []client.LoggedChange, count int64) {
+func printLogged(s *session, changes []client.LoggedChange, count int64) {
 	for _, c := range changes {
 		line := c.Kind + " " + s.name(c.Path)
 		switch {

@@ -52,9 +52,9 @@ func runFreeze(ctx context.Context, s *session) error {
 	case drop != "" && s.flags.NArg() > 0:
 		return usagef("--drop takes a name and no path")
 	case drop != "":
-		return s.dropState(ctx, c, drop)
+		return dropState(ctx, s, c, drop)
 	case s.flags.NArg() == 0:
-		return s.listStates(ctx, c)
+		return listStates(ctx, s, c)
 	}
 	tree, err := cleanPath(s.arg(0))
 	if err != nil {
@@ -70,7 +70,7 @@ func runFreeze(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	return s.freeze(ctx, c, tree, at, "--frozen "+s.name(name))
+	return freezeTree(ctx, s, c, tree, at, "--frozen "+s.name(name))
 }
 
 // statePath is where the state of a name is.
@@ -81,8 +81,8 @@ func statePath(name string) (string, error) {
 	return frozen.Dir + "/" + name, nil
 }
 
-// freeze makes a state of a tree at a path. flag is what mounts it.
-func (s *session) freeze(ctx context.Context, c cluster, tree, at, flag string) error {
+// freezeTree makes a state of a tree at a path. flag is what mounts it.
+func freezeTree(ctx context.Context, s *session, c cluster, tree, at, flag string) error {
 	o, err := s.fresh(false)
 	if err != nil {
 		return err
@@ -208,7 +208,7 @@ func stateAt(ctx context.Context, c cluster, at string) (state client.MountPoint
 	return client.MountPoint{}, false, err
 }
 
-func (s *session) dropState(ctx context.Context, c cluster, name string) error {
+func dropState(ctx context.Context, s *session, c cluster, name string) error {
 	at, err := statePath(name)
 	if err != nil {
 		return err
@@ -235,7 +235,7 @@ type stateJSON struct {
 	Image  string    `json:"image"` // its checksum: two states that show the same have the same
 }
 
-func (s *session) listStates(ctx context.Context, c cluster) error {
+func listStates(ctx context.Context, s *session, c cluster) error {
 	clock, err := s.clock()
 	if err != nil {
 		return err

@@ -40,13 +40,13 @@ func jobStatVerb() verb {
 		flags:    func() []cli.Flag { return []cli.Flag{toggle("v", "print what each worker does for it, too")} },
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
-			j, err := s.jobOf(ctx, cluster.Job)
+			j, err := jobOf(ctx, s, cluster.Job)
 			if err != nil {
 				return err
 			}
-			s.printJob(j)
+			printJob(s, j)
 			if s.flags.Bool("v") {
-				s.printTasks(j)
+				printTasks(s, j)
 			}
 			return nil
 		},
@@ -60,7 +60,7 @@ func jobCancelVerb() verb {
 		examples: []string{"goosefs job cancel 1576539334518"},
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
-			j, err := s.jobOf(ctx, cluster.CancelJob)
+			j, err := jobOf(ctx, s, cluster.CancelJob)
 			if err != nil {
 				return err
 			}
@@ -77,7 +77,7 @@ func jobLeaderVerb() verb {
 }
 
 // jobOf calls do with the job that the argument names.
-func (s *session) jobOf(ctx context.Context, do func(c cluster, ctx context.Context, id int64) (client.Job, error)) (client.Job, error) {
+func jobOf(ctx context.Context, s *session, do func(c cluster, ctx context.Context, id int64) (client.Job, error)) (client.Job, error) {
 	id, err := strconv.ParseInt(s.arg(0), 10, 64)
 	if err != nil {
 		return client.Job{}, usagef("%s is not the number of a job; goosefs job ls lists them", cmdline.OneLine(s.arg(0)))
@@ -89,7 +89,7 @@ func (s *session) jobOf(ctx context.Context, do func(c cluster, ctx context.Cont
 	return do(c, ctx, id)
 }
 
-func (s *session) printJob(j client.Job) {
+func printJob(s *session, j client.Job) {
 	s.printf("ID: %d\nName: %s\nDescription: %s\nStatus: %s\n", j.ID, j.Name, s.name(j.Description), j.Status)
 	if j.Reason != "" {
 		s.printf("Error: %s\n", s.name(j.Reason))
@@ -115,7 +115,7 @@ func (s *session) printJob(j client.Job) {
 	}
 }
 
-func (s *session) printTasks(j client.Job) {
+func printTasks(s *session, j client.Job) {
 	for i, t := range j.Tasks {
 		status := j.Status
 		if !j.Ended() && t.Pending == 0 {
@@ -165,13 +165,13 @@ func reportJobs(ctx context.Context, s *session, c cluster) error {
 	for _, status := range []string{"CREATED", "CANCELED", "FAILED", "RUNNING", "COMPLETED"} {
 		s.printf("Status: %-9s Count: %d\n", status, count[status])
 	}
-	s.listJobs("10 Most Recently Modified Jobs:", clock, jobs, func(client.Job) bool { return true }, func(a, b client.Job) int { return b.Changed.Compare(a.Changed) })
-	s.listJobs("10 Most Recently Failed Jobs:", clock, jobs, func(j client.Job) bool { return j.Status == "FAILED" }, func(a, b client.Job) int { return b.Changed.Compare(a.Changed) })
-	s.listJobs("10 Longest Running Jobs:", clock, jobs, func(j client.Job) bool { return j.Status == "RUNNING" }, func(a, b client.Job) int { return a.Created.Compare(b.Created) })
+	listJobs(s, "10 Most Recently Modified Jobs:", clock, jobs, func(client.Job) bool { return true }, func(a, b client.Job) int { return b.Changed.Compare(a.Changed) })
+	listJobs(s, "10 Most Recently Failed Jobs:", clock, jobs, func(j client.Job) bool { return j.Status == "FAILED" }, func(a, b client.Job) int { return b.Changed.Compare(a.Changed) })
+	listJobs(s, "10 Longest Running Jobs:", clock, jobs, func(j client.Job) bool { return j.Status == "RUNNING" }, func(a, b client.Job) int { return a.Created.Compare(b.Created) })
 	return nil
 }
 
-func (s *session) listJobs(title string, clock func(time.Time) string, jobs []client.Job, which func(client.Job) bool, order func(a, b client.Job) int) {
+func listJobs(s *session, title string, clock func(time.Time) string, jobs []client.Job, which func(client.Job) bool, order func(a, b client.Job) int) {
 	chosen := slices.DeleteFunc(slices.Clone(jobs), func(j client.Job) bool { return !which(j) })
 	slices.SortFunc(chosen, func(a, b client.Job) int { return cmp.Or(order(a, b), cmp.Compare(b.ID, a.ID)) })
 	s.printf("\n%s\n", title)

@@ -52,7 +52,7 @@ func loadVerb() verb {
 			if err != nil {
 				return err
 			}
-			if job.Only, err = s.hostsToLoad(ctx); err != nil {
+			if job.Only, err = hostsToLoad(ctx, s); err != nil {
 				return err
 			}
 			job.OverCapacity = job.Only == nil // only the job can check that the files are on those hosts
@@ -60,7 +60,7 @@ func loadVerb() verb {
 			err = s.each(ctx, 0, func(path string) error {
 				paths = append(paths, path)
 				if s.flags.Bool("dryrun") {
-					return s.dryLoad(ctx, path, job)
+					return dryLoad(ctx, s, path, job)
 				}
 				if err := checkShares(ctx, s, path); err != nil {
 					return err
@@ -98,7 +98,7 @@ func loadAsJob(ctx context.Context, s *session, path string, o client.LoadOption
 	}
 	switch {
 	case job.Status != "COMPLETED" || job.Failed > 0:
-		return s.loadEnded(path, job)
+		return loadEnded(s, path, job)
 	case job.Files == 0 && job.CachedFiles > 0:
 		return s.sayf("%s already in GooseFS fully\n", s.name(path))
 	}
@@ -112,7 +112,7 @@ func load(ctx context.Context, s *session, path string, o client.StatOptions) er
 	}
 	var total totals
 	if s.watched { // a bar needs to know how long it is
-		if total, err = s.count(ctx, path, o); err != nil {
+		if total, err = countTree(ctx, s, path, o); err != nil {
 			return err
 		}
 	}
@@ -181,13 +181,13 @@ func hostsFlag() cli.Flag {
 func localFlag() cli.Flag { return toggle("local", "load on the worker of this host") }
 
 // hostsToLoad reads those flags; nil: any hosts.
-func (s *session) hostsToLoad(ctx context.Context) (*client.LoadSelection, error) {
+func hostsToLoad(ctx context.Context, s *session) (*client.LoadSelection, error) {
 	hosts := strings.FieldsFunc(s.flags.String("hosts"), func(r rune) bool { return strings.ContainsRune(",; \t\r\n", r) })
 	if s.flags.IsSet("hosts") && len(hosts) == 0 {
 		return nil, usagef("--hosts names no host")
 	}
 	if s.flags.Bool("local") {
-		host, err := s.localWorker(ctx)
+		host, err := localWorker(ctx, s)
 		if err != nil {
 			return nil, err
 		}
@@ -200,7 +200,7 @@ func (s *session) hostsToLoad(ctx context.Context) (*client.LoadSelection, error
 }
 
 // localWorker is the host name of a live worker on this host.
-func (s *session) localWorker(ctx context.Context) (string, error) {
+func localWorker(ctx context.Context, s *session) (string, error) {
 	c, err := s.cluster()
 	if err != nil {
 		return "", err
@@ -228,28 +228,28 @@ func (s *session) localWorker(ctx context.Context) (string, error) {
 }
 
 // loadLists loads the paths in the files that the arguments name.
-func (s *session) loadLists(ctx context.Context, o client.LoadOptions) error {
-	paths, err := s.readLists(ctx, o.StatOptions)
+func loadLists(ctx context.Context, s *session, o client.LoadOptions) error {
+	paths, err := readLists(ctx, s, o.StatOptions)
 	if err != nil {
 		return err
 	}
 	if len(paths) == 1 || s.flags.Bool("dryrun") {
-		return s.loadEach(ctx, paths, o)
+		return loadEach(ctx, s, paths, o)
 	}
-	if jobs, err := s.loadList(ctx, paths, o); err != nil || jobs == 1 {
+	if jobs, err := loadList(ctx, s, paths, o); err != nil || jobs == 1 {
 		return err
 	}
-	return s.jobsLoaded(ctx, paths, o)
+	return jobsLoaded(ctx, s, paths, o)
 }
 
 // loadList loads normalized paths as one job, or in halves if they are too many.
-func (s *session) loadList(ctx context.Context, selected []string, o client.LoadOptions) (jobs int, err error) {
+func loadList(ctx context.Context, s *session, selected []string, o client.LoadOptions) (jobs int, err error) {
 	o.Only = &client.LoadSelection{Paths: selected, Hosts: cmp.Or(o.Only, &client.LoadSelection{}).Hosts}
-	if err := s.distributedLoad(ctx, paths.Root(selected), o); !errors.Is(err, paths.ErrListTooLong) || len(selected) == 1 {
+	if err := distributedLoad(ctx, s, paths.Root(selected), o); !errors.Is(err, paths.ErrListTooLong) || len(selected) == 1 {
 		return 1, err
 	}
 	for half := range slices.Chunk(selected, (len(selected)+1)/2) {
-		n, err := s.loadList(ctx, half, o)
+		n, err := loadList(ctx, s, half, o)
 		if jobs += n; stops(err) {
 			return jobs, err
 		} else if err != nil {
@@ -260,7 +260,7 @@ func (s *session) loadList(ctx context.Context, selected []string, o client.Load
 }
 
 // readLists returns the listed paths, normalized.
-func (s *session) readLists(ctx context.Context, o client.StatOptions) (selected []string, err error) {
+func readLists(ctx context.Context, s *session, o client.StatOptions) (selected []string, err error) {
 	c, err := s.cluster()
 	if err != nil {
 		return nil, err
@@ -478,7 +478,7 @@ func freeVerb() verb {
 					}
 				}
 				if s.flags.Bool("dryrun") {
-					t, err := s.count(ctx, path, client.StatOptions{MaxAge: -1})
+					t, err := countTree(ctx, s, path, client.StatOptions{MaxAge: -1})
 					if err != nil {
 						return err
 					}

@@ -194,14 +194,14 @@ func newLsLine(s *session) (lsLine, error) {
 		}
 		when := clock(timeOf(i))
 		if !secure {
-			return fmt.Sprintf(lsFormatNoAuth, length, i.Persistence, when, cached, s.entry(i))
+			return fmt.Sprintf(lsFormatNoAuth, length, i.Persistence, when, cached, listedName(s, i))
 		}
-		return fmt.Sprintf(lsFormat, modeText(i), s.name(i.Owner), s.name(i.Group), length, i.Persistence, when, cached, s.entry(i))
+		return fmt.Sprintf(lsFormat, modeText(i), s.name(i.Owner), s.name(i.Group), length, i.Persistence, when, cached, listedName(s, i))
 	}, nil
 }
 
-// entry is a path as it is listed: that of a link with what it leads to.
-func (s *session) entry(i client.Info) string {
+// listedName is a path as it is listed: that of a link with what it leads to.
+func listedName(s *session, i client.Info) string {
 	if i.Symlink == "" {
 		return s.name(i.Path)
 	}

@@ -54,7 +54,7 @@ func masterInfoVerb() verb {
 		examples: []string{"goosefs fs masterInfo"},
 		flags:    onlyJSON,
 		run: func(ctx context.Context, s *session) error {
-			c, state, err := s.awaitMasters(ctx)
+			c, state, err := awaitMasters(ctx, s)
 			if c == nil {
 				return err
 			}
@@ -92,7 +92,7 @@ const startingWithin = 30 * time.Second
 
 // awaitMasters asks until a master answers. It waits briefly for masters that it has been told of, and longer for those that are starting, which
 // listen for each other before they do for clients. The cluster is nil if it cannot be opened, as before this host has its certificate.
-func (s *session) awaitMasters(ctx context.Context) (c cluster, state client.Cluster, err error) {
+func awaitMasters(ctx context.Context, s *session) (c cluster, state client.Cluster, err error) {
 	for began := time.Now(); ; time.Sleep(s.env.leaderWithin / 20) {
 		if c, err = s.cluster(); err == nil {
 			state, err = c.Cluster(ctx)

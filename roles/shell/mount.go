@@ -58,7 +58,7 @@ func runMount(ctx context.Context, s *session) error {
 			return err
 		}
 		if !s.wantsJSON() {
-			s.printMounts(mounts)
+			printMounts(s, mounts)
 			return nil
 		}
 		for _, m := range mounts {
@@ -75,7 +75,7 @@ func runMount(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	given, err := s.sourceOptions(ctx, s.arg(1))
+	given, err := sourceOptions(ctx, s, s.arg(1))
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func runMount(ctx context.Context, s *session) error {
 	if err := c.Mount(ctx, at, s.arg(1), o); err != nil {
 		return mountRemedy(err, at, s.arg(1))
 	}
-	defer s.warnOfWorkers(ctx, c, at)
+	defer warnOfWorkers(ctx, s, c, at)
 	return s.sayf("Mounted %s at %s\n", s.name(secrets.MaskURI(s.arg(1))), s.name(at))
 }
 
@@ -107,7 +107,7 @@ func mountRemedy(err error, at, ufs string) error {
 }
 
 // printMounts prints the mount table. Fluid takes the third word of a line for the path.
-func (s *session) printMounts(mounts []client.MountPoint) {
+func printMounts(s *session, mounts []client.MountPoint) {
 	var widestUFS, widestPath int
 	for i := range mounts {
 		mounts[i].UFS = s.name(secrets.MaskURI(mounts[i].UFS))
@@ -166,7 +166,7 @@ func sourceFlags() []cli.Flag {
 }
 
 // sourceOptions returns the options that the flags give a source. An empty value stands for one that it must not have.
-func (s *session) sourceOptions(ctx context.Context, uri string) (map[string]string, error) {
+func sourceOptions(ctx context.Context, s *session, uri string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, flag := range []string{"endpoint-url", "region", "profile"} {
 		if !s.flags.IsSet(flag) {
@@ -197,7 +197,7 @@ func (s *session) sourceOptions(ctx context.Context, uri string) (map[string]str
 }
 
 // warnOfWorkers names the workers that cannot read the source at a path. Others serve their reads, so the mount stands.
-func (s *session) warnOfWorkers(ctx context.Context, c cluster, at string) {
+func warnOfWorkers(ctx context.Context, s *session, c cluster, at string) {
 	actual, ok := c.(clientCluster)
 	if !ok {
 		return
@@ -247,7 +247,7 @@ func runUpdateMount(ctx context.Context, s *session) error {
 	if i < 0 {
 		return &exit{code: exitFailure, text: s.name(path) + " is not a mount point"}
 	}
-	given, err := s.sourceOptions(ctx, mounts[i].UFS)
+	given, err := sourceOptions(ctx, s, mounts[i].UFS)
 	if err != nil {
 		return err
 	}
@@ -284,7 +284,7 @@ func unmountVerb() verb {
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
 			return s.each(ctx, 0, func(path string) error {
-				if err := s.removeMount(ctx, s.opened, path, func() error { return s.opened.Unmount(ctx, path) }); err != nil {
+				if err := removeMount(ctx, s, s.opened, path, func() error { return s.opened.Unmount(ctx, path) }); err != nil {
 					return err
 				}
 				return s.sayf("Unmounted %s\n", s.name(path))
@@ -294,9 +294,9 @@ func unmountVerb() verb {
 }
 
 // removeMount calls remove when the pending changes of the mount at path are stored. With --discard it drops them and the mount.
-func (s *session) removeMount(ctx context.Context, c cluster, path string, remove func() error) error {
+func removeMount(ctx context.Context, s *session, c cluster, path string, remove func() error) error {
 	if s.flags.Bool("discard") {
-		return s.discardMount(ctx, c, path)
+		return discardMount(ctx, s, c, path)
 	}
 	// If the question fails, the master's answer to remove says why, or refuses.
 	b, _ := c.Backlog(ctx, path, 0)
@@ -333,14 +333,14 @@ func checkNothingCacheOnly(ctx context.Context, c cluster, path string) error {
 	return err
 }
 
-func (s *session) discardMount(ctx context.Context, c cluster, path string) error {
+func discardMount(ctx context.Context, s *session, c cluster, path string) error {
 	before, _ := c.Backlog(ctx, path, mostChanges) // it only gives the names
 	changes, bytes, err := c.DiscardMount(ctx, path)
 	if err != nil || changes == 0 {
 		return err
 	}
 	s.printf("Discarded %s, which the under file system never got:\n", cmdline.Changes(changes, bytes))
-	s.printLogged(before.Changes, changes)
+	printLogged(s, before.Changes, changes)
 	return nil
 }
 

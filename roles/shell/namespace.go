@@ -61,8 +61,8 @@ func (n numbered) text() string {
 	return strings.Join(parts[:last], ", ") + " or " + parts[last]
 }
 
-// policy is the number that a flag gives, itself or by name; 0 if it is not given.
-func (s *session) policy(flag string, names numbered) (int, error) {
+// policyOf is the number that a flag gives, itself or by name; 0 if it is not given.
+func policyOf(s *session, flag string, names numbered) (int, error) {
 	value := s.flags.String(flag)
 	if !s.flags.IsSet(flag) {
 		return 0, nil
@@ -75,13 +75,13 @@ func (s *session) policy(flag string, names numbered) (int, error) {
 	return 0, usagef("--%s: there is no policy %q; it is %s", flag, value, names.text())
 }
 
-// policies are those that the flags give, 0 where they give none.
-func (s *session) policies() (write client.WriteType, read client.ReadPolicy, err error) {
-	w, err := s.policy("wPolicy", writePolicies())
+// policiesOf are those that the flags give, 0 where they give none.
+func policiesOf(s *session) (write client.WriteType, read client.ReadPolicy, err error) {
+	w, err := policyOf(s, "wPolicy", writePolicies())
 	if err != nil {
 		return 0, 0, err
 	}
-	r, err := s.policy("rPolicy", readPolicies())
+	r, err := policyOf(s, "rPolicy", readPolicies())
 	return client.WriteType(w), client.ReadPolicy(r), err
 }
 
@@ -95,8 +95,8 @@ func mountFlags() []cli.Flag {
 	}
 }
 
-// properties are all that the flags give, and the names of those that are secret.
-func (s *session) properties() (all map[string]string, secrets []string) {
+// mountProperties are all that the flags give, and the names of those that are secret.
+func mountProperties(s *session) (all map[string]string, secrets []string) {
 	hidden, _ := s.flags.Generic("secret").(options)
 	open, _ := s.flags.Generic("attribute").(options)
 	all = map[string]string{}
@@ -118,8 +118,8 @@ func namespaceName(arg string) (string, error) {
 	return name, nil
 }
 
-// namespace is the name that the first argument gives, and the cluster that is asked about it.
-func (s *session) namespace() (name string, c cluster, err error) {
+// namespaceOf is the name that the first argument gives, and the cluster that is asked about it.
+func namespaceOf(s *session) (name string, c cluster, err error) {
 	if name, err = namespaceName(s.arg(0)); err == nil {
 		c, err = s.cluster()
 	}
@@ -147,7 +147,7 @@ func runNsCreate(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	write, read, err := s.policies()
+	write, read, err := policiesOf(s)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func runNsCreate(ctx context.Context, s *session) error {
 		return err
 	}
 	o := client.NamespaceOptions{ReadOnly: s.flags.Bool("readonly"), Shared: s.flags.Bool("shared"), Write: write, Read: read}
-	o.Options, o.Secrets = s.properties()
+	o.Options, o.Secrets = mountProperties(s)
 	if err := c.CreateNamespace(ctx, name, s.arg(1), o); err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func runNsUpdate(ctx context.Context, s *session) error {
 			*to = new(s.flags.Bool(flag))
 		}
 	}
-	o.Options, o.Secrets = s.properties()
+	o.Options, o.Secrets = mountProperties(s)
 	if o.ReadOnly == nil && o.Shared == nil && len(o.Options) == 0 {
 		return usagef("no change is given: use --readonly, --shared, --secret or --attribute")
 	}
@@ -210,7 +210,7 @@ func nsDeleteVerb() verb {
 		examples: []string{"goosefs ns delete data"},
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
-			name, c, err := s.namespace()
+			name, c, err := namespaceOf(s)
 			if err != nil {
 				return err
 			}
@@ -219,7 +219,7 @@ func nsDeleteVerb() verb {
 					return err
 				}
 			}
-			if err := s.removeMount(ctx, c, "/"+name, func() error { return c.DeleteNamespace(ctx, name) }); err != nil {
+			if err := removeMount(ctx, s, c, "/"+name, func() error { return c.DeleteNamespace(ctx, name) }); err != nil {
 				return err
 			}
 			return s.sayf("Delete the namespace: %s\n", s.name(name))
@@ -235,7 +235,7 @@ func nsStatVerb() verb {
 		flags:    onlyJSON,
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
-			name, c, err := s.namespace()
+			name, c, err := namespaceOf(s)
 			if err != nil {
 				return err
 			}

@@ -27,7 +27,7 @@ func setPolicyVerb() verb {
 		flags:    policyFlags,
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
-			write, read, err := s.policies()
+			write, read, err := policiesOf(s)
 			if err != nil {
 				return err
 			}
@@ -41,7 +41,7 @@ func setPolicyVerb() verb {
 			if read != 0 {
 				o.Read = &read
 			}
-			return s.setPolicy(ctx, o, "Set the policy of namespace: %s\n")
+			return setPolicy(ctx, s, o, "Set the policy of namespace: %s\n")
 		},
 	}
 }
@@ -54,14 +54,14 @@ func unsetPolicyVerb() verb {
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
 			o := client.NamespacePolicy{Write: new(client.WriteType(0)), Read: new(client.ReadPolicy(0))}
-			return s.setPolicy(ctx, o, "Unset the policy of namespace: %s\n")
+			return setPolicy(ctx, s, o, "Unset the policy of namespace: %s\n")
 		},
 	}
 }
 
 // setPolicy changes the namespace that the first argument names, and says so.
-func (s *session) setPolicy(ctx context.Context, o client.NamespacePolicy, said string) error {
-	name, c, err := s.namespace()
+func setPolicy(ctx context.Context, s *session, o client.NamespacePolicy, said string) error {
+	name, c, err := namespaceOf(s)
 	if err != nil {
 		return err
 	}
@@ -102,10 +102,10 @@ func nsSetTTLVerb() verb {
 				return err
 			}
 			said := fmt.Sprintf("TTL of namespace '%%s' was successfully set to %d milliseconds, with expiry action set to %v\n", ttl.Milliseconds(), action)
-			if err := s.setPolicy(ctx, client.NamespacePolicy{TTL: &ttl, Action: &action}, said); err != nil {
+			if err := setPolicy(ctx, s, client.NamespacePolicy{TTL: &ttl, Action: &action}, said); err != nil {
 				return err
 			}
-			s.warnOfDeletion(action)
+			warnOfDeletion(s, action)
 			return nil
 		},
 	}
@@ -131,7 +131,7 @@ func nsUnsetTTLVerb() verb {
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
 			o := client.NamespacePolicy{TTL: new(time.Duration(0)), Action: new(client.TTLDelete)}
-			return s.setPolicy(ctx, o, "TTL of namespace '%s' was successfully removed.\n")
+			return setPolicy(ctx, s, o, "TTL of namespace '%s' was successfully removed.\n")
 		},
 	}
 }

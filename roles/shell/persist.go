@@ -56,7 +56,7 @@ func runPersist(ctx context.Context, s *session) error {
 		return err
 	}
 	if s.flags.IsSet("active-jobs") || s.flags.IsSet("batch-size") || s.flags.IsSet("bandwidth") {
-		return s.persistAsJobs(ctx, c)
+		return persistAsJobs(ctx, s, c)
 	}
 	var named []string // their files are looked for again: there may be too many to remember
 	var total totals
@@ -99,7 +99,7 @@ func runPersist(ctx context.Context, s *session) error {
 }
 
 // persistAsJobs has the masters persist the paths, and waits for it.
-func (s *session) persistAsJobs(ctx context.Context, c cluster) (err error) {
+func persistAsJobs(ctx context.Context, s *session, c cluster) (err error) {
 	var o client.PersistOptions
 	if o.Files, o.Batch, o.Bandwidth, err = s.jobLimits(); err != nil {
 		return err

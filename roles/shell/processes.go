@@ -114,7 +114,7 @@ func logLevelVerb() verb {
 			if err != nil {
 				return err
 			}
-			return s.setLogLevel(ctx, c, list, level)
+			return setLogLevel(ctx, s, c, list, level)
 		},
 	}
 }
@@ -133,7 +133,7 @@ func logLevelOf(text string) (string, error) {
 }
 
 // setLogLevel sets the level of all processes, or prints it where none is given.
-func (s *session) setLogLevel(ctx context.Context, c cluster, list []doctor.Process, level string) error {
+func setLogLevel(ctx context.Context, s *session, c cluster, list []doctor.Process, level string) error {
 	for _, p := range list {
 		now, was, err := level, "", error(nil)
 		if level != "" {

@@ -36,7 +36,7 @@ func getConfVerb() verb {
 }
 
 func runGetConf(ctx context.Context, s *session) error {
-	all, err := s.entries(ctx)
+	all, err := confEntries(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func runGetConf(ctx context.Context, s *session) error {
 			return usagef("--unit needs a key")
 		}
 		for _, e := range all.list {
-			if err := s.printEntry(e, source); err != nil {
+			if err := printEntry(s, e, source); err != nil {
 				return err
 			}
 		}
@@ -57,7 +57,7 @@ func runGetConf(ctx context.Context, s *session) error {
 	case !ok:
 		return unknownKey(all.list, key)
 	case s.wantsJSON():
-		return s.printEntry(e, source)
+		return printEntry(s, e, source)
 	case source:
 		return s.printf("%s\n", e.Source)
 	case unit == "" || e.Value == "" || e.Secret:
@@ -70,7 +70,7 @@ func runGetConf(ctx context.Context, s *session) error {
 	return s.printf("%d\n", n)
 }
 
-func (s *session) printEntry(e conf.Entry, source bool) error {
+func printEntry(s *session, e conf.Entry, source bool) error {
 	switch {
 	case s.wantsJSON():
 		return s.json(map[string]string{"key": e.Name, "value": e.Shown(), "source": e.Source})
@@ -86,7 +86,7 @@ type configuration struct {
 	lookup func(name string) (conf.Entry, bool)
 }
 
-func (s *session) entries(ctx context.Context) (configuration, error) {
+func confEntries(ctx context.Context, s *session) (configuration, error) {
 	if !s.flags.Bool("master") {
 		c, err := s.conf()
 		if err != nil {
@@ -186,7 +186,7 @@ func updateConfVerb() verb {
 			if err != nil {
 				return err
 			}
-			return s.setLogLevel(ctx, c, list, level)
+			return setLogLevel(ctx, s, c, list, level)
 		},
 	}
 }
@@ -291,7 +291,7 @@ func pathConfRemoveVerb() verb {
 		},
 		min: 1, max: 1,
 		run: func(ctx context.Context, s *session) error {
-			path, settings, err := s.settingsOfArgument(ctx)
+			path, settings, err := settingsOfArgument(ctx, s)
 			if err != nil {
 				return err
 			}
@@ -315,7 +315,7 @@ func pathConfListVerb() verb {
 		examples: []string{"goosefs fsadmin pathConf list"},
 		flags:    onlyJSON,
 		run: func(ctx context.Context, s *session) error {
-			return s.listPathsWith(ctx, "", "properties", func(properties map[string]string) (any, bool) {
+			return listPathsWith(ctx, s, "", "properties", func(properties map[string]string) (any, bool) {
 				return properties, len(properties) > 0
 			})
 		},
@@ -323,7 +323,7 @@ func pathConfListVerb() verb {
 }
 
 // listPathsWith lists the paths for whose properties there is a value, which JSON has under the given name.
-func (s *session) listPathsWith(ctx context.Context, heading, name string, value func(properties map[string]string) (any, bool)) error {
+func listPathsWith(ctx context.Context, s *session, heading, name string, value func(properties map[string]string) (any, bool)) error {
 	c, err := s.cluster()
 	if err != nil {
 		return err
@@ -361,7 +361,7 @@ func pathConfShowVerb() verb {
 		},
 		min: 1, max: 1,
 		run: func(ctx context.Context, s *session) error {
-			path, settings, err := s.settingsOfArgument(ctx)
+			path, settings, err := settingsOfArgument(ctx, s)
 			if err != nil {
 				return err
 			}
@@ -385,7 +385,7 @@ func pathConfShowVerb() verb {
 	}
 }
 
-func (s *session) settingsOfArgument(ctx context.Context) (path string, settings client.PathSettings, err error) {
+func settingsOfArgument(ctx context.Context, s *session) (path string, settings client.PathSettings, err error) {
 	if path, err = cleanPath(s.arg(0)); err != nil {
 		return "", settings, err
 	}

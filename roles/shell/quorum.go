@@ -43,7 +43,7 @@ func quorumAddVerb() verb {
 			return []cli.Flag{domainFlag(), addressFlag("journal address of the new master, HOST:PORT")}
 		},
 		run: func(ctx context.Context, s *session) error {
-			return s.onQuorum(ctx, func(c cluster, addr string) error {
+			return onQuorum(ctx, s, func(c cluster, addr string) error {
 				if err := c.AddMaster(ctx, addr); err != nil {
 					return err
 				}
@@ -66,7 +66,7 @@ func quorumRemoveVerb() verb {
 			return []cli.Flag{domainFlag(), addressFlag("journal address of the master, HOST:PORT")}
 		},
 		run: func(ctx context.Context, s *session) error {
-			return s.onQuorum(ctx, func(c cluster, addr string) error {
+			return onQuorum(ctx, s, func(c cluster, addr string) error {
 				if err := c.RemoveMaster(ctx, addr); err != nil {
 					return err
 				}
@@ -120,8 +120,8 @@ func runElect(ctx context.Context, s *session, addr string) error {
 }
 
 // onQuorum does something about the master that -address names.
-func (s *session) onQuorum(ctx context.Context, do func(c cluster, addr string) error) error {
-	if err := s.checkDomain(); err != nil {
+func onQuorum(ctx context.Context, s *session, do func(c cluster, addr string) error) error {
+	if err := checkDomain(s); err != nil {
 		return err
 	}
 	addr := s.flags.String("address")
@@ -135,7 +135,7 @@ func (s *session) onQuorum(ctx context.Context, do func(c cluster, addr string) 
 	return do(c, addr)
 }
 
-func (s *session) checkDomain() error {
+func checkDomain(s *session) error {
 	switch domain := s.flags.String("domain"); {
 	case domain == "":
 		return usagef("-domain is missing; use -domain MASTER")
@@ -146,7 +146,7 @@ func (s *session) checkDomain() error {
 }
 
 func runQuorumInfo(ctx context.Context, s *session) error {
-	if err := s.checkDomain(); err != nil {
+	if err := checkDomain(s); err != nil {
 		return err
 	}
 	c, err := s.cluster()

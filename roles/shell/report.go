@@ -109,14 +109,14 @@ func reportSummary(ctx context.Context, s *session, c cluster) error {
 	s.printf("    Zookeeper Enabled: false\n") // masters agree among themselves
 	s.printf("    Live Workers: %d\n", len(live))
 	s.printf("    Lost Workers: %d\n", len(lost))
-	s.printStorage(all)
+	printStorage(s, all)
 	s.printf("    Free Capacity: %s\n", cmdline.HumanSize(max(0, all.quota-all.used)))
-	s.printBacklogSummary(pending.Total())
+	printBacklogSummary(s, pending.Total())
 	return nil
 }
 
 // printStorage prints total and used capacity, of all and of each tier.
-func (s *session) printStorage(all storage) {
+func printStorage(s *session, all storage) {
 	s.printf("    Total Capacity: %s\n", cmdline.HumanSize(all.quota))
 	for _, t := range all.tiers {
 		s.printf("        Tier: %s  Size: %s\n", t.Alias, cmdline.HumanSize(t.Quota))
@@ -150,7 +150,7 @@ func reportCapacity(ctx context.Context, s *session, c cluster) error {
 	}
 	all := storageOf(workers)
 	s.printf("Capacity information for %s workers: \n", which)
-	s.printStorage(all)
+	printStorage(s, all)
 	if all.quota > 0 {
 		used := percent(all.used, all.quota)
 		s.printf("    Used Percentage: %d%%\n", used)
@@ -259,7 +259,7 @@ func reportUFS(ctx context.Context, s *session, c cluster) error {
 		return objects(s, mounts, func(m client.MountPoint) sourceJSON { return jsonOfSource(m, report, pending) })
 	}
 	s.printf("GooseFS under storage system information:\n")
-	s.printMounts(mounts)
+	printMounts(s, mounts)
 	clock, err := s.clock()
 	if err != nil {
 		return err
@@ -268,14 +268,14 @@ func reportUFS(ctx context.Context, s *session, c cluster) error {
 	if err != nil {
 		return err
 	}
-	s.printRequests(mounts, report, clock)
-	s.printBacklog(pending)
-	s.printChanges(report.Changes, clock)
+	printRequests(s, mounts, report, clock)
+	printBacklog(s, pending)
+	printChanges(s, report.Changes, clock)
 	return nil
 }
 
 // printRequests prints a table of requests by mount. Each process counts since it started.
-func (s *session) printRequests(mounts []client.MountPoint, r client.SourceReport, clock func(time.Time) string) {
+func printRequests(s *session, mounts []client.MountPoint, r client.SourceReport, clock func(time.Time) string) {
 	if len(r.Requests) == 0 {
 		return
 	}
@@ -312,12 +312,12 @@ func (s *session) printRequests(mounts []client.MountPoint, r client.SourceRepor
 		if i == 0 {
 			s.printf("\nDirectories that cause most requests:\n")
 		}
-		s.printf("%s\n", s.busyLine(d))
+		s.printf("%s\n", busyLine(s, d))
 	}
 }
 
 // printChanges prints how far under file systems are that follow a rename or a removal object by object.
-func (s *session) printChanges(changes []client.PendingChange, clock func(time.Time) string) {
+func printChanges(s *session, changes []client.PendingChange, clock func(time.Time) string) {
 	if len(changes) == 0 {
 		return
 	}

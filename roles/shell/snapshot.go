@@ -204,7 +204,7 @@ func makeImage(ctx context.Context, s *session, c clientCluster, one snapshot) e
 	if err != nil {
 		return err
 	}
-	if err := s.freeze(ctx, c, one.At, one.imagePath(), "--snapshot "+one.Name); err != nil {
+	if err := freezeTree(ctx, s, c, one.At, one.imagePath(), "--snapshot "+one.Name); err != nil {
 		return err
 	}
 	err = store(ctx, c, join(one.imagePath(), frozen.RootFile), strings.NewReader(strconv.FormatInt(root.FileNumber(), 10)+"\n"))
@@ -359,7 +359,7 @@ func (p snapshotPath) shown(inner string) string {
 }
 
 // atSnapshotPath runs do in the cluster of the argument with an index. The command's other argument is a snapshot's name.
-func (s *session) atSnapshotPath(ctx context.Context, command string, index int, do func(cluster, snapshotPath) error) (err error) {
+func atSnapshotPath(ctx context.Context, s *session, command string, index int, do func(cluster, snapshotPath) error) (err error) {
 	at, err := frozen.SnapshotPath(s.arg(1 - index))
 	if err != nil {
 		return usagef("%v", err)
@@ -392,11 +392,11 @@ func (s *session) atSnapshotPath(ctx context.Context, command string, index int,
 	if s.mount.Point == "" {
 		return do(c, p)
 	}
-	return s.inMount(ctx, c, command, at, func() error { return do(c, p) })
+	return inMount(ctx, s, c, command, at, func() error { return do(c, p) })
 }
 
 // inMount runs a command in the cluster of a mount, and leaves that as it was. at is where the command's snapshot appears.
-func (s *session) inMount(ctx context.Context, c cluster, command, at string, do func() error) (err error) {
+func inMount(ctx context.Context, s *session, c cluster, command, at string, do func() error) (err error) {
 	tidying := context.WithoutCancel(ctx)
 	if s.mount.ReadOnly {
 		shown, failed := snapshotsOf(ctx, c)

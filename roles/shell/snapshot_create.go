@@ -61,15 +61,15 @@ func runSnapshotCreate(ctx context.Context, s *session) error {
 	if s.flags.IsSet("keep") && s.flags.Int("keep") < 1 {
 		return usagef("--keep: write 1 or more")
 	}
-	return s.atSnapshotPath(ctx, "create", 0, func(c cluster, p snapshotPath) error {
-		create := func(name string) error { return s.createSnapshot(ctx, c.(clientCluster), p, name, o) }
+	return atSnapshotPath(ctx, s, "create", 0, func(c cluster, p snapshotPath) error {
+		create := func(name string) error { return createSnapshot(ctx, s, c.(clientCluster), p, name, o) }
 		switch {
 		case !s.flags.IsSet("keep"):
 			return create(s.arg(1))
 		case p.source != "":
 			return usagef("--keep needs a cluster")
 		}
-		return s.extendSeries(ctx, c, s.arg(1), s.flags.Int("keep"), create)
+		return extendSeries(ctx, s, c, s.arg(1), s.flags.Int("keep"), create)
 	})
 }
 
@@ -82,14 +82,14 @@ func snapshotImportVerb() verb {
 		flags:    func() []cli.Flag { return []cli.Flag{pinFlag(), imageFlag()} },
 		min:      2, max: 2,
 		run: func(ctx context.Context, s *session) error {
-			return s.atSnapshotPath(ctx, "import", 0, func(c cluster, p snapshotPath) error {
-				return s.createSnapshot(ctx, c.(clientCluster), p, s.arg(1), client.SnapshotOptions{Stored: true})
+			return atSnapshotPath(ctx, s, "import", 0, func(c cluster, p snapshotPath) error {
+				return createSnapshot(ctx, s, c.(clientCluster), p, s.arg(1), client.SnapshotOptions{Stored: true})
 			})
 		},
 	}
 }
 
-func (s *session) createSnapshot(ctx context.Context, c clientCluster, p snapshotPath, name string, o client.SnapshotOptions) error {
+func createSnapshot(ctx context.Context, s *session, c clientCluster, p snapshotPath, name string, o client.SnapshotOptions) error {
 	tree := p.path
 	if !o.Stored && o.At.IsZero() {
 		if _, err := s.drain(ctx, c, tree, s.env.failingFor); err != nil {
@@ -212,7 +212,7 @@ func surplus(all []snapshot, series, tree string, keep int) []snapshot {
 }
 
 // extendSeries makes the next snapshot of a series. It prunes the series only if that has succeeded.
-func (s *session) extendSeries(ctx context.Context, c cluster, series string, keep int, create func(name string) error) error {
+func extendSeries(ctx context.Context, s *session, c cluster, series string, keep int, create func(name string) error) error {
 	all, err := snapshotsOf(ctx, c)
 	if err != nil {
 		return err

@@ -41,12 +41,12 @@ func snapshotRestoreVerb() verb {
 		},
 		min: 2, max: 2,
 		run: func(ctx context.Context, s *session) error {
-			return s.atSnapshotPath(ctx, "restore", 1, func(c cluster, p snapshotPath) error { return s.restoreSnapshot(ctx, c, p) })
+			return atSnapshotPath(ctx, s, "restore", 1, func(c cluster, p snapshotPath) error { return restoreSnapshot(ctx, s, c, p) })
 		},
 	}
 }
 
-func (s *session) restoreSnapshot(ctx context.Context, c cluster, p snapshotPath) error {
+func restoreSnapshot(ctx context.Context, s *session, c cluster, p snapshotPath) error {
 	if p.source != "" {
 		if err := importNearest(ctx, c.(clientCluster), p.path, s.arg(0)); err != nil {
 			return err
@@ -56,7 +56,7 @@ func (s *session) restoreSnapshot(ctx context.Context, c cluster, p snapshotPath
 	if err != nil {
 		return err
 	}
-	plan, err := s.planRestore(ctx, c, one, p.path)
+	plan, err := planRestore(ctx, s, c, one, p.path)
 	if err != nil {
 		return err
 	}
@@ -314,7 +314,7 @@ func relativeTo(dir, p string) (rel string, inside bool) {
 }
 
 // planRestore compares the part of a snapshot that a path names with its target, as the source has that now.
-func (s *session) planRestore(ctx context.Context, c cluster, one snapshot, named string) (plan restorePlan, err error) {
+func planRestore(ctx context.Context, s *session, c cluster, one snapshot, named string) (plan restorePlan, err error) {
 	rel, inside := relativeTo(one.Tree, named)
 	to, err := cleanPath(cmp.Or(s.flags.String("to"), named))
 	switch _, above := relativeTo(named, one.Tree); {

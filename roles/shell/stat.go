@@ -50,7 +50,7 @@ func runStat(ctx context.Context, s *session) error {
 			return err
 		}
 		if format := s.flags.String("f"); format != "" {
-			return s.printf("%s\n", s.statFormat(info, format))
+			return s.printf("%s\n", statFormat(s, info, format))
 		}
 		if s.wantsJSON() {
 			return s.json(jsonOfFile(info, settings))
@@ -80,14 +80,14 @@ func runStat(ctx context.Context, s *session) error {
 			for _, b := range info.Blocks {
 				s.printf("%s\n", blockText(b))
 			}
-			s.printf("Read on this host %s\n", s.way(ctx, c, info))
+			s.printf("Read on this host %s\n", readWay(ctx, s, c, info))
 		}
 		return nil
 	})
 }
 
-// way tells how a mount on this host, configured as this shell is, reads a file that it does not have open yet.
-func (s *session) way(ctx context.Context, c cluster, info client.Info) string {
+// readWay tells how a mount on this host, configured as this shell is, reads a file that it does not have open yet.
+func readWay(ctx context.Context, s *session, c cluster, info client.Info) string {
 	const enabled, least = "goosefs.fuse.passthrough.enabled", "goosefs.fuse.passthrough.bytes.min"
 	cfg, err := s.conf()
 	switch {
@@ -109,7 +109,7 @@ func (s *session) way(ctx context.Context, c cluster, info client.Info) string {
 }
 
 // statFormat fills in the fields of -f. Those that a directory has not are NA.
-func (s *session) statFormat(i client.Info, format string) string {
+func statFormat(s *session, i client.Info, format string) string {
 	ofFile := func(n int64) string {
 		if i.Dir {
 			return "NA"

@@ -93,7 +93,7 @@ func runStatus(ctx context.Context, s *session) error {
 	}
 	var result error
 	for _, m := range mounts {
-		st := s.statusOf(ctx, m)
+		st := statusOf(ctx, s, m)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -103,7 +103,7 @@ func runStatus(ctx context.Context, s *session) error {
 		if st.Problem != "" {
 			result = &exit{code: exitProblems}
 		}
-		if err := s.printStatus(st); err != nil {
+		if err := printStatus(s, st); err != nil {
 			return err
 		}
 	}
@@ -121,7 +121,7 @@ func mountsAround(mounts []HostMount, at string) []HostMount {
 	return slices.DeleteFunc(mounts, func(m HostMount) bool { return m.Point != deepest || deepest == "" })
 }
 
-func (s *session) statusOf(ctx context.Context, m HostMount) mountStatus {
+func statusOf(ctx context.Context, s *session, m HostMount) mountStatus {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
 	st := mountStatus{Point: m.Point, Source: m.Source, State: "mounted", ReadOnly: m.ReadOnly, Folder: m.Folder, PID: m.PID}
@@ -150,11 +150,11 @@ func (s *session) statusOf(ctx context.Context, m HostMount) mountStatus {
 	switch {
 	case m.Cluster:
 		st.Note = "cache and pending changes are the cluster's; see goosefs fsadmin report"
-		s.askCluster(ctx, m, &st)
+		askCluster(ctx, s, m, &st)
 	case m.PID == 0:
 		st.Note = "no process of yours serves it; run goosefs status as the user who mounted it"
 	default:
-		if err := s.askMount(ctx, m, &st); err != nil {
+		if err := askMount(ctx, s, m, &st); err != nil {
 			st.State, st.Problem, st.Remedy = "unresponsive", safe(err), []string{"read " + m.Folder + "/mount.log"}
 		}
 	}
@@ -162,7 +162,7 @@ func (s *session) statusOf(ctx context.Context, m HostMount) mountStatus {
 }
 
 // askCluster adds what the cluster knows that commands on this host reach. If that does not answer, the mount's state stays as it is.
-func (s *session) askCluster(ctx context.Context, m HostMount, st *mountStatus) {
+func askCluster(ctx context.Context, s *session, m HostMount, st *mountStatus) {
 	ctx, cancel := context.WithTimeout(ctx, statusWait/4)
 	defer cancel()
 	c, err := s.cluster()
@@ -181,7 +181,7 @@ func (s *session) askCluster(ctx context.Context, m HostMount, st *mountStatus) 
 }
 
 // askMount adds what the process of a mount knows.
-func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) error {
+func askMount(ctx context.Context, s *session, m HostMount, st *mountStatus) error {
 	c, err := s.env.inFolder(m.Folder).open(s.flags)
 	if err != nil {
 		return err
@@ -328,7 +328,7 @@ func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
 	}
 }
 
-func (s *session) printStatus(st mountStatus) error {
+func printStatus(s *session, st mountStatus) error {
 	if s.wantsJSON() {
 		return s.json(st)
 	}
@@ -359,12 +359,12 @@ func (s *session) printStatus(st mountStatus) error {
 	}
 	label := "requests"
 	for _, d := range st.Requests {
-		line(label, "%s", s.busyLine(d))
+		line(label, "%s", busyLine(s, d))
 		label = ""
 	}
 	if p := st.Pending; p != nil {
 		line("pending", "%s; %d parked, %d failing", cmdline.Changes(p.Changes, p.Bytes), p.Parked, p.Failing)
-		s.printLogged(st.named, p.Parked+p.Failing)
+		printLogged(s, st.named, p.Parked+p.Failing)
 	}
 	for _, kind := range st.Unstored {
 		line("unstored", "%s", cmdline.OneLine(kind.Problem))

@@ -36,9 +36,9 @@ func runLoadMetadata(ctx context.Context, s *session) error {
 	err = s.each(ctx, 0, func(path string) error {
 		var t totals
 		if s.flags.Bool("R") {
-			t, err = s.count(ctx, path, o)
+			t, err = countTree(ctx, s, path, o)
 		} else {
-			t, err = s.children(ctx, path, o)
+			t, err = countChildren(ctx, s, path, o)
 		}
 		if err != nil {
 			return err
@@ -51,8 +51,8 @@ func runLoadMetadata(ctx context.Context, s *session) error {
 	return err
 }
 
-// children adds up one directory.
-func (s *session) children(ctx context.Context, path string, o client.StatOptions) (totals, error) {
+// countChildren adds up one directory.
+func countChildren(ctx context.Context, s *session, path string, o client.StatOptions) (totals, error) {
 	var t totals
 	c, err := s.cluster()
 	if err != nil {
@@ -102,10 +102,10 @@ func runCheckConsistency(ctx context.Context, s *session) error {
 		case err != nil:
 			return err
 		case s.flags.Bool("r"):
-			return s.repair(ctx, c, at, wrong, threads)
+			return repairPaths(ctx, s, c, at, wrong, threads)
 		}
 		healthy = healthy && len(wrong) == 0
-		return s.printInconsistent(at, wrong)
+		return printInconsistent(s, at, wrong)
 	})
 	if err == nil && !healthy {
 		return &exit{code: exitProblems}
@@ -113,7 +113,7 @@ func runCheckConsistency(ctx context.Context, s *session) error {
 	return err
 }
 
-func (s *session) printInconsistent(at string, wrong []string) error {
+func printInconsistent(s *session, at string, wrong []string) error {
 	if s.wantsJSON() {
 		return s.json(map[string]any{"path": at, "inconsistent": append([]string{}, wrong...)})
 	}
@@ -127,10 +127,10 @@ func (s *session) printInconsistent(at string, wrong []string) error {
 	return nil
 }
 
-// repair has the masters look again at what they know wrongly.
-func (s *session) repair(ctx context.Context, c cluster, at string, wrong []string, threads int) error {
+// repairPaths has the masters look again at what they know wrongly.
+func repairPaths(ctx context.Context, s *session, c cluster, at string, wrong []string, threads int) error {
 	if len(wrong) == 0 {
-		return s.printInconsistent(at, wrong)
+		return printInconsistent(s, at, wrong)
 	}
 	if !s.wantsJSON() {
 		s.printf("%s has: %d inconsistent files. Repairing with %d threads.\n", s.name(at), len(wrong), threads)
@@ -203,7 +203,7 @@ func getSyncPathListVerb() verb {
 		examples: []string{"goosefs fs getSyncPathList"},
 		flags:    onlyJSON,
 		run: func(ctx context.Context, s *session) error {
-			return s.listPathsWith(ctx, "The following paths are under active sync\n", "interval", func(properties map[string]string) (any, bool) {
+			return listPathsWith(ctx, s, "The following paths are under active sync\n", "interval", func(properties map[string]string) (any, bool) {
 				interval, synced := properties[syncProperty]
 				return interval, synced
 			})

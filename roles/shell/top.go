@@ -52,7 +52,7 @@ func runTop(ctx context.Context, s *session) error {
 		if !s.flags.IsSet("interval") {
 			every = time.Second
 		}
-		return s.topOfMount(ctx, every, live)
+		return topOfMount(ctx, s, every, live)
 	}
 	c, err := s.cluster()
 	if err != nil {
@@ -69,7 +69,7 @@ func runTop(ctx context.Context, s *session) error {
 			if live {
 				s.printf("\x1b[H\x1b[2J")
 			}
-			if err := s.printPicture(now, last); err != nil {
+			if err := printPicture(s, now, last); err != nil {
 				return err
 			}
 			last = now
@@ -202,7 +202,7 @@ func mountRates(now, last picture) (list []mountRate) {
 	return list
 }
 
-func (s *session) printPicture(now, last picture) error {
+func printPicture(s *session, now, last picture) error {
 	workers, mounts := workerRates(now, last), mountRates(now, last)
 	if s.wantsJSON() {
 		return s.json(map[string]any{"leader": now.leader, "files": now.state.Files, "directories": now.state.Dirs, "workers": workers, "mounts": mounts, "hot": now.hot})
@@ -238,8 +238,8 @@ func (s *session) printPicture(now, last picture) error {
 }
 
 // topOfMount is goosefs top for a mount point.
-func (s *session) topOfMount(ctx context.Context, every time.Duration, live bool) error {
-	return s.watchMount(ctx, every, live, func(l activity.Line) error {
+func topOfMount(ctx context.Context, s *session, every time.Duration, live bool) error {
+	return watchMount(ctx, s, every, live, func(l activity.Line) error {
 		switch {
 		case l.Summary == nil:
 			return nil
@@ -248,12 +248,12 @@ func (s *session) topOfMount(ctx context.Context, every time.Duration, live bool
 		case live:
 			s.printf("\x1b[H\x1b[2J")
 		}
-		s.printSummary(*l.Summary)
+		printSummary(s, *l.Summary)
 		return nil
 	})
 }
 
-func (s *session) printSummary(sum activity.Summary) {
+func printSummary(s *session, sum activity.Summary) {
 	line := func(label, format string, args ...any) { s.printf("%-12s %s\n", label, fmt.Sprintf(format, args...)) }
 	rate := func(n int64) int64 { return int64(float64(n)/sum.Period.Seconds() + 0.5) }
 	read := func(o activity.Origin) string { return cmdline.HumanSize(rate(sum.Bytes[o])) }
@@ -328,7 +328,7 @@ func askBusiest(ctx context.Context, c cluster, point string) []busyDirectory {
 	return busiest(sources, report, point)
 }
 
-func (s *session) busyLine(d busyDirectory) string {
+func busyLine(s *session, d busyDirectory) string {
 	where := "in"
 	if d.Rest {
 		where = "elsewhere in"
@@ -346,7 +346,7 @@ func traceVerb() verb {
 		flags:    onlyJSON,
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
-			return s.watchMount(ctx, 0, true, func(l activity.Line) error {
+			return watchMount(ctx, s, 0, true, func(l activity.Line) error {
 				switch {
 				case s.wantsJSON():
 					return s.json(l)
@@ -365,7 +365,7 @@ func traceVerb() verb {
 }
 
 // watchMount prints the activity of the mount that the first argument is in: one line of it, or all.
-func (s *session) watchMount(ctx context.Context, period time.Duration, all bool, show func(activity.Line) error) error {
+func watchMount(ctx context.Context, s *session, period time.Duration, all bool, show func(activity.Line) error) error {
 	mounts, err := proc.Mounts()
 	if err != nil {
 		return err

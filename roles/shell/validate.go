@@ -110,7 +110,7 @@ type task struct {
 func envTasks() []task {
 	port := func(property string) func(*session, *conf.Conf, hostcheck.Facts) []hostcheck.Finding {
 		return func(s *session, c *conf.Conf, f hostcheck.Facts) []hostcheck.Finding {
-			return s.checkPort(c, f.Host, property)
+			return checkPort(s, c, f.Host, property)
 		}
 	}
 	return []task{
@@ -139,7 +139,7 @@ func runValidateEnv(ctx context.Context, s *session) error {
 		}
 		return nil
 	case "all", "masters", "workers":
-		return s.validateRunning(ctx, kind)
+		return validateRunning(ctx, s, kind)
 	case "local", "master", "worker":
 	default:
 		return usagef("invalid target %q; one of local, master, worker, all, masters, workers, list", kind)
@@ -180,7 +180,7 @@ func runValidateEnv(ctx context.Context, s *session) error {
 }
 
 // validateRunning has processes look at their hosts.
-func (s *session) validateRunning(ctx context.Context, target string) error {
+func validateRunning(ctx context.Context, s *session, target string) error {
 	c, err := s.cluster()
 	if err != nil {
 		return err
@@ -261,7 +261,7 @@ func (v *verdicts) print(s *session) error {
 }
 
 // checkPort looks whether a process could listen at the port of a property.
-func (s *session) checkPort(c *conf.Conf, host, property string) []hostcheck.Finding {
+func checkPort(s *session, c *conf.Conf, host, property string) []hostcheck.Finding {
 	port, bind := c.Int(property), "goosefs.master.bind.host"
 	if strings.HasPrefix(property, "goosefs.worker.") {
 		bind = "goosefs.worker.bind.host"

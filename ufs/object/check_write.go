@@ -15,7 +15,7 @@ import (
 
 // ProbeWrite asks a store that begins uploads without a request, as Azure does, whether it takes a write beside a name. See
 // [ufs.CheckWritable].
-func (u *UFS) ProbeWrite(ctx context.Context, name string) error {
+func (u *uploader) ProbeWrite(ctx context.Context, name string) error {
 	if _, beginsThere := u.store.(store.UploadLister); beginsThere {
 		return nil
 	}
@@ -24,7 +24,7 @@ func (u *UFS) ProbeWrite(ctx context.Context, name string) error {
 
 // tryWrite has the store judge the write of a file, and makes none. It begins and aborts an upload. Where that takes no request, it sends a
 // write beside the name whose condition cannot hold: a store checks the rights first.
-func (u *UFS) tryWrite(ctx context.Context, name string, p store.Properties) error {
+func (u *uploader) tryWrite(ctx context.Context, name string, p store.Properties) error {
 	const op = "check"
 	if _, beginsThere := u.store.(store.UploadLister); beginsThere {
 		var id string
@@ -43,7 +43,7 @@ func (u *UFS) tryWrite(ctx context.Context, name string, p store.Properties) err
 		return err
 	})
 	if err == nil { // the store ignores conditions
-		_ = u.remove(ctx, op, name) // without that right it takes writes all the same
+		_ = u.remover.remove(ctx, op, name) // without that right it takes writes all the same
 	}
 	if errno := ufs.Errno(err); errno == syscall.ESTALE || errno == syscall.ENOENT {
 		return nil
@@ -53,7 +53,7 @@ func (u *UFS) tryWrite(ctx context.Context, name string, p store.Properties) err
 
 // CheckHeaders returns the refusal that a file with some headers would meet. Only tags cost requests: stores that have none refuse them, and
 // all want a further right. A store that does not answer has refused nothing.
-func (u *UFS) CheckHeaders(ctx context.Context, name string, h ufs.Headers) error {
+func (u *uploader) CheckHeaders(ctx context.Context, name string, h ufs.Headers) error {
 	const op = "put"
 	for field, value := range h.Fields {
 		if u.opt.ASCIIMetadata && strings.ContainsFunc(value, func(r rune) bool { return r < ' ' && r != '\t' || r > '~' }) {
@@ -67,7 +67,7 @@ func (u *UFS) CheckHeaders(ctx context.Context, name string, h ufs.Headers) erro
 }
 
 // checkTags returns the refusal that a new file with some tags would meet.
-func (u *UFS) checkTags(ctx context.Context, op, name string, tags map[string]string) error {
+func (u *uploader) checkTags(ctx context.Context, op, name string, tags map[string]string) error {
 	tagger, able := u.store.(store.Tagger)
 	if !able {
 		return u.failed(op, name, syscall.EOPNOTSUPP, noTags)
@@ -76,7 +76,7 @@ func (u *UFS) checkTags(ctx context.Context, op, name string, tags map[string]st
 		return u.failed(op, name, syscall.EINVAL, err.Error())
 	}
 	return u.tagging.check(func() error {
-		p := u.put("")
+		p := u.describer.put("")
 		p.Tags = tags
 		return u.tryWrite(ctx, name, p)
 	})

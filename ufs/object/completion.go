@@ -3,10 +3,9 @@ package object
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
+	"net/url"
 	"path"
 	"slices"
 	"strconv"
@@ -47,7 +46,7 @@ func parseCompletion(key string) (of string, at time.Time, ok bool) {
 }
 
 // noteCompletion notes the end of the upload that has just made a version, if that needs it. A failure only costs the past its precision.
-func (u *UFS) noteCompletion(ctx context.Context, op, name string, made store.Object) {
+func (u *uploader) noteCompletion(ctx context.Context, op, name string, made store.Object) {
 	if made.VersionID == "" || made.VersionID == nullID || !madeOfParts(made.ETag) || u.notesStay.Load() {
 		return
 	}
@@ -61,7 +60,7 @@ func (u *UFS) noteCompletion(ctx context.Context, op, name string, made store.Ob
 		return err
 	})
 	if !ufs.Refused(err) { // also after an answer that was lost
-		removal := u.remove(context.WithoutCancel(ctx), op, note)
+		removal := u.remover.remove(context.WithoutCancel(ctx), op, note)
 		if u.notesStay.Store(ufs.Refused(removal)); err == nil {
 			err = removal
 		}
@@ -80,21 +79,21 @@ func madeOfParts(etag string) bool {
 
 // dropUnfinished replaces each version of the past whose upload was completed after the instant with the one before it. The past must
 // have been given the completion notes.
-func (u *UFS) dropUnfinished(ctx context.Context, then past) error {
+func (hs *history) dropUnfinished(ctx context.Context, then past) error {
 	var mu sync.Mutex
 	doubtful := maps.Clone(then.keys)
 	maps.DeleteFunc(doubtful, func(_ string, k pastKey) bool { return !k.exists() || !madeOfParts(k.etag) })
-	return inParallel(ctx, u, slices.Collect(maps.Keys(doubtful)), func(ctx context.Context, key string) error {
-		name, k, unfinished := strings.TrimPrefix(key, u.prefix), doubtful[key], map[string]bool{}
+	return inParallel(ctx, hs.Link(), slices.Collect(maps.Keys(doubtful)), func(ctx context.Context, key string) error {
+		name, k, unfinished := strings.TrimPrefix(key, hs.prefix), doubtful[key], map[string]bool{}
 		for k.exists() && madeOfParts(k.etag) {
-			if completed, err := u.completedAt(ctx, then, name, k.id); err != nil {
+			if completed, err := hs.completedAt(ctx, then, name, k.id); err != nil {
 				return err
 			} else if !completed.After(then.at) {
 				break
 			}
 			unfinished[k.id] = true
 			earlier := newPast(then.at)
-			err := u.eachVersionOf(ctx, name, func(o store.Object) {
+			err := hs.eachVersionOf(ctx, name, func(o store.Object) {
 				if !unfinished[o.VersionID] {
 					earlier.add(o)
 				}
@@ -113,56 +112,59 @@ func (u *UFS) dropUnfinished(ctx context.Context, then past) error {
 }
 
 // completedAt returns the time in the note or the tag of a version; zero if it has none, or the store does not show it.
-func (u *UFS) completedAt(ctx context.Context, then past, name, versionID string) (time.Time, error) {
-	if at, noted := then.completed[completionOf(u.key(name), versionID)]; noted {
+func (hs *history) completedAt(ctx context.Context, then past, name, versionID string) (time.Time, error) {
+	if at, noted := then.completed[completionOf(hs.key(name), versionID)]; noted {
 		return at, nil
 	}
-	return u.taggedCompletion(ctx, name, versionID)
+	return hs.describer.taggedCompletion(ctx, name, versionID)
 }
 
-// This file reads and removes what workers of journal formats up to 7 have left in buckets. They kept a file under a staged name until it was
-// complete: a short one itself, and for a long one a [note] of its unfinished upload.
+// MinIO keeps no versions of keys that end in a slash. Release 0.5 wrote the metadata of a marker that it removed there to a tombstone: a
+// hidden key in the mount's root, which it deleted at once. Each makes listings of that root dearer until its version expires, so none is
+// written any more. Those that exist still give the past its empty directories and modes.
+const (
+	tombstonePrefix = ".goosefs-removed-"
+	markerKeyKey    = "Goosefs-Marker"      // in a tombstone's metadata: the marker's key below the tombstone's directory, escaped
+	markerTimeKey   = "Goosefs-Marker-Time" // and when it was written, in seconds
+)
 
-// lengthKey is the metadata by which a note is known.
-const lengthKey = "Goosefs-Length"
-
-// stagedVersion is the version that their masters stored for such a file before they gave it its name.
-func stagedVersion(size int64, token string) ufs.Version {
-	return pin{size: size, etag: "staged-" + token}.version()
-}
-
-// readNote reads the note under a staged name; nil if the object itself is there.
-func (u *UFS) readNote(ctx context.Context, op, staged string) (n *note, err error) {
-	err = u.do(ctx, op, staged, func(ctx context.Context) error {
-		n = nil
-		body, err := u.store.Get(ctx, store.Ref{Key: u.key(staged)}, store.Range{})
-		if err != nil {
+// addTombstones adds the markers of a tree that were removed after the instant. Mounts above the tree may have done that, too.
+func (hs *history) addTombstones(ctx context.Context, dir string, then past) error {
+	prefix := hs.folder(dir)
+	for end := range prefix {
+		if end == 0 || prefix[end-1] == '/' {
+			if err := hs.eachVersion(ctx, dir, prefix[:end]+tombstonePrefix, then.add); err != nil && !ufs.Refused(err) {
+				return err
+			}
+		}
+	}
+	var tombstones []listed
+	for key, next := range then.next {
+		if isTombstone(key) {
+			tombstones = append(tombstones, next)
+		}
+	}
+	var mu sync.Mutex
+	return inParallel(ctx, hs.Link(), tombstones, func(ctx context.Context, tombstone listed) error {
+		o, err := hs.headVersion(ctx, dir, tombstone)
+		if err != nil && !unreadable(err) {
 			return err
 		}
-		defer body.Close()
-		if body.Object.Metadata[lengthKey] == "" {
+		marker, _ := url.QueryUnescape(o.Metadata[markerKeyKey])
+		key := strings.TrimSuffix(tombstone.key, ufs.Base(tombstone.key)) + marker
+		written, err := strconv.ParseInt(o.Metadata[markerTimeKey], 10, 64)
+		if err != nil || !strings.HasPrefix(key, prefix) || !strings.HasSuffix(key, "/") {
 			return nil
 		}
-		text, err := io.ReadAll(body)
-		if err != nil {
-			return err
+		mu.Lock()
+		defer mu.Unlock()
+		if then.noteNext(key, tombstone); written <= then.at.Unix() {
+			then.keys[key] = pastKey{listed: tombstone}
 		}
-		n = &note{}
-		return json.Unmarshal(text, n)
+		return nil
 	})
-	return n, err
 }
 
-// discard removes a staged object, and aborts the upload that it names.
-func (u *UFS) discard(ctx context.Context, op, staged string) error {
-	n, err := u.readNote(ctx, op, staged)
-	if err != nil {
-		return err
-	}
-	if n != nil {
-		if err := u.forget(ctx, n.Name, n.Upload); err != nil {
-			return err
-		}
-	}
-	return u.remove(ctx, op, staged)
+func isTombstone(key string) bool {
+	return strings.HasPrefix(ufs.Base(key), tombstonePrefix) && ufs.IsStaged(ufs.Base(key))
 }

@@ -12,6 +12,14 @@ import (
 	"goosefs/ufs/object/store"
 )
 
+// conditions makes an object only in place of the version that its writer names.
+type conditions struct {
+	*bucket
+	lister *lister
+
+	trust [requests][2]trust // in each request's condition: that a name is free, that it has a version
+}
+
 // A request that makes an object carries a condition: that the name is free, or that it has a certain ETag. Some stores refuse
 // conditions, and some ignore them. So the name is looked at first, until the store has proved that it honors the condition: once
 // for each mount, a request that has just succeeded is repeated with a condition that cannot hold. If the store takes it, it has
@@ -50,24 +58,24 @@ func conditionOf(v ufs.Version) condition {
 }
 
 // testable reports whether a test can prove that the store honors a condition.
-func (u *UFS) testable(r request, c condition) bool {
-	return !(u.opt.Forbids && u.opt.ForbidLapses) && !u.sendable(r, c).IsZero()
+func (cs *conditions) testable(r request, c condition) bool {
+	return !(cs.opt.Forbids && cs.opt.ForbidLapses) && !cs.sendable(r, c).IsZero()
 }
 
-func (u *UFS) trustIn(r request, c condition) *trust {
+func (cs *conditions) trustIn(r request, c condition) *trust {
 	if c.taken {
-		return &u.trust[r][1]
+		return &cs.trust[r][1]
 	}
-	return &u.trust[r][0]
+	return &cs.trust[r][0]
 }
 
 // sendable returns a condition as the store gets it: zero if the store does not take it.
-func (u *UFS) sendable(r request, c condition) store.Condition {
+func (cs *conditions) sendable(r request, c condition) store.Condition {
 	switch {
-	case u.trustIn(r, c).verdict() == refused:
+	case cs.trustIn(r, c).verdict() == refused:
 	case !c.taken:
-		return store.Condition{Absent: u.opt.Forbids || u.opt.Conditional}
-	case u.opt.Conditional:
+		return store.Condition{Absent: cs.opt.Forbids || cs.opt.Conditional}
+	case cs.opt.Conditional:
 		return store.Condition{ETag: c.etag}
 	}
 	return store.Condition{}
@@ -83,57 +91,53 @@ type attempts struct {
 	made   store.Object    // the result
 }
 
-// nextCondition is [UFS.sendable] for the next try of a change.
-func (u *UFS) nextCondition(ch change, a *attempts) store.Condition {
+// nextCondition is [conditions.sendable] for the next try of a change.
+func (cs *conditions) nextCondition(ch change, a *attempts) store.Condition {
 	if a.waived != nil && *a.waived == a.want {
 		return store.Condition{}
 	}
-	return u.sendable(ch.request, a.want)
+	return cs.sendable(ch.request, a.want)
 }
 
 // apply makes a change. EEXIST says that something else has the name.
-func (u *UFS) apply(ctx context.Context, ch change) (store.Object, error) {
+func (cs *conditions) apply(ctx context.Context, ch change) (store.Object, error) {
 	first := conditionOf(ch.over)
-	if ch.testable && !ch.tests && u.testable(ch.request, first) {
-		if end := u.trustIn(ch.request, first).volunteer(ctx, testPatience); end != nil {
+	if ch.testable && !ch.tests && cs.testable(ch.request, first) {
+		if end := cs.trustIn(ch.request, first).volunteer(ctx, testPatience); end != nil {
 			defer end()
 			ch.tests = true
 		}
 	}
 	a := &attempts{want: first, doubt: first.taken && ch.inherits}
-	if err := u.Link().Do(ctx, func(ctx context.Context) error { return u.attempt(ctx, ch, a) }); err != nil {
+	if err := cs.Link().Do(ctx, func(ctx context.Context) error { return cs.attempt(ctx, ch, a) }); err != nil {
 		return store.Object{}, err
 	}
 	if ch.tests && !a.sent.IsZero() && a.want.taken == first.taken {
-		u.test(ctx, ch, a)
+		cs.test(ctx, ch, a)
 	}
 	if a.made.ETag != "" {
 		return a.made, nil
 	}
-	o, err := u.head(ctx, ch.op, ch.name) // the answer did not tell the version
+	o, err := cs.head(ctx, ch.op, ch.name) // the answer did not tell the version
 	ours := false
 	if err == nil {
 		ours, err = ch.ours(ctx, o)
 	}
 	if err == nil && !ours || ufs.Errno(err) == syscall.ENOENT {
-		err = u.unsettled(ch)
+		err = cs.unsettled(ch)
 	}
 	return o, err
 }
 
-func (u *UFS) unsettled(ch change) error {
-	return u.explain(context.Background(), ch.op, ch.name, &ufs.Reason{Errno: syscall.EAGAIN, Text: "another program keeps changing the object", Temporary: true})
-}
-
 // attempt sends the request of a change until it has succeeded, or an error comes that is not about its condition.
-func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
+func (cs *conditions) attempt(ctx context.Context, ch change, a *attempts) error {
 	var failure error // of the last request's condition
 	unjust := 0       // how often a condition failed that seems to hold
 	for range 6 {
-		u.writes.wait(ctx, ch.name) // before the comparison, which must be fresh
-		if a.doubt || u.trustIn(ch.request, a.want).verdict() != honored || u.nextCondition(ch, a).IsZero() {
+		cs.writes.wait(ctx, ch.name) // before the comparison, which must be fresh
+		if a.doubt || cs.trustIn(ch.request, a.want).verdict() != honored || cs.nextCondition(ch, a).IsZero() {
 			sent := a.want
-			if done, err := u.compare(ctx, ch, a); done || err != nil {
+			if done, err := cs.compare(ctx, ch, a); done || err != nil {
 				return err
 			}
 			if failure != nil && a.want == sent {
@@ -142,58 +146,58 @@ func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
 						return err
 					}
 				}
-				if u.nextCondition(ch, a).IsZero() || ufs.Errno(failure) == syscall.ENOENT && (!sent.taken || ch.request == completing) {
+				if cs.nextCondition(ch, a).IsZero() || ufs.Errno(failure) == syscall.ENOENT && (!sent.taken || ch.request == completing) {
 					return failure
 				}
 				unjust++
 				if unjust == 2 {
-					u.waive(ch, a, failure)
+					cs.waive(ch, a, failure)
 				}
 			}
 		}
-		cond := u.nextCondition(ch, a)
+		cond := cs.nextCondition(ch, a)
 		a.doubt = true
-		failure = u.once(ctx, ch.op, ch.name, func(ctx context.Context) (err error) {
+		failure = cs.once(ctx, ch.op, ch.name, func(ctx context.Context) (err error) {
 			a.made, err = ch.send(ctx, cond, a.old)
 			return err
 		})
-		u.noteWrite(ch.name, a.made.ETag, failure)
+		cs.lister.noteWrite(ch.name, a.made.ETag, failure)
 		switch errno := ufs.Errno(failure); {
 		case failure == nil:
 			a.sent = cond
 			return nil
 		case errno == syscall.EOPNOTSUPP && !cond.IsZero():
-			u.distrust(ch.request, a.want, failure)
+			cs.distrust(ch.request, a.want, failure)
 			failure = nil
 		case errno != syscall.ESTALE && errno != syscall.ENOENT:
 			return failure
 		}
 	}
-	return u.unsettled(ch)
+	return cs.unsettled(ch)
 }
 
 // waive gives up a condition that keeps failing although it holds.
-func (u *UFS) waive(ch change, a *attempts, why error) {
+func (cs *conditions) waive(ch change, a *attempts, why error) {
 	a.waived = new(a.want)
-	if a.want.taken && u.trustIn(ch.request, a.want).verdict() != honored {
-		u.distrust(ch.request, a.want, why)
+	if a.want.taken && cs.trustIn(ch.request, a.want).verdict() != honored {
+		cs.distrust(ch.request, a.want, why)
 	}
 }
 
-func (u *UFS) distrust(r request, c condition, why error) {
-	u.trustIn(r, c).learn(refused)
-	u.warn("the store does not take a condition of a write: objects are compared first", "bucket", u.opt.Bucket, "err", why)
+func (cs *conditions) distrust(r request, c condition, why error) {
+	cs.trustIn(r, c).learn(refused)
+	cs.warn("the store does not take a condition of a write: objects are compared first", "bucket", cs.opt.Bucket, "err", why)
 }
 
 // compare looks at the name of a change, and finds the condition that holds now. done says that an earlier try has made the object.
-func (u *UFS) compare(ctx context.Context, ch change, a *attempts) (done bool, err error) {
+func (cs *conditions) compare(ctx context.Context, ch change, a *attempts) (done bool, err error) {
 	var o store.Object
-	err = u.once(ctx, ch.op, ch.name, func(ctx context.Context) (err error) {
-		o, err = u.store.Head(ctx, u.key(ch.name), "")
+	err = cs.once(ctx, ch.op, ch.name, func(ctx context.Context) (err error) {
+		o, err = cs.store.Head(ctx, cs.key(ch.name), "")
 		return err
 	})
 	if ufs.Errno(err) == syscall.ENOENT && ch.strict && ch.over != "" {
-		return false, u.failed(ch.op, ch.name, syscall.ESTALE, "another program has removed the object")
+		return false, cs.failed(ch.op, ch.name, syscall.ESTALE, "another program has removed the object")
 	} else if ufs.Errno(err) == syscall.ENOENT {
 		a.want, a.old = condition{}, nil
 		return false, nil
@@ -202,29 +206,29 @@ func (u *UFS) compare(ctx context.Context, ch change, a *attempts) (done bool, e
 	}
 	if done, err = ch.ours(ctx, o); done || err != nil {
 		a.made = o
-		u.noteOutcome(recentKey{key: u.key(ch.name), presence: present, etag: o.ETag}, err)
+		cs.lister.noteOutcome(recentKey{key: cs.key(ch.name), presence: present, etag: o.ETag}, err)
 		return done, err
 	}
-	if !u.is(o, ch.over) {
-		return false, u.failed(ch.op, ch.name, syscall.EEXIST, "another program has written the object")
+	if !cs.is(o, ch.over) {
+		return false, cs.failed(ch.op, ch.name, syscall.EEXIST, "another program has written the object")
 	}
 	a.want, a.old = condition{taken: true, etag: o.ETag}, &o
 	return false, nil
 }
 
 // test repeats the request of a change that has succeeded, with a condition that cannot hold.
-func (u *UFS) test(ctx context.Context, ch change, a *attempts) {
-	again, err := u.sendUnmet(ctx, ch, a, u.opt.WriteInterval)
-	if reason, ok := errors.AsType[*ufs.Reason](err); ok && reason.Busy && u.opt.WriteInterval == 0 {
-		again, err = u.sendUnmet(ctx, ch, a, usualWriteInterval)
+func (cs *conditions) test(ctx context.Context, ch change, a *attempts) {
+	again, err := cs.sendUnmet(ctx, ch, a, cs.opt.WriteInterval)
+	if reason, ok := errors.AsType[*ufs.Reason](err); ok && reason.Busy && cs.opt.WriteInterval == 0 {
+		again, err = cs.sendUnmet(ctx, ch, a, usualWriteInterval)
 	}
-	t := u.trustIn(ch.request, a.want)
+	t := cs.trustIn(ch.request, a.want)
 	defer t.countTest()
 	switch {
 	case err == nil:
 		a.made = again
 		t.learn(ignored)
-		u.warn("the store ignores a condition of a write: objects are compared first", "bucket", u.opt.Bucket)
+		cs.warn("the store ignores a condition of a write: objects are compared first", "bucket", cs.opt.Bucket)
 	case errors.Is(err, errNotTested):
 	case ufs.Errno(err) == syscall.ESTALE:
 		if ch.possible == nil || ch.possible(ctx) == nil {
@@ -240,19 +244,19 @@ func (u *UFS) test(ctx context.Context, ch change, a *attempts) {
 var errNotTested = errors.New("the request was not repeated")
 
 // sendUnmet is the request of a test. After a pause, it is sent only if no other program has written the name meanwhile.
-func (u *UFS) sendUnmet(ctx context.Context, ch change, a *attempts, pause time.Duration) (again store.Object, err error) {
+func (cs *conditions) sendUnmet(ctx context.Context, ch change, a *attempts, pause time.Duration) (again store.Object, err error) {
 	if pause > 0 {
 		ufs.Sleep(ctx, pause)
-		if ours, err := u.compare(ctx, ch, &attempts{}); !ours || err != nil {
+		if ours, err := cs.compare(ctx, ch, &attempts{}); !ours || err != nil {
 			return again, errNotTested
 		}
 	}
-	err = u.once(ctx, ch.op, ch.name, func(ctx context.Context) (err error) {
-		cond := u.sendable(ch.request, condition{taken: a.want.taken, etag: strings.Repeat("0", 32)})
+	err = cs.once(ctx, ch.op, ch.name, func(ctx context.Context) (err error) {
+		cond := cs.sendable(ch.request, condition{taken: a.want.taken, etag: strings.Repeat("0", 32)})
 		again, err = ch.send(ctx, cond, a.old)
 		return err
 	})
-	u.noteWrite(ch.name, again.ETag, err)
+	cs.lister.noteWrite(ch.name, again.ETag, err)
 	return again, err
 }
 

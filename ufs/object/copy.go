@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -16,6 +17,22 @@ import (
 	"goosefs/ufs/object/store"
 	"goosefs/ufs/uploads"
 )
+
+// copier has the store copy objects. That is also how files (move.go) and directories (move_dir.go) move, and how attributes change.
+type copier struct {
+	*bucket
+	describer  *describer
+	lister     *lister
+	conditions *conditions
+	markers    *markers
+	remover    *remover
+	uploader   *uploader
+
+	unmatched      atomic.Bool // the store refused to copy an object by its own ETag
+	copyRenewsTime trait       // a copy of an object onto itself gives it a new time
+	copies         ownCopies
+	partCopies     chan struct{} // one for each goroutine that copies a part, of whichever object: a window holds no more
+}
 
 // wasKey is the metadata of an object that was moved: the versions it had before, the newest first, with a bar between two.
 const (
@@ -29,13 +46,13 @@ func was(o store.Object, v ufs.Version) bool {
 }
 
 // copyWhole copies an object in one step: a version of it, or with an empty id the current one.
-func (u *UFS) copyWhole(ctx context.Context, from, versionID, to string, o store.Object, cond store.Condition) (store.Object, error) {
-	source, p := store.Ref{Key: u.key(from), VersionID: versionID, ETag: o.ETag}, u.copyOf(o, to)
+func (cp *copier) copyWhole(ctx context.Context, from, versionID, to string, o store.Object, cond store.Condition) (store.Object, error) {
+	source, p := store.Ref{Key: cp.key(from), VersionID: versionID, ETag: o.ETag}, cp.describer.copyOf(o, to)
 	p.Origin.VersionID = versionID
-	made, err := u.store.Copy(ctx, source, u.key(to), p, cond)
-	if len(store.Details(err).Denied.Tagged) > 0 && u.hasOnlyOwnTag(ctx, source.Key, o.VersionID) {
+	made, err := cp.store.Copy(ctx, source, cp.key(to), p, cond)
+	if len(store.Details(err).Denied.Tagged) > 0 && cp.describer.hasOnlyOwnTag(ctx, source.Key, o.VersionID) {
 		p.Tags = map[string]string{}
-		made, err = u.store.Copy(ctx, source, u.key(to), p, cond)
+		made, err = cp.store.Copy(ctx, source, cp.key(to), p, cond)
 	}
 	made.Size = o.Size
 	return made, err
@@ -44,25 +61,25 @@ func (u *UFS) copyWhole(ctx context.Context, from, versionID, to string, o store
 // CopyFile is [UFS.PutFile] with the bytes of another file, which the store copies. Of that file's metadata the copy gets only the tags,
 // unless it is an edit.
 // ESTALE and ENOENT are about that file. proceed is called once it has been found: after an earlier error the name is sure to be unchanged.
-func (u *UFS) CopyFile(ctx context.Context, from ufs.Object, d ufs.Draft, proceed func() error) (info ufs.Info, err error) {
+func (cp *copier) CopyFile(ctx context.Context, from ufs.Object, d ufs.Draft, proceed func() error) (info ufs.Info, err error) {
 	const op = "copy"
-	if from.Name, d.Name, err = u.enterBoth(ctx, op, from.Name, d.Name); err != nil {
+	if from.Name, d.Name, err = cp.enterBoth(ctx, op, from.Name, d.Name); err != nil {
 		return info, err
 	}
-	source, err := u.head(ctx, op, from.Name)
+	source, err := cp.head(ctx, op, from.Name)
 	if err != nil {
 		return info, err
 	}
-	if !u.is(source, from.Version) {
-		return info, u.failed(op, from.Name, syscall.ESTALE, "the object changed")
+	if !cp.is(source, from.Version) {
+		return info, cp.failed(op, from.Name, syscall.ESTALE, "the object changed")
 	}
-	old, err := u.replaced(ctx, op, d.Name, d.Over)
+	old, err := cp.replaced(ctx, op, d.Name, d.Over)
 	var p store.Properties
 	if err == nil {
-		p, err = u.describeDraft(ctx, op, old, d.Name, d, nil)
+		p, err = cp.describer.describeDraft(ctx, op, old, d.Name, d, nil)
 	}
 	if err == nil && d.Attributes != nil {
-		err = u.markParent(ctx, d.Name, u.clock.now(), false)
+		err = cp.markers.markParent(ctx, d.Name, cp.clock.now(), false)
 	}
 	if err == nil {
 		err = proceed()
@@ -74,13 +91,13 @@ func (u *UFS) CopyFile(ctx context.Context, from ufs.Object, d ufs.Draft, procee
 		source.Tags = map[string]string{}
 	}
 	source.Content, source.Encryption, source.StorageClass, source.Metadata = p.Content, p.Encryption, p.StorageClass, p.Metadata
-	o, err := u.copyUnless(ctx, op, from.Name, ufs.Object{Name: d.Name, Version: d.Over}, source, func(o store.Object) bool {
-		return hasToken(o, d.Token) || p.Metadata[tokenKey] == "" && !u.is(o, d.Over) && u.twins(source, o)
+	o, err := cp.copyUnless(ctx, op, from.Name, ufs.Object{Name: d.Name, Version: d.Over}, source, func(o store.Object) bool {
+		return hasToken(o, d.Token) || p.Metadata[tokenKey] == "" && !cp.is(o, d.Over) && cp.twins(source, o)
 	})
 	if err != nil {
 		return info, err
 	}
-	return u.written(d.Name, o, d), nil
+	return cp.uploader.written(d.Name, o, d), nil
 }
 
 // A store copies about as slowly in one request as it sends on one connection. So a large object is copied in parts, all at once. If it
@@ -112,111 +129,111 @@ func (o Options) copyPartSize(size int64) int64 {
 
 // fasterInParts reports whether an object that one request could copy should be copied in parts. One that was not uploaded in parts keeps
 // its ETag, which other programs take for its MD5.
-func (u *UFS) fasterInParts(o store.Object) bool {
-	return o.Size > worthParts*u.opt.shortestCopyPart() && strings.Contains(o.ETag, "-") && !u.opt.WholeCopies && !u.opt.PlainPartCopies
+func (cp *copier) fasterInParts(o store.Object) bool {
+	return o.Size > worthParts*cp.opt.shortestCopyPart() && strings.Contains(o.ETag, "-") && !cp.opt.WholeCopies && !cp.opt.PlainPartCopies
 }
 
 // copyParts copies an object, which a HEAD has described, into an upload, which complete ends.
-func (u *UFS) copyParts(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
-	o, err := u.withTags(ctx, op, from, o)
+func (cp *copier) copyParts(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
+	o, err := cp.describer.withTags(ctx, op, from, o)
 	if err != nil {
 		return err
 	}
 	var id string
-	err = u.do(ctx, op, from, func(ctx context.Context) (err error) {
-		id, _, err = u.store.Begin(ctx, u.key(to), u.copyOf(o, to), false)
+	err = cp.do(ctx, op, from, func(ctx context.Context) (err error) {
+		id, _, err = cp.store.Begin(ctx, cp.key(to), cp.describer.copyOf(o, to), false)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	end := uploads.Observe(ctx, to, encode(handle{Name: to, Upload: id}))
-	pinned := !u.opt.PlainPartCopies
-	parts, err := u.copyEachPart(ctx, op, from, to, id, o, pinned)
+	pinned := !cp.opt.PlainPartCopies
+	parts, err := cp.copyEachPart(ctx, op, from, to, id, o, pinned)
 	if pinned && ufs.Errno(err) == syscall.EOPNOTSUPP {
-		parts, err = u.copyEachPart(ctx, op, from, to, id, o, false)
+		parts, err = cp.copyEachPart(ctx, op, from, to, id, o, false)
 	}
 	if err == nil {
-		err = u.wantUnchanged(ctx, op, from, o)
+		err = cp.wantUnchanged(ctx, op, from, o)
 	}
 	if err == nil {
 		err = complete(id, parts)
 	}
 	if err != nil {
-		_ = u.forget(context.WithoutCancel(ctx), to, id) // else Sweep does
+		_ = cp.forget(context.WithoutCancel(ctx), to, id) // else Sweep does
 	}
 	end(err == nil)
 	return err
 }
 
 // copyEachPart copies an object into equal parts. pinned says that each request has the object's ETag as its condition.
-func (u *UFS) copyEachPart(ctx context.Context, op, from, to, id string, o store.Object, pinned bool) ([]store.Part, error) {
+func (cp *copier) copyEachPart(ctx context.Context, op, from, to, id string, o store.Object, pinned bool) ([]store.Part, error) {
 	if !pinned {
 		o.ETag = ""
 		ufs.Sleep(ctx, time.Second) // times are in seconds: whatever is written from now on has another one
 	}
-	source := store.Ref{Key: u.key(from), ETag: o.ETag}
-	length := u.opt.copyPartSize(o.Size)
+	source := store.Ref{Key: cp.key(from), ETag: o.ETag}
+	length := cp.opt.copyPartSize(o.Size)
 	parts := make([]store.Part, (o.Size+length-1)/length)
-	group, inner := u.Link().Group(ctx)
+	group, inner := cp.Link().Group(ctx)
 	for i := range parts {
 		select {
-		case u.partCopies <- struct{}{}:
+		case cp.partCopies <- struct{}{}:
 		case <-inner.Done():
-			return nil, cmp.Or(group.Wait(), ufs.Ended(op, u.path(from), context.Cause(inner)))
+			return nil, cmp.Or(group.Wait(), ufs.Ended(op, cp.path(from), context.Cause(inner)))
 		}
 		group.Go(func() error {
-			defer func() { <-u.partCopies }()
+			defer func() { <-cp.partCopies }()
 			off := int64(i) * length
-			return u.doLong(inner, op, from, func(ctx context.Context) (err error) {
-				parts[i], err = u.store.CopyPart(ctx, u.uploadOf(to, id), i+1, source, store.Range{Offset: off, Length: min(length, o.Size-off)})
+			return cp.doLong(inner, op, from, func(ctx context.Context) (err error) {
+				parts[i], err = cp.store.CopyPart(ctx, cp.uploadOf(to, id), i+1, source, store.Range{Offset: off, Length: min(length, o.Size-off)})
 				return err
 			})
 		})
 	}
 	err := group.Wait()
 	if err == nil && len(parts) > 1 && o.Size%length != 0 && parts[0].ETag == parts[len(parts)-1].ETag {
-		err = u.failed(op, from, syscall.EOPNOTSUPP, "the store ignores the range of a copy")
+		err = cp.failed(op, from, syscall.EOPNOTSUPP, "the store ignores the range of a copy")
 	}
 	return parts, err
 }
 
 // wantUnchanged is nil if an object has not been written since a HEAD described it.
-func (u *UFS) wantUnchanged(ctx context.Context, op, name string, before store.Object) error {
-	now, err := u.head(ctx, op, name)
+func (cp *copier) wantUnchanged(ctx context.Context, op, name string, before store.Object) error {
+	now, err := cp.head(ctx, op, name)
 	switch {
 	case err != nil:
 		return err
-	case !u.pinOf(now).sameBytes(u.pinOf(before)):
-		return u.failed(op, name, syscall.ESTALE, "the object changed")
+	case !cp.pinOf(now).sameBytes(cp.pinOf(before)):
+		return cp.failed(op, name, syscall.ESTALE, "the object changed")
 	case !now.LastModified.Equal(before.LastModified):
-		return u.unsettled(change{op: op, name: name})
+		return cp.unsettled(change{op: op, name: name})
 	}
 	return nil
 }
 
 // CopyVersion implements [ufs.Versioner]. The copy has the metadata of that version, unless it is too large for one request.
-func (u *UFS) CopyVersion(ctx context.Context, from, to ufs.Object) (info ufs.Info, err error) {
+func (cp *copier) CopyVersion(ctx context.Context, from, to ufs.Object) (info ufs.Info, err error) {
 	const op = "copy"
 	want, _ := parsePin(from.Version)
 	if want.id == "" {
-		return u.MoveFile(ctx, from, to) // which keeps the old name
+		return cp.MoveFile(ctx, from, to) // which keeps the old name
 	}
-	if from.Name, err = u.enterTarget(ctx, op, from.Name); err != nil {
+	if from.Name, err = cp.enterTarget(ctx, op, from.Name); err != nil {
 		return info, err
 	}
-	if to.Name, err = u.enterNew(ctx, op, to.Name); err != nil {
+	if to.Name, err = cp.enterNew(ctx, op, to.Name); err != nil {
 		return info, err
 	}
-	if want.size > u.opt.MostCopy {
-		return u.spliceVersion(ctx, from, to, want.size)
+	if want.size > cp.opt.MostCopy {
+		return cp.spliceVersion(ctx, from, to, want.size)
 	}
 	var source store.Object
 	look := func(ctx context.Context) error {
-		return u.do(ctx, op, from.Name, func(ctx context.Context) (err error) {
+		return cp.do(ctx, op, from.Name, func(ctx context.Context) (err error) {
 			acl := source.ACL
-			source, err = u.store.Head(ctx, u.key(from.Name), want.id)
-			if source.ACL = acl; err == nil && !want.sameBytes(u.pinOf(source)) {
+			source, err = cp.store.Head(ctx, cp.key(from.Name), want.id)
+			if source.ACL = acl; err == nil && !want.sameBytes(cp.pinOf(source)) {
 				return &ufs.Reason{Errno: syscall.ESTALE, Text: "the store has another object under the version's id"}
 			}
 			return err
@@ -225,42 +242,42 @@ func (u *UFS) CopyVersion(ctx context.Context, from, to ufs.Object) (info ufs.In
 	if err := look(ctx); err != nil {
 		return info, err
 	}
-	if source, err = u.withACL(ctx, op, from.Name, want.id, source); err != nil {
+	if source, err = cp.describer.withACL(ctx, op, from.Name, want.id, source); err != nil {
 		return info, err
 	}
-	if u.KeepsAttributes() && store.DecodeAttributes(source.Metadata) != nil {
-		if err := u.markParent(ctx, to.Name, u.clock.now(), false); err != nil {
+	if cp.KeepsAttributes() && store.DecodeAttributes(source.Metadata) != nil {
+		if err := cp.markers.markParent(ctx, to.Name, cp.clock.now(), false); err != nil {
 			return info, err
 		}
 	}
-	o, err := u.apply(ctx, change{
+	o, err := cp.conditions.apply(ctx, change{
 		op: op, name: to.Name, over: to.Version, request: copying, possible: look,
 		send: func(ctx context.Context, cond store.Condition, _ *store.Object) (store.Object, error) {
-			return u.copyWhole(ctx, from.Name, want.id, to.Name, source, cond)
+			return cp.copyWhole(ctx, from.Name, want.id, to.Name, source, cond)
 		},
-		ours: func(_ context.Context, o store.Object) (bool, error) { return u.twins(source, o), nil },
+		ours: func(_ context.Context, o store.Object) (bool, error) { return cp.twins(source, o), nil },
 	})
 	if err != nil {
 		return info, err
 	}
-	return u.info(to.Name, o), nil
+	return cp.info(to.Name, o), nil
 }
 
 // spliceVersion copies a version part by part.
-func (u *UFS) spliceVersion(ctx context.Context, from, to ufs.Object, size int64) (info ufs.Info, err error) {
+func (cp *copier) spliceVersion(ctx context.Context, from, to ufs.Object, size int64) (info ufs.Info, err error) {
 	d := ufs.Draft{Name: to.Name, Over: to.Version, Token: rand.Text(), Size: size, Edit: true}
-	upload, err := u.Begin(ctx, d)
+	upload, err := cp.uploader.Begin(ctx, d)
 	if err != nil {
 		return info, err
 	}
 	end := uploads.Observe(ctx, d.Name, upload)
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, u.Cancel(context.WithoutCancel(ctx), d, upload))
+			err = errors.Join(err, cp.uploader.Cancel(context.WithoutCancel(ctx), d, upload))
 		}
 		end(err == nil)
 	}()
-	parts, err := u.Fill(ctx, d.Name, upload)
+	parts, err := cp.uploader.Fill(ctx, d.Name, upload)
 	if err != nil {
 		return info, err
 	}
@@ -272,7 +289,7 @@ func (u *UFS) spliceVersion(ctx context.Context, from, to ufs.Object, size int64
 	if err != nil {
 		return info, err
 	}
-	return u.Complete(ctx, d, upload, receipt)
+	return cp.uploader.Complete(ctx, d, upload, receipt)
 }
 
 // SeaweedFS 4.18 refuses to copy an object that was uploaded in parts on the condition of its own ETag. Without the condition the copy could
@@ -280,41 +297,41 @@ func (u *UFS) spliceVersion(ctx context.Context, from, to ufs.Object, size int64
 
 // copyOrResend calls copy, which has the store copy an object that a HEAD has described. If the store refuses although the object is
 // unchanged, or cannot copy an object of that size, the object is sent again as an upload, which complete ends.
-func (u *UFS) copyOrResend(ctx context.Context, op, from, to string, o store.Object, copy func() error, complete func(id string, parts []store.Part) error) error {
-	if u.unmatched.Load() && strings.Contains(o.ETag, "-") {
-		return u.resend(ctx, op, from, to, o, complete)
+func (cp *copier) copyOrResend(ctx context.Context, op, from, to string, o store.Object, copy func() error, complete func(id string, parts []store.Part) error) error {
+	if cp.unmatched.Load() && strings.Contains(o.ETag, "-") {
+		return cp.resend(ctx, op, from, to, o, complete)
 	}
 	refusal := copy()
-	if ufs.Errno(refusal) == syscall.EOPNOTSUPP && o.Size > u.opt.MostCopy {
-		u.warn("the store does not copy in parts: large objects are read and sent again", "bucket", u.opt.Bucket, "key", u.key(from))
-		return u.resend(ctx, op, from, to, o, complete)
+	if ufs.Errno(refusal) == syscall.EOPNOTSUPP && o.Size > cp.opt.MostCopy {
+		cp.warn("the store does not copy in parts: large objects are read and sent again", "bucket", cp.opt.Bucket, "key", cp.key(from))
+		return cp.resend(ctx, op, from, to, o, complete)
 	}
 	if ufs.Errno(refusal) != syscall.ESTALE {
 		return refusal
 	}
-	if now, err := u.head(ctx, op, from); err != nil {
+	if now, err := cp.head(ctx, op, from); err != nil {
 		return err
-	} else if !u.pinOf(now).sameBytes(u.pinOf(o)) || !now.LastModified.Equal(o.LastModified) {
+	} else if !cp.pinOf(now).sameBytes(cp.pinOf(o)) || !now.LastModified.Equal(o.LastModified) {
 		return refusal
 	}
-	u.unmatched.Store(true)
-	for i := range u.trust[copying] { // the condition of the target has been blamed
-		u.trust[copying][i].learn(untested)
+	cp.unmatched.Store(true)
+	for i := range cp.conditions.trust[copying] { // the condition of the target has been blamed
+		cp.conditions.trust[copying][i].learn(untested)
 	}
-	u.warn("the store does not copy an object by its own ETag: such objects are read and sent again", "bucket", u.opt.Bucket, "key", u.key(from))
-	return u.resend(ctx, op, from, to, o, complete)
+	cp.warn("the store does not copy an object by its own ETag: such objects are read and sent again", "bucket", cp.opt.Bucket, "key", cp.key(from))
+	return cp.resend(ctx, op, from, to, o, complete)
 }
 
 // resend reads an object and sends it as an upload, which complete ends.
-func (u *UFS) resend(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
-	o, err := u.withTags(ctx, op, from, o)
+func (cp *copier) resend(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
+	o, err := cp.describer.withTags(ctx, op, from, o)
 	if err != nil {
 		return err
 	}
-	w := u.newUpload(ctx, to)
+	w := cp.uploader.newUpload(ctx, to)
 	defer w.cancel(nil)
-	w.plan = u.planParts(o.Size)
-	if w.id, w.crc, err = u.beginUpload(ctx, to, u.copyOf(o, to)); err != nil {
+	w.plan = cp.uploader.planParts(o.Size)
+	if w.id, w.crc, err = cp.uploader.beginUpload(ctx, to, cp.describer.copyOf(o, to)); err != nil {
 		return err
 	}
 	end := uploads.Observe(ctx, to, encode(handle{Name: to, Upload: w.id}))
@@ -344,4 +361,62 @@ func (w *upload) readFrom(ctx context.Context, op, from string, o store.Object) 
 		return err
 	}
 	return w.u.unsettled(change{op: op, name: w.name}) // the upload is gone, not the source
+}
+
+// ReplaceAttributes implements [ufs.AttributeKeeper]. A store changes metadata only by copying an object onto itself.
+func (cp *copier) ReplaceAttributes(ctx context.Context, file ufs.Object, a ufs.Attributes) (info ufs.Info, err error) {
+	return cp.UpdateAttributes(ctx, file, func(ufs.Info) ufs.Attributes { return a })
+}
+
+// UpdateAttributes is ReplaceAttributes for attributes that depend on the stored ones. update gets those, and the time of the object.
+func (cp *copier) UpdateAttributes(ctx context.Context, file ufs.Object, update func(stored ufs.Info) ufs.Attributes) (info ufs.Info, err error) {
+	const op = "setattr"
+	if file.Name, err = cp.enterTarget(ctx, op, file.Name); err != nil {
+		return info, err
+	}
+	if file.Version == "" {
+		return cp.markers.replaceMarker(ctx, op, file.Name, update)
+	}
+	old, err := cp.head(ctx, op, file.Name)
+	if err != nil {
+		return info, err
+	}
+	a := update(storedAttributes(old))
+	if !cp.is(old, file.Version) || store.IsLink(old.Metadata) != (a.Link != "") {
+		return info, cp.failed(op, file.Name, syscall.ESTALE, "the object changed")
+	}
+	wanted, now := old, old
+	wanted.Metadata = cp.notation().Update(old.Metadata, a, false)
+	cp.describer.fit(wanted.Metadata, append(dispensable(old, a), wasKey)...)
+	if !sameAttributes(old.Metadata, wanted.Metadata) {
+		if now, err = cp.copyInPlace(ctx, op, file, wanted); err != nil {
+			return info, err
+		}
+	}
+	info = cp.info(file.Name, now)
+	info.Described = info.ModTime
+	return info, nil
+}
+
+// copyInPlace gives an object other metadata. Other hosts notice that by its new time, so it is copied in parts where a plain copy
+// keeps the old one.
+func (cp *copier) copyInPlace(ctx context.Context, op string, file ufs.Object, wanted store.Object) (store.Object, error) {
+	tested := cp.copyRenewsTime.seen.Load()
+	if err := cp.markers.markParent(ctx, file.Name, cp.clock.now(), false); err != nil {
+		return wanted, err
+	}
+	made, err := cp.copyOver(ctx, op, file.Name, file, wanted)
+	if err != nil || tested || describedAt(wanted).Unix() < wanted.LastModified.Unix() { // readers of so new an object look again
+		return made, err
+	}
+	now, err := cp.head(ctx, op, file.Name)
+	if err != nil || !cp.is(now, file.Version) {
+		return made, nil // the next change finds out
+	}
+	renewed := now.LastModified.After(wanted.LastModified)
+	cp.copyRenewsTime.learn(renewed)
+	if renewed {
+		return made, nil
+	}
+	return cp.copyOver(ctx, op, file.Name, file, now)
 }

@@ -16,6 +16,14 @@ import (
 	"goosefs/ufs/object/store"
 )
 
+// describer decides what a new object gets besides its bytes: headers, metadata, tags and ACL. It also reads those (headers.go).
+type describer struct {
+	*bucket
+
+	acls      trait // objects have ACLs
+	tagCounts trait // a HEAD shows these keys which objects have tags
+}
+
 // A store gives an object only what the request that makes it says. So a copy, and the next version of a file, repeat what the object
 // before has: what a HEAD shows, and what carried.go reads. The mount's encryption, storage class and ACL are for new files.
 //
@@ -28,8 +36,8 @@ const (
 )
 
 // put is what all new objects have in common.
-func (u *UFS) put(token string) store.Properties {
-	options := store.Properties{StorageClass: u.opt.Storage, Metadata: map[string]string{}}
+func (ds *describer) put(token string) store.Properties {
+	options := store.Properties{StorageClass: ds.opt.Storage, Metadata: map[string]string{}}
 	if token != "" {
 		options.Metadata[tokenKey] = token
 	}
@@ -43,8 +51,8 @@ func typeOf(name string) string {
 }
 
 // like describes an object as another one is described, but for the metadata.
-func (u *UFS) like(o store.Object, name string) store.Properties {
-	options := u.put("")
+func (ds *describer) like(o store.Object, name string) store.Properties {
+	options := ds.put("")
 	options.Content, options.Encryption, options.Tags, options.ACL, options.Origin.Key = o.Content, o.Encryption, o.Tags, o.ACL, o.Key
 	if cmp.Or(o.Content.Type, untyped) == untyped && o.Metadata[tokenKey] != "" { // ours, such as a temporary file that gets its real name
 		options.Content.Type = typeOf(name)
@@ -56,45 +64,45 @@ func (u *UFS) like(o store.Object, name string) store.Properties {
 }
 
 // describeDraft describes the file of a draft. old is the object that it replaces, or nil. content is its bytes, if they are known.
-func (u *UFS) describeDraft(ctx context.Context, op string, old *store.Object, name string, d ufs.Draft, content []byte) (p store.Properties, err error) {
+func (ds *describer) describeDraft(ctx context.Context, op string, old *store.Object, name string, d ufs.Draft, content []byte) (p store.Properties, err error) {
 	if !d.Edit || d.Headers != nil {
-		return u.firstVersion(name, d), nil
+		return ds.firstVersion(name, d), nil
 	}
 	from := name
 	if d.Before.Version != "" {
 		from = d.Before.Name
-		if old, err = u.replaced(ctx, op, from, d.Before.Version); err != nil {
+		if old, err = ds.replaced(ctx, op, from, d.Before.Version); err != nil {
 			return p, err
 		} else if old == nil && d.Before.Strict {
-			return p, u.errChanging(op, from)
+			return p, ds.errChanging(op, from)
 		}
 	}
 	if old == nil || store.IsLink(old.Metadata) || d.Attributes != nil && d.Attributes.Link != "" {
-		return u.firstVersion(name, d), nil
+		return ds.firstVersion(name, d), nil
 	}
-	before, err := u.withCarried(ctx, op, from, *old)
+	before, err := ds.withCarried(ctx, op, from, *old)
 	if err == nil && before.Content.Encoding == "gzip" && content != nil && !bytes.HasPrefix(content, []byte(gzipMagic)) {
-		before.Content.Encoding, err = u.encodingOfPlain(ctx, from, before)
+		before.Content.Encoding, err = ds.encodingOfPlain(ctx, from, before)
 	}
 	if err == nil && d.Before.Strict { // no condition of the write holds it
-		if old, err = u.replaced(ctx, op, from, d.Before.Version); err == nil && old == nil {
-			err = u.errChanging(op, from)
+		if old, err = ds.replaced(ctx, op, from, d.Before.Version); err == nil && old == nil {
+			err = ds.errChanging(op, from)
 		}
 	}
 	if d.Attributes != nil && d.Update != nil {
 		d.Attributes = new(d.Update(storedAttributes(before)))
 	}
-	return u.nextVersion(before, name, d), err
+	return ds.nextVersion(before, name, d), err
 }
 
-func (u *UFS) errChanging(op, name string) error {
-	return u.failed(op, name, syscall.EBUSY, "another name of the file is being changed")
+func (ds *describer) errChanging(op, name string) error {
+	return ds.failed(op, name, syscall.EBUSY, "another name of the file is being changed")
 }
 
 // encodingOfPlain returns the Content-Encoding of bytes that are not gzip, in place of an object that is said to be. It is none if the
 // edit has unpacked the object.
-func (u *UFS) encodingOfPlain(ctx context.Context, name string, old store.Object) (string, error) {
-	body, err := u.Open(ctx, name, u.pinOf(old).version(), 0, min(old.Size, int64(len(gzipMagic))))
+func (ds *describer) encodingOfPlain(ctx context.Context, name string, old store.Object) (string, error) {
+	body, err := ds.Open(ctx, name, ds.pinOf(old).version(), 0, min(old.Size, int64(len(gzipMagic))))
 	var start []byte
 	if err == nil {
 		defer body.Close()
@@ -109,21 +117,21 @@ func (u *UFS) encodingOfPlain(ctx context.Context, name string, old store.Object
 }
 
 // firstVersion describes a file that takes nothing from another object.
-func (u *UFS) firstVersion(name string, d ufs.Draft) store.Properties {
-	options := u.put(d.Token)
+func (ds *describer) firstVersion(name string, d ufs.Draft) store.Properties {
+	options := ds.put(d.Token)
 	options.Content.Type = typeOf(name)
 	if d.Attributes != nil {
-		maps.Copy(options.Metadata, u.notation().Encode(*d.Attributes, false))
+		maps.Copy(options.Metadata, ds.notation().Encode(*d.Attributes, false))
 	}
 	if d.Headers != nil {
-		return u.withHeaders(options, *d.Headers)
+		return ds.withHeaders(options, *d.Headers)
 	}
 	return options
 }
 
 // nextVersion describes the new bytes of an object.
-func (u *UFS) nextVersion(old store.Object, name string, d ufs.Draft) store.Properties {
-	options := u.like(old, name)
+func (ds *describer) nextVersion(old store.Object, name string, d ufs.Draft) store.Properties {
+	options := ds.like(old, name)
 	for key, value := range old.Metadata {
 		if key == s3cmdKey {
 			value = strings.Join(slices.DeleteFunc(strings.Split(value, "/"), func(field string) bool {
@@ -140,10 +148,10 @@ func (u *UFS) nextVersion(old store.Object, name string, d ufs.Draft) store.Prop
 	}
 	optional := []string{tokenKey}
 	if d.Attributes != nil {
-		options.Metadata = u.notation().Update(options.Metadata, *d.Attributes, false)
+		options.Metadata = ds.notation().Update(options.Metadata, *d.Attributes, false)
 		optional = append(dispensable(old, *d.Attributes), store.TimeKey)
 	}
-	u.fit(options.Metadata, optional...)
+	ds.fit(options.Metadata, optional...)
 	return options
 }
 
@@ -161,21 +169,21 @@ func dispensable(old store.Object, a ufs.Attributes) []string {
 }
 
 // fit deletes those optional keys for which the other metadata leaves no room. The first key has the first claim.
-func (u *UFS) fit(metadata map[string]string, optional ...string) {
+func (ds *describer) fit(metadata map[string]string, optional ...string) {
 	all := maps.Clone(metadata)
 	for _, key := range optional {
 		delete(metadata, key)
 	}
 	for _, key := range optional {
-		if value, has := all[key]; has && len(value) <= u.roomFor(key, metadata) {
+		if value, has := all[key]; has && len(value) <= ds.roomFor(key, metadata) {
 			metadata[key] = value
 		}
 	}
 }
 
 // roomFor returns how long the value of a further key may be. MinIO counts the prefix of each name, too.
-func (u *UFS) roomFor(key string, metadata map[string]string) int {
-	room := u.opt.MostMetadata - len(metaPrefix+key)
+func (ds *describer) roomFor(key string, metadata map[string]string) int {
+	room := ds.opt.MostMetadata - len(metaPrefix+key)
 	for key, value := range metadata {
 		room -= len(metaPrefix) + len(key) + len(value)
 	}
@@ -192,16 +200,16 @@ func ofOneVersion(key string) bool {
 }
 
 // copyOf describes the copy of an object. It notes the object's version, and those before it, as far as there is room.
-func (u *UFS) copyOf(o store.Object, name string) store.Properties {
-	options := u.like(o, name)
+func (ds *describer) copyOf(o store.Object, name string) store.Properties {
+	options := ds.like(o, name)
 	if o.Metadata[tokenKey] != "" { // perhaps stored by release 0.6, which had one notation for all stores
-		o.Metadata = u.timeInOwnNotation(o.Metadata)
+		o.Metadata = ds.timeInOwnNotation(o.Metadata)
 	}
 	maps.Copy(options.Metadata, o.Metadata)
 	delete(options.Metadata, wasKey)
 	var versions []string
-	room := min(u.roomFor(wasKey, options.Metadata), mostWas) + 1
-	for _, v := range append([]string{string(u.pinOf(o).version())}, strings.Split(o.Metadata[wasKey], "|")...) {
+	room := min(ds.roomFor(wasKey, options.Metadata), mostWas) + 1
+	for _, v := range append([]string{string(ds.pinOf(o).version())}, strings.Split(o.Metadata[wasKey], "|")...) {
 		if v != "" && len(v) < room && !slices.Contains(versions, v) {
 			versions, room = append(versions, v), room-len(v)-1
 		}
@@ -213,9 +221,9 @@ func (u *UFS) copyOf(o store.Object, name string) store.Properties {
 }
 
 // timeInOwnNotation converts a time in seconds if the store's programs want a date. Any other metadata stays as it is.
-func (u *UFS) timeInOwnNotation(metadata map[string]string) map[string]string {
-	if !u.opt.RFC3339Times {
+func (ds *describer) timeInOwnNotation(metadata map[string]string) map[string]string {
+	if !ds.opt.RFC3339Times {
 		return metadata
 	}
-	return u.notation().Convert(metadata)
+	return ds.notation().Convert(metadata)
 }

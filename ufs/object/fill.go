@@ -38,7 +38,7 @@ func encode(v any) string {
 	return string(text)
 }
 
-func (u *UFS) decode(op, name, text string, into any) error {
+func (u *uploader) decode(op, name, text string, into any) error {
 	if err := json.Unmarshal([]byte(text), into); err != nil {
 		return u.failed(op, name, syscall.ENOENT, "not an upload of a bucket")
 	}
@@ -46,7 +46,7 @@ func (u *UFS) decode(op, name, text string, into any) error {
 }
 
 // Begin implements [ufs.Changer].
-func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (string, error) {
+func (u *uploader) Begin(ctx context.Context, d ufs.Draft) (string, error) {
 	name, err := u.enterNew(ctx, "begin", d.Name)
 	if err != nil {
 		return "", err
@@ -62,7 +62,7 @@ func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (string, error) {
 	if d.Attributes != nil {
 		h.Begun = u.clock.now()
 	}
-	p, err := u.describeDraft(ctx, "begin", old, name, d, nil)
+	p, err := u.describer.describeDraft(ctx, "begin", old, name, d, nil)
 	if err != nil {
 		return "", err
 	}
@@ -73,7 +73,7 @@ func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (string, error) {
 }
 
 // Fill implements [ufs.Changer].
-func (u *UFS) Fill(ctx context.Context, name, upload string) (ufs.Filler, error) {
+func (u *uploader) Fill(ctx context.Context, name, upload string) (ufs.Filler, error) {
 	const op = "fill"
 	name, err := u.enterTarget(ctx, op, name)
 	if err != nil {
@@ -136,7 +136,7 @@ func (f *filler) Abort() {
 }
 
 // Complete implements [ufs.Changer].
-func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string) (ufs.Info, error) {
+func (u *uploader) Complete(ctx context.Context, d ufs.Draft, upload, receipt string) (ufs.Info, error) {
 	const op = "complete"
 	name, err := u.enterTarget(ctx, op, d.Name)
 	var h handle
@@ -150,7 +150,7 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 	if h.Begun == 0 {
 		d.Attributes = nil
 	} else if err == nil {
-		err = u.markParent(ctx, name, h.Begun, false)
+		err = u.markers.markParent(ctx, name, h.Begun, false)
 	}
 	if err != nil {
 		return ufs.Info{}, err
@@ -180,9 +180,9 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 //
 // A store that was interrupted during a completion may answer its repetition with success although it has made no object (MinIO). So such an
 // answer is not believed before the object has been seen. [ufs.Changer.Landed] does that for a caller that repeats the whole call.
-func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id string, parts []store.Part, size int64, ours func(context.Context, store.Object) (bool, error)) (o store.Object, err error) {
+func (u *uploader) completeOver(ctx context.Context, op string, to ufs.Object, id string, parts []store.Part, size int64, ours func(context.Context, store.Object) (bool, error)) (o store.Object, err error) {
 	used, spoiled, requests := false, false, 0
-	o, err = u.apply(ctx, change{
+	o, err = u.conditions.apply(ctx, change{
 		op: op, name: to.Name, over: to.Version, strict: to.Strict, request: completing,
 		send: func(ctx context.Context, cond store.Condition, _ *store.Object) (store.Object, error) {
 			made, err := u.store.Commit(ctx, u.uploadOf(to.Name, id), parts, cond)
@@ -208,7 +208,7 @@ func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id str
 }
 
 // wantCompleted is ENOENT unless a name has the object of a completion.
-func (u *UFS) wantCompleted(ctx context.Context, op, name string, ours func(context.Context, store.Object) (bool, error)) error {
+func (u *uploader) wantCompleted(ctx context.Context, op, name string, ours func(context.Context, store.Object) (bool, error)) error {
 	o, err := u.head(ctx, op, name)
 	found := false
 	if err == nil {
@@ -216,7 +216,7 @@ func (u *UFS) wantCompleted(ctx context.Context, op, name string, ours func(cont
 	}
 	if err == nil && !found || ufs.Errno(err) == syscall.ENOENT {
 		err = u.failed(op, name, syscall.ENOENT, "the store has confirmed the upload, and does not have its object")
-		u.noteWrite(name, "", syscall.ECANCELED) // what was noted of the answer is not known
+		u.lister.noteWrite(name, "", syscall.ECANCELED) // what was noted of the answer is not known
 	}
 	return err
 }
@@ -240,7 +240,7 @@ func made(o store.Object, d ufs.Draft, n note) bool {
 }
 
 // uploaded is [made], also for a store that keeps no token, and for an object that had no room for one.
-func (u *UFS) uploaded(ctx context.Context, op string, o store.Object, d ufs.Draft, n note) (is bool, err error) {
+func (u *uploader) uploaded(ctx context.Context, op string, o store.Object, d ufs.Draft, n note) (is bool, err error) {
 	matcher, tokenless := u.store.(store.PartMatcher)
 	if !tokenless || o.Size != n.Length || u.is(o, d.Over) {
 		return made(o, d, n) || o.Metadata[tokenKey] == "" && !d.Strict && o.ETag == n.etag(), nil
@@ -253,7 +253,7 @@ func (u *UFS) uploaded(ctx context.Context, op string, o store.Object, d ufs.Dra
 }
 
 // Landed implements [ufs.Changer].
-func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info, error) {
+func (u *uploader) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info, error) {
 	const op = "stat"
 	name, err := u.enterTarget(ctx, op, d.Name)
 	n := note{Length: -1}
@@ -271,13 +271,13 @@ func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info
 		return ufs.Info{}, cmp.Or(err, u.failed(op, name, syscall.ENOENT, "the object is of another write"))
 	}
 	if d.Attributes != nil && u.ListsLate() {
-		err = u.markParent(ctx, name, o.LastModified.Unix(), false)
+		err = u.markers.markParent(ctx, name, o.LastModified.Unix(), false)
 	}
 	return u.written(name, o, d), err
 }
 
 // Cancel implements [ufs.Changer]. A token leads to no upload: a store does not show their metadata.
-func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, upload string) error {
+func (u *uploader) Cancel(ctx context.Context, d ufs.Draft, upload string) error {
 	const op = "cancel"
 	name, err := u.enterTarget(ctx, op, d.Name)
 	var h handle
@@ -340,7 +340,7 @@ const (
 )
 
 // FillPart implements [ufs.PartTaker].
-func (u *UFS) FillPart(ctx context.Context, name, upload string, number int) (ufs.Filler, error) {
+func (u *uploader) FillPart(ctx context.Context, name, upload string, number int) (ufs.Filler, error) {
 	const op = "fill"
 	name, err := u.enterTarget(ctx, op, name)
 	if err != nil {
@@ -362,7 +362,7 @@ func (u *UFS) FillPart(ctx context.Context, name, upload string, number int) (uf
 // partFiller keeps a part until it is whole: its request begins with its length and checksum, and may have to be repeated. It is for
 // one goroutine.
 type partFiller struct {
-	u      *UFS
+	u      *uploader
 	upload handle
 	number int
 
@@ -433,7 +433,7 @@ func (f *partFiller) Abort() {
 }
 
 // JoinParts implements [ufs.PartTaker].
-func (u *UFS) JoinParts(name, upload string, receipts []string) (string, error) {
+func (u *uploader) JoinParts(name, upload string, receipts []string) (string, error) {
 	const op = "join"
 	var h handle
 	if err := u.decode(op, name, upload, &h); err != nil {
@@ -463,7 +463,7 @@ type sentPart struct {
 	Sum  string `json:"c,omitempty"`
 }
 
-func (u *UFS) openHandle(upload string) (h handle, err error) {
+func (u *uploader) openHandle(upload string) (h handle, err error) {
 	const op = "write"
 	if err = u.decode(op, "", upload, &h); err == nil && (h.Upload == "" || h.Part <= 0) {
 		err = u.failed(op, h.Name, syscall.ENOENT, "not an upload that takes parts")
@@ -472,7 +472,7 @@ func (u *UFS) openHandle(upload string) (h handle, err error) {
 }
 
 // LayoutOf implements [uploads.Bucket].
-func (u *UFS) LayoutOf(upload string) (uploads.Layout, error) {
+func (u *uploader) LayoutOf(upload string) (uploads.Layout, error) {
 	h, err := u.openHandle(upload)
 	layout := h.writtenParts()
 	layout.Parallel = max(u.opt.Parallel, 0)
@@ -484,7 +484,7 @@ func (u *UFS) LayoutOf(upload string) (uploads.Layout, error) {
 }
 
 // SendPart implements [uploads.Bucket].
-func (u *UFS) SendPart(ctx context.Context, upload string, index int, size int64, read uploads.Read) (receipt string, err error) {
+func (u *uploader) SendPart(ctx context.Context, upload string, index int, size int64, read uploads.Read) (receipt string, err error) {
 	h, err := u.openHandle(upload)
 	if err != nil {
 		return "", err
@@ -500,7 +500,7 @@ func (u *UFS) SendPart(ctx context.Context, upload string, index int, size int64
 }
 
 // Join implements [uploads.Bucket].
-func (u *UFS) Join(upload string, length int64, receipts []string) (string, error) {
+func (u *uploader) Join(upload string, length int64, receipts []string) (string, error) {
 	const op = "join"
 	h, err := u.openHandle(upload)
 	if err != nil {
@@ -529,7 +529,7 @@ func (u *UFS) Join(upload string, length int64, receipts []string) (string, erro
 // Sweep gives up the uploads below the mount that were begun longer ago than age, and than the mount's own CleanAge, and never
 // completed. The store keeps and charges their parts until then. It does not tell which program began them, so nothing is
 // given up unless the mount has a CleanAge.
-func (u *UFS) Sweep(ctx context.Context, age time.Duration) (gone int, err error) {
+func (u *uploader) Sweep(ctx context.Context, age time.Duration) (gone int, err error) {
 	const op = "sweep"
 	lister, ok := u.store.(store.UploadLister)
 	if !ok || u.opt.CleanAge <= 0 {

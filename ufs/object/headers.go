@@ -35,7 +35,7 @@ func contentFields(c *store.Content) map[string]*string {
 func isOwnKey(key string) bool { return strings.HasPrefix(strings.ToLower(key), "goosefs-") }
 
 // withHeaders describes an object as a client has put it. The token is left out if the client's metadata takes its room.
-func (u *UFS) withHeaders(options store.Properties, h ufs.Headers) store.Properties {
+func (ds *describer) withHeaders(options store.Properties, h ufs.Headers) store.Properties {
 	options.Tags = h.Tags
 	for name, field := range contentFields(&options.Content) {
 		*field = h.Fields[name]
@@ -47,14 +47,14 @@ func (u *UFS) withHeaders(options store.Properties, h ufs.Headers) store.Propert
 			options.Metadata[key] = value
 		}
 	}
-	u.fit(options.Metadata, tokenKey)
-	options.Metadata = u.timeInOwnNotation(options.Metadata)
+	ds.fit(options.Metadata, tokenKey)
+	options.Metadata = ds.timeInOwnNotation(options.Metadata)
 	return options
 }
 
 // Headers implements [ufs.HeaderKeeper].
-func (u *UFS) Headers(ctx context.Context, file ufs.Object) (h ufs.Headers, err error) {
-	o, err := u.headOf(ctx, "stat", file)
+func (ds *describer) Headers(ctx context.Context, file ufs.Object) (h ufs.Headers, err error) {
+	o, err := ds.headOf(ctx, "stat", file)
 	if err != nil {
 		return h, err
 	}
@@ -64,7 +64,7 @@ func (u *UFS) Headers(ctx context.Context, file ufs.Object) (h ufs.Headers, err 
 			h.Fields[name] = *field
 		}
 	}
-	if u.opt.RFC3339Times {
+	if ds.opt.RFC3339Times {
 		o.Metadata = store.Notation{}.Convert(o.Metadata) // clients of S3 expect seconds
 	}
 	for key, value := range o.Metadata {
@@ -75,41 +75,30 @@ func (u *UFS) Headers(ctx context.Context, file ufs.Object) (h ufs.Headers, err 
 	if !o.Tagged {
 		return h, nil
 	}
-	if h.Tags, err = u.Tags(ctx, file.Name); ufs.Refused(err) {
+	if h.Tags, err = ds.Tags(ctx, file.Name); ufs.Refused(err) {
 		err = nil // the object may be read all the same
 	}
 	return h, err
 }
 
-// headOf is head of one version.
-func (u *UFS) headOf(ctx context.Context, op string, file ufs.Object) (o store.Object, err error) {
-	if file.Name, err = u.enter(ctx, op, file.Name); err != nil {
-		return o, err
-	}
-	if o, err = u.head(ctx, op, file.Name); err == nil && !u.is(o, file.Version) {
-		err = u.failed(op, file.Name, syscall.ESTALE, "the object changed")
-	}
-	return o, err
-}
-
 // Tags implements [ufs.HeaderKeeper].
-func (u *UFS) Tags(ctx context.Context, name string) (map[string]string, error) {
+func (ds *describer) Tags(ctx context.Context, name string) (map[string]string, error) {
 	const op = "gettags"
-	name, err := u.enter(ctx, op, name)
+	name, err := ds.enter(ctx, op, name)
 	if err != nil {
 		return nil, err
 	}
-	found, err := u.allTags(ctx, op, name)
+	found, err := ds.allTags(ctx, op, name)
 	return userTags(found), err
 }
 
-func (u *UFS) allTags(ctx context.Context, op, name string) (found map[string]string, err error) {
-	tagger, ok := u.store.(store.Tagger)
+func (ds *describer) allTags(ctx context.Context, op, name string) (found map[string]string, err error) {
+	tagger, ok := ds.store.(store.Tagger)
 	if !ok {
-		return nil, u.failed(op, name, syscall.EOPNOTSUPP, noTags)
+		return nil, ds.failed(op, name, syscall.EOPNOTSUPP, noTags)
 	}
-	err = u.do(ctx, op, name, func(ctx context.Context) (err error) {
-		found, err = tagger.Tags(ctx, u.key(name), "")
+	err = ds.do(ctx, op, name, func(ctx context.Context) (err error) {
+		found, err = tagger.Tags(ctx, ds.key(name), "")
 		return err
 	})
 	return found, err
@@ -117,22 +106,22 @@ func (u *UFS) allTags(ctx context.Context, op, name string) (found map[string]st
 
 // SetTags implements [ufs.HeaderKeeper]. A store that does not know the request could take it for that of the object itself, so it must
 // first have answered one that only reads.
-func (u *UFS) SetTags(ctx context.Context, file ufs.Object, wanted map[string]string) (err error) {
+func (ds *describer) SetTags(ctx context.Context, file ufs.Object, wanted map[string]string) (err error) {
 	const op = "settags"
-	if file.Name, err = u.enterTarget(ctx, op, file.Name); err != nil {
+	if file.Name, err = ds.enterTarget(ctx, op, file.Name); err != nil {
 		return err
 	}
-	tagger, ok := u.store.(store.Tagger)
+	tagger, ok := ds.store.(store.Tagger)
 	if !ok {
-		return u.failed(op, file.Name, syscall.EOPNOTSUPP, noTags)
+		return ds.failed(op, file.Name, syscall.EOPNOTSUPP, noTags)
 	}
 	if err := tagger.CheckTags(wanted); err != nil {
-		return u.failed(op, file.Name, syscall.EINVAL, err.Error())
+		return ds.failed(op, file.Name, syscall.EINVAL, err.Error())
 	}
-	if _, err := u.headOf(ctx, op, file); err != nil {
+	if _, err := ds.headOf(ctx, op, file); err != nil {
 		return err
 	}
-	old, err := u.allTags(ctx, op, file.Name)
+	old, err := ds.allTags(ctx, op, file.Name)
 	if err != nil {
 		return err
 	}
@@ -140,53 +129,10 @@ func (u *UFS) SetTags(ctx context.Context, file ufs.Object, wanted map[string]st
 	if maps.Copy(kept, wanted); old[completedTag] != "" && tagger.CheckTags(kept) == nil {
 		wanted = kept
 	}
-	return u.do(ctx, op, file.Name, func(ctx context.Context) error {
-		return tagger.SetTags(ctx, u.key(file.Name), "", wanted)
+	return ds.do(ctx, op, file.Name, func(ctx context.Context) error {
+		return tagger.SetTags(ctx, ds.key(file.Name), "", wanted)
 	})
 }
-
-// keepMarker puts a marker that [UFS.MarkerOf] does not count.
-func (u *UFS) keepMarker(ctx context.Context, dir string) error {
-	_, err := u.putMarker(ctx, dir, store.Object{Metadata: map[string]string{keptKey: "true"}})
-	return err
-}
-
-// MarkerOf implements [ufs.HeaderKeeper].
-func (u *UFS) MarkerOf(ctx context.Context, dir string) (ufs.MarkerKind, error) {
-	const op = "stat"
-	dir, err := u.enter(ctx, op, dir)
-	if err != nil {
-		return ufs.NoMarker, err
-	}
-	o, err := u.head(ctx, op, dir+"/")
-	if ufs.Errno(err) == syscall.ENOENT {
-		o, err = u.folderMarker(ctx, op, dir)
-	}
-	switch {
-	case err != nil || o.Key == "" || o.Metadata[keptKey] != "":
-		return ufs.NoMarker, err
-	case store.DecodeAttributes(o.Metadata) != nil:
-		return ufs.AttributeMarker, nil
-	}
-	return ufs.PlainMarker, nil
-}
-
-// Unmark implements [ufs.HeaderKeeper].
-func (u *UFS) Unmark(ctx context.Context, dir string) error {
-	const op = "remove"
-	dir, err := u.enterTarget(ctx, op, dir)
-	if err != nil {
-		return err
-	}
-	o, _, err := u.readMarker(ctx, dir)
-	if err != nil || o.Key == "" || store.DecodeAttributes(o.Metadata) != nil {
-		return err
-	}
-	return u.remove(ctx, op, dir+"/")
-}
-
-// ETagOf implements [ufs.HeaderKeeper].
-func (u *UFS) ETagOf(v ufs.Version) string { return conditionOf(v).etag }
 
 // Release 0.6 stored the time at which an upload was completed in a tag, and not in a completion note. Every later copy of such an object
 // needs two more rights. The tags are still read, and hidden from users.
@@ -199,8 +145,8 @@ func userTags(tags map[string]string) map[string]string {
 }
 
 // hasOnlyOwnTag reports whether a version is known to have [completedTag], and no other.
-func (u *UFS) hasOnlyOwnTag(ctx context.Context, key, versionID string) bool {
-	tagger, able := u.store.(store.Tagger)
+func (ds *describer) hasOnlyOwnTag(ctx context.Context, key, versionID string) bool {
+	tagger, able := ds.store.(store.Tagger)
 	if !able || versionID == "" {
 		return false
 	}
@@ -209,14 +155,14 @@ func (u *UFS) hasOnlyOwnTag(ctx context.Context, key, versionID string) bool {
 }
 
 // taggedCompletion returns the time in the tag of a version; zero if it has none, or the store does not show it.
-func (u *UFS) taggedCompletion(ctx context.Context, name, versionID string) (time.Time, error) {
-	tagger, able := u.store.(store.Tagger)
+func (ds *describer) taggedCompletion(ctx context.Context, name, versionID string) (time.Time, error) {
+	tagger, able := ds.store.(store.Tagger)
 	if !able {
 		return time.Time{}, nil
 	}
 	var tags map[string]string
-	err := u.do(ctx, "stat", name, func(ctx context.Context) (err error) {
-		tags, err = tagger.Tags(ctx, u.key(name), versionID)
+	err := ds.do(ctx, "stat", name, func(ctx context.Context) (err error) {
+		tags, err = tagger.Tags(ctx, ds.key(name), versionID)
 		return err
 	})
 	if err != nil && (ufs.Retryable(err) || ctx.Err() != nil) {
@@ -232,26 +178,26 @@ func (u *UFS) taggedCompletion(ctx context.Context, name, versionID string) (tim
 // follows is held to the version that the HEAD has shown. A store that has none of them is asked once.
 
 // withCarried adds the ACL and the tags to an object that a HEAD has described.
-func (u *UFS) withCarried(ctx context.Context, op, name string, o store.Object) (store.Object, error) {
-	o, err := u.withACL(ctx, op, name, "", o)
+func (ds *describer) withCarried(ctx context.Context, op, name string, o store.Object) (store.Object, error) {
+	o, err := ds.withACL(ctx, op, name, "", o)
 	if err != nil {
 		return o, err
 	}
-	return u.withTags(ctx, op, name, o)
+	return ds.withTags(ctx, op, name, o)
 }
 
 // withACL adds the ACL of a version, or with an empty id of the current one.
-func (u *UFS) withACL(ctx context.Context, op, name, versionID string, o store.Object) (store.Object, error) {
-	reader, able := u.store.(store.ACLReader)
-	if !able || u.acls.lacked.Load() {
+func (ds *describer) withACL(ctx context.Context, op, name, versionID string, o store.Object) (store.Object, error) {
+	reader, able := ds.store.(store.ACLReader)
+	if !able || ds.acls.lacked.Load() {
 		return o, nil
 	}
-	err := u.do(ctx, op, name, func(ctx context.Context) (err error) {
-		o.ACL, err = reader.ACL(ctx, u.key(name), versionID)
+	err := ds.do(ctx, op, name, func(ctx context.Context) (err error) {
+		o.ACL, err = reader.ACL(ctx, ds.key(name), versionID)
 		return err
 	})
 	if unsupported(err) {
-		u.acls.learn(false)
+		ds.acls.learn(false)
 	} else if ufs.Errno(err) != syscall.ENOENT { // the write finds out
 		return o, err
 	}
@@ -262,23 +208,23 @@ func (u *UFS) withACL(ctx context.Context, op, name, versionID string, o store.O
 func unsupported(err error) bool { return ufs.Refused(err) && ufs.Errno(err) != syscall.EACCES }
 
 // withTags adds the tags, unless the object has been given some. It fails if the object has tags that the keys may not read.
-func (u *UFS) withTags(ctx context.Context, op, name string, o store.Object) (store.Object, error) {
-	if o.Tags != nil || !o.Tagged && (!u.opt.HidesTags || u.tagCounts.seen.Load()) {
+func (ds *describer) withTags(ctx context.Context, op, name string, o store.Object) (store.Object, error) {
+	if o.Tags != nil || !o.Tagged && (!ds.opt.HidesTags || ds.tagCounts.seen.Load()) {
 		return o, nil
 	}
-	tags, err := u.allTags(ctx, op, name)
+	tags, err := ds.allTags(ctx, op, name)
 	switch {
 	case err == nil || unsupported(err) && !o.Tagged:
 		if o.Tagged || len(tags) == 0 {
-			u.tagCounts.learn(true)
+			ds.tagCounts.learn(true)
 		}
 	case ufs.Errno(err) == syscall.ENOENT:
 	case !ufs.Refused(err):
 		return o, err
 	default:
-		if tagged, failed := u.hasUnreadTags(ctx, op, name, o); failed != nil {
+		if tagged, failed := ds.hasUnreadTags(ctx, op, name, o); failed != nil {
 			return o, failed
-		} else if tagged && !u.hasOnlyOwnTag(ctx, u.key(name), o.VersionID) {
+		} else if tagged && !ds.hasOnlyOwnTag(ctx, ds.key(name), o.VersionID) {
 			return o, err
 		}
 	}
@@ -290,13 +236,13 @@ func (u *UFS) withTags(ctx context.Context, op, name string, o store.Object) (st
 
 // hasUnreadTags reports whether an object has tags, for keys that may not read them. Amazon shows those keys no count. But it denies them
 // the copy of an object with tags. So it is asked for one whose condition cannot hold.
-func (u *UFS) hasUnreadTags(ctx context.Context, op, name string, o store.Object) (tagged bool, err error) {
+func (ds *describer) hasUnreadTags(ctx context.Context, op, name string, o store.Object) (tagged bool, err error) {
 	if o.Tagged {
 		return true, nil
 	}
-	err = u.do(ctx, op, name, func(ctx context.Context) error {
-		unmet := store.Ref{Key: u.key(name), ETag: strings.Repeat("0", 32)}
-		_, err := u.store.Copy(ctx, unmet, unmet.Key, u.copyOf(o, name), store.Condition{})
+	err = ds.do(ctx, op, name, func(ctx context.Context) error {
+		unmet := store.Ref{Key: ds.key(name), ETag: strings.Repeat("0", 32)}
+		_, err := ds.store.Copy(ctx, unmet, unmet.Key, ds.copyOf(o, name), store.Condition{})
 		tagged = store.Details(err).Denied.Name != ""
 		return err
 	})

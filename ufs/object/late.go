@@ -32,12 +32,12 @@ const (
 var _ ufs.LateLister = (*UFS)(nil)
 
 // ListsLate implements [ufs.LateLister].
-func (u *UFS) ListsLate() bool { return u.opt.Listings == LateListings }
+func (b *bucket) ListsLate() bool { return b.opt.Listings == LateListings }
 
 // Recheck implements [ufs.LateLister].
-func (u *UFS) Recheck(names ...string) {
+func (ls *lister) Recheck(names ...string) {
 	for _, name := range names {
-		u.noteKey(recentKey{key: u.key(name), presence: uncertain}, nil)
+		ls.noteKey(recentKey{key: ls.key(name), presence: uncertain}, nil)
 	}
 }
 
@@ -59,8 +59,8 @@ func (c *changedNames) add(name string) {
 }
 
 // TakeChanged implements [ufs.LateLister].
-func (u *UFS) TakeChanged() (names []string) {
-	c := &u.changed
+func (ls *lister) TakeChanged() (names []string) {
+	c := &ls.changed
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	names, c.mu.names, c.mu.wanted = c.mu.names, nil, true
@@ -68,62 +68,62 @@ func (u *UFS) TakeChanged() (names []string) {
 }
 
 // Exists implements [ufs.LateLister].
-func (u *UFS) Exists(ctx context.Context, name string, dir bool) (bool, error) {
+func (ls *lister) Exists(ctx context.Context, name string, dir bool) (bool, error) {
 	const op = "stat"
-	name, err := u.enterTarget(ctx, op, name)
+	name, err := ls.enterTarget(ctx, op, name)
 	if err != nil {
 		return false, err
 	}
 	if !dir {
-		o, err := u.observe(ctx, op, u.key(name))
+		o, err := ls.observe(ctx, op, ls.key(name))
 		return o.Key != "", err
 	}
-	marker, err := u.observe(ctx, op, u.folder(name))
+	marker, err := ls.observe(ctx, op, ls.folder(name))
 	if marker.Key != "" || err != nil {
 		return err == nil, err
 	}
-	keys, _, _, err := u.page(ctx, op, name, query{prefix: u.folder(name), flat: true, most: 1, confirm: true})
+	keys, _, _, err := ls.page(ctx, op, name, query{prefix: ls.folder(name), flat: true, most: 1, confirm: true})
 	if len(keys) > 0 || err != nil {
 		return err == nil, err
 	}
-	marker, err = u.folderMarker(ctx, op, name)
+	marker, err = ls.folderMarker(ctx, op, name)
 	return marker.Key != "", err
 }
 
-func (u *UFS) noteKey(k recentKey, replaces func(old recentKey) bool) {
-	if u.opt.Listings != CurrentListings {
-		u.recent.note(k, replaces)
+func (ls *lister) noteKey(k recentKey, replaces func(old recentKey) bool) {
+	if ls.opt.Listings != CurrentListings {
+		ls.recent.note(k, replaces)
 	}
 }
 
 // noteWrite records the outcome of a request that gives a name an object. The ETag may be empty.
-func (u *UFS) noteWrite(name, etag string, err error) {
+func (ls *lister) noteWrite(name, etag string, err error) {
 	if err == nil {
-		u.writes.note(name, u.opt.WriteInterval)
+		ls.writes.note(name, ls.opt.WriteInterval)
 	}
-	u.noteOutcome(recentKey{key: u.key(name), presence: present, etag: strings.Trim(etag, `"`)}, err)
+	ls.noteOutcome(recentKey{key: ls.key(name), presence: present, etag: strings.Trim(etag, `"`)}, err)
 }
 
 // noteRemoval records the outcome of a request that removes a key.
-func (u *UFS) noteRemoval(key string, err error) {
-	u.noteOutcome(recentKey{key: key, presence: absent}, err)
+func (ls *lister) noteRemoval(key string, err error) {
+	ls.noteOutcome(recentKey{key: key, presence: absent}, err)
 }
 
-func (u *UFS) noteOutcome(intended recentKey, err error) {
+func (ls *lister) noteOutcome(intended recentKey, err error) {
 	switch {
 	case err == nil:
-		u.noteKey(intended, nil)
+		ls.noteKey(intended, nil)
 	case ufs.Retryable(err) || ufs.Errno(err) == syscall.ECANCELED:
-		u.noteKey(recentKey{key: intended.key, presence: uncertain}, nil)
+		ls.noteKey(recentKey{key: intended.key, presence: uncertain}, nil)
 	default:
 		return
 	}
-	u.changed.add(strings.TrimPrefix(intended.key, u.prefix))
+	ls.changed.add(strings.TrimPrefix(intended.key, ls.prefix))
 }
 
 // noteVacated records that a directory loses keys, and so may vanish, with the directories in it that lead to these keys.
-func (u *UFS) noteVacated(dir string, keys ...store.Object) {
-	top := u.folder(dir)
+func (ls *lister) noteVacated(dir string, keys ...store.Object) {
+	top := ls.folder(dir)
 	seen := map[string]bool{top: true}
 	for _, o := range keys {
 		for i := len(top); i < len(o.Key); i++ {
@@ -133,16 +133,16 @@ func (u *UFS) noteVacated(dir string, keys ...store.Object) {
 		}
 	}
 	for folder := range seen {
-		u.noteKey(recentKey{key: folder, presence: vacated}, func(old recentKey) bool { return old.presence == vacated })
-		u.changed.add(strings.TrimPrefix(folder, u.prefix))
+		ls.noteKey(recentKey{key: folder, presence: vacated}, func(old recentKey) bool { return old.presence == vacated })
+		ls.changed.add(strings.TrimPrefix(folder, ls.prefix))
 	}
 }
 
 // observe looks a key up by a HEAD, and notes what it finds. It describes the object as a listing would; the Key is empty if there
 // is none.
-func (u *UFS) observe(ctx context.Context, op, key string) (store.Object, error) {
-	before := u.recent.revision()
-	o, err := u.head(ctx, op, strings.TrimPrefix(key, u.prefix))
+func (ls *lister) observe(ctx context.Context, op, key string) (store.Object, error) {
+	before := ls.recent.revision()
+	o, err := ls.head(ctx, op, strings.TrimPrefix(key, ls.prefix))
 	found := recentKey{key: key, presence: present, etag: o.ETag}
 	switch {
 	case err == nil:
@@ -152,7 +152,7 @@ func (u *UFS) observe(ctx context.Context, op, key string) (store.Object, error)
 	default:
 		return store.Object{}, err
 	}
-	u.noteKey(found, func(old recentKey) bool { return old.last <= before }) // else a request has changed it meanwhile
+	ls.noteKey(found, func(old recentKey) bool { return old.last <= before }) // else a request has changed it meanwhile
 	return o, nil
 }
 
@@ -303,12 +303,12 @@ func (k recentKey) contradicts(listed store.Object, common bool) bool {
 }
 
 // correct returns a page of a listing as it should be. more says that it is not the last.
-func (u *UFS) correct(ctx context.Context, op, name string, q query, page []store.Object, more bool) ([]store.Object, error) {
+func (ls *lister) correct(ctx context.Context, op, name string, q query, page []store.Object, more bool) ([]store.Object, error) {
 	c := q.correction
 	if c.revision == 0 && !q.confirm {
 		return page, nil
 	}
-	sorted := u.keeps(byKey) != 0 && (&sequence{flat: q.flat}).add(page)&byKey == 0
+	sorted := ls.keeps(byKey) != 0 && (&sequence{flat: q.flat}).add(page)&byKey == 0
 	listed, highest := make(map[string]bool, len(page)), c.passed
 	var suspects []*suspect
 	page = slices.DeleteFunc(page, func(o store.Object) bool {
@@ -317,20 +317,20 @@ func (u *UFS) correct(ctx context.Context, op, name string, q query, page []stor
 	})
 	for _, o := range page {
 		_, common := q.entryOf(o.Key)
-		k, noted := u.recent.get(o.Key, c.revision)
+		k, noted := ls.recent.get(o.Key, c.revision)
 		if strings.HasPrefix(o.Key, q.prefix) && (q.confirm || noted && k.contradicts(o, common)) {
 			suspects = append(suspects, &suspect{entry: o.Key, listed: true})
 		}
 	}
 	if sorted || c.passed == "" && !more { // else a key that is missing may be on another page
-		suspects = append(suspects, u.unlisted(q, listed, highest, more)...)
+		suspects = append(suspects, ls.unlisted(q, listed, highest, more)...)
 	}
 	c.passed = highest
 	if len(suspects) == 0 {
 		return page, nil
 	}
-	err := inParallel(ctx, u, suspects, func(ctx context.Context, s *suspect) (err error) {
-		s.found, err = u.lookUp(ctx, op, name, q, s)
+	err := inParallel(ctx, ls.Link(), suspects, func(ctx context.Context, s *suspect) (err error) {
+		s.found, err = ls.lookUp(ctx, op, name, q, s)
 		return err
 	})
 	if err != nil {
@@ -338,17 +338,17 @@ func (u *UFS) correct(ctx context.Context, op, name string, q query, page []stor
 	}
 	for _, s := range suspects {
 		if s.listed != (s.found.Key != "") { // the work of a predecessor, which a successor may not hear of otherwise
-			u.changed.add(strings.TrimPrefix(s.entry, u.prefix))
+			ls.changed.add(strings.TrimPrefix(s.entry, ls.prefix))
 		}
 	}
 	return c.merge(page, suspects, sorted), nil
 }
 
 // unlisted returns the entries that a page lacks although recent keys should make them. Unless it is the last, it ends at highest.
-func (u *UFS) unlisted(q query, listed map[string]bool, highest string, more bool) (missing []*suspect) {
+func (ls *lister) unlisted(q query, listed map[string]bool, highest string, more bool) (missing []*suspect) {
 	passed := max(q.after, q.correction.passed)
 	for from := max(q.prefix, passed); ; {
-		k, ok := u.recent.next(from)
+		k, ok := ls.recent.next(from)
 		if !ok || !strings.HasPrefix(k.key, q.prefix) {
 			return missing
 		}
@@ -371,16 +371,16 @@ func (u *UFS) unlisted(q query, listed map[string]bool, highest string, more boo
 }
 
 // lookUp finds out what the store has for an entry.
-func (u *UFS) lookUp(ctx context.Context, op, name string, q query, s *suspect) (store.Object, error) {
+func (ls *lister) lookUp(ctx context.Context, op, name string, q query, s *suspect) (store.Object, error) {
 	if _, common := q.entryOf(s.entry); !common {
-		return u.observe(ctx, op, s.entry)
+		return ls.observe(ctx, op, s.entry)
 	}
 	if s.witness != "" {
-		if o, err := u.observe(ctx, op, s.witness); o.Key != "" || err != nil {
+		if o, err := ls.observe(ctx, op, s.witness); o.Key != "" || err != nil {
 			return store.Object{Key: s.entry}, err
 		}
 	}
-	below, _, _, err := u.page(ctx, op, name, query{prefix: s.entry, flat: true, most: 1, confirm: q.confirm})
+	below, _, _, err := ls.page(ctx, op, name, query{prefix: s.entry, flat: true, most: 1, confirm: q.confirm})
 	if len(below) == 0 {
 		return store.Object{}, err
 	}

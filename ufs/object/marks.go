@@ -3,10 +3,8 @@ package object
 import (
 	"cmp"
 	"context"
-	"io"
 	"math"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -142,9 +140,9 @@ func (s *markings) forget(gone func(folder string) bool) {
 
 // markScan learns the marks of directories from the keys of a listing, which come in order.
 type markScan struct {
-	u     *UFS
-	began time.Time
-	open  []scannedDir // whose marks may still come, each within the one before
+	lister *lister
+	began  time.Time
+	open   []scannedDir // whose marks may still come, each within the one before
 }
 
 type scannedDir struct {
@@ -178,8 +176,8 @@ func (s *markScan) pass(key string) {
 			return
 		}
 		s.open = s.open[:len(s.open)-1]
-		checked := s.u.clock.now() - int64(time.Since(s.began)/time.Second) - 2
-		s.u.markings.update(dir.folder, func(m *marking) { m.learn(dir, s.began, checked) })
+		checked := s.lister.clock.now() - int64(time.Since(s.began)/time.Second) - 2
+		s.lister.markings.update(dir.folder, func(m *marking) { m.learn(dir, s.began, checked) })
 	}
 }
 
@@ -208,56 +206,56 @@ const (
 )
 
 // Describe implements [ufs.AttributeKeeper].
-func (u *UFS) Describe(ctx context.Context, dir string, entries []ufs.Info, began time.Time, wanted func(ufs.Info) bool) error {
-	dir, err := u.enter(ctx, "stat", dir)
+func (ms *markers) Describe(ctx context.Context, dir string, entries []ufs.Info, began time.Time, wanted func(ufs.Info) bool) error {
+	dir, err := ms.enter(ctx, "stat", dir)
 	if err != nil || len(entries) == 0 {
 		return err
 	}
-	if lister, lists := u.store.(store.MetadataLister); lists {
-		return u.describeListed(ctx, lister, dir, entries, began, wanted)
+	if lister, lists := ms.store.(store.MetadataLister); lists {
+		return ms.describeListed(ctx, lister, dir, entries, began, wanted)
 	}
 	var newest int64
 	for _, e := range entries {
 		if e.Dir {
-			newest = max(newest, u.clock.now()-unmarkedFor)
+			newest = max(newest, ms.clock.now()-unmarkedFor)
 		} else {
 			newest = max(newest, e.ModTime.Unix())
 		}
 	}
 	var since int64
-	if !u.opt.AllAttributes {
-		since, err = u.attributesSince(ctx, dir, began, newest)
+	if !ms.opt.AllAttributes {
+		since, err = ms.attributesSince(ctx, dir, began, newest)
 	}
 	if err == nil && since > 0 {
-		since, err = u.probeFiles(ctx, dir, entries, since)
+		since, err = ms.probeFiles(ctx, dir, entries, since)
 	}
 	if err != nil || since == never {
 		return err
 	}
-	group, inner := u.Link().Group(ctx)
+	group, inner := ms.Link().Group(ctx)
 	for i := range entries {
 		e := &entries[i]
 		if e.Omitted != nil || !e.Dir && e.ModTime.Unix() < since || !wanted(*e) {
 			continue
 		}
-		group.Go(func() error { return u.describeByHead(inner, path.Join(dir, e.Name), e) })
+		group.Go(func() error { return ms.describeByHead(inner, path.Join(dir, e.Name), e) })
 	}
 	return group.Wait()
 }
 
 // describeListed is Describe for a store whose listings show attributes. Only links, and what the store has not kept in mind, cost requests.
-func (u *UFS) describeListed(ctx context.Context, lister store.MetadataLister, dir string, entries []ufs.Info, began time.Time, wanted func(ufs.Info) bool) error {
-	group, inner := u.Link().Group(ctx)
+func (ms *markers) describeListed(ctx context.Context, lister store.MetadataLister, dir string, entries []ufs.Info, began time.Time, wanted func(ufs.Info) bool) error {
+	group, inner := ms.Link().Group(ctx)
 	for i := range entries {
 		e, name := &entries[i], path.Join(dir, entries[i].Name)
-		key := u.key(name)
+		key := ms.key(name)
 		if e.Dir {
 			key += "/"
 		}
 		switch o, known := lister.Listed(key, began); {
 		case e.Omitted != nil || known && o.Key == "" || !wanted(*e):
-		case !known || !e.Dir && (u.pinOf(o).version() != e.Version || store.IsLink(o.Metadata)):
-			group.Go(func() error { return u.describeByHead(inner, name, e) })
+		case !known || !e.Dir && (ms.pinOf(o).version() != e.Version || store.IsLink(o.Metadata)):
+			group.Go(func() error { return ms.describeByHead(inner, name, e) })
 		default:
 			e.ModTime, e.Attributes, e.Described = o.LastModified.UTC(), store.DecodeAttributes(o.Metadata), describedAt(o)
 		}
@@ -265,20 +263,20 @@ func (u *UFS) describeListed(ctx context.Context, lister store.MetadataLister, d
 	return group.Wait()
 }
 
-func (u *UFS) describeByHead(ctx context.Context, name string, e *ufs.Info) error {
+func (ms *markers) describeByHead(ctx context.Context, name string, e *ufs.Info) error {
 	if e.Dir {
-		return u.describeDir(ctx, name, e)
+		return ms.describeDir(ctx, name, e)
 	}
-	return u.describeFile(ctx, name, e)
+	return ms.describeFile(ctx, name, e)
 }
 
 // attributesSince returns the time from which on the entries of a directory may have attributes, or never. It relies on a listing from began
 // on, or on any that is later than the newest entry in question.
-func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, newest int64) (int64, error) {
-	m := u.markings.update(u.folder(dir), nil)
+func (ms *markers) attributesSince(ctx context.Context, dir string, began time.Time, newest int64) (int64, error) {
+	m := ms.lister.markings.update(ms.folder(dir), nil)
 	if m.readSince() > newest && m.listed.Before(began) && m.checked <= newest {
 		var err error
-		if m, err = u.listMarks(ctx, dir); err != nil && !ufs.Refused(err) { // as above the prefix that a policy allows
+		if m, err = ms.lister.listMarks(ctx, dir); err != nil && !ufs.Refused(err) { // as above the prefix that a policy allows
 			return 0, err
 		}
 	}
@@ -288,18 +286,18 @@ func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, 
 	var above int64
 	var err error
 	if dir != "" {
-		if above, err = u.attributesSince(ctx, ufs.Parent(dir), began, m.marker); err != nil {
+		if above, err = ms.attributesSince(ctx, ufs.Parent(dir), began, m.marker); err != nil {
 			return m.since(), err
 		}
 	}
 	since := m.since()
 	read := func() bool {
-		_, m, err = u.readMarker(ctx, dir)
+		_, m, err = ms.readMarker(ctx, dir)
 		since = m.readSince()
 		return since == 0
 	}
 	if above > m.marker {
-		u.probes.spend(ctx, read)
+		ms.probes.spend(ctx, read)
 	} else {
 		read()
 	}
@@ -308,24 +306,24 @@ func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, 
 
 // probeFiles looks at the newest of the files that are older than a time. It returns 0 if that has a mode, and else that time.
 // The listing does not depend on the store's answer.
-func (u *UFS) probeFiles(ctx context.Context, dir string, entries []ufs.Info, since int64) (int64, error) {
+func (ms *markers) probeFiles(ctx context.Context, dir string, entries []ufs.Info, since int64) (int64, error) {
 	var newest ufs.Info
 	for _, e := range entries {
 		if !e.Dir && e.Omitted == nil && e.ModTime.Unix() < since && e.ModTime.After(newest.ModTime) {
 			newest = e
 		}
 	}
-	if newest.ModTime.Unix() <= u.markings.update(u.folder(dir), nil).probed {
+	if newest.ModTime.Unix() <= ms.lister.markings.update(ms.folder(dir), nil).probed {
 		return since, nil
 	}
-	u.probes.spend(ctx, func() bool {
-		o, err := u.head(ctx, "stat", path.Join(dir, newest.Name))
+	ms.probes.spend(ctx, func() bool {
+		o, err := ms.head(ctx, "stat", path.Join(dir, newest.Name))
 		if err != nil && !unreadable(err) { // the next listing tries again
 			return false
 		}
 		a := store.DecodeAttributes(o.Metadata)
 		found := a != nil && a.HasMode
-		if u.markings.update(u.folder(dir), func(m *marking) { m.probed, m.modes = newest.ModTime.Unix(), m.modes || found }).modes {
+		if ms.lister.markings.update(ms.folder(dir), func(m *marking) { m.probed, m.modes = newest.ModTime.Unix(), m.modes || found }).modes {
 			since = 0
 		}
 		return since == 0
@@ -333,50 +331,20 @@ func (u *UFS) probeFiles(ctx context.Context, dir string, entries []ufs.Info, si
 	return since, ctx.Err()
 }
 
-// listMarks asks the store for the marker and the marks of a directory.
-func (u *UFS) listMarks(ctx context.Context, dir string) (marking, error) {
-	_, _, err := u.firstPage(ctx, dir, query{most: marksPage})
-	return u.markings.update(u.folder(dir), nil), err
-}
-
-// firstPage returns the first entries of a directory, and learns its marks. That takes a second request if they come later.
-func (u *UFS) firstPage(ctx context.Context, dir string, q query) (keys []store.Object, more bool, err error) {
-	const op = "stat"
-	folder, scan := u.folder(dir), &markScan{u: u, began: time.Now()}
-	q.prefix = folder
-	if keys, _, more, err = u.page(ctx, op, dir, q); err != nil || more && len(keys) == 0 {
-		return nil, more, err
-	}
-	u.broken.Or(uint32(new(sequence).add(keys)))
-	var marks []store.Object
-	passed := slices.ContainsFunc(keys, func(o store.Object) bool { return o.Key > folder+markPrefix+"~" })
-	if _, unmarked := u.store.(store.MetadataLister); more && !unmarked && (!passed || u.keeps(byKey|byTree) == 0) {
-		if marks, _, _, err = u.page(ctx, op, dir, query{prefix: folder + markPrefix}); err != nil {
-			return nil, false, err
-		}
-	}
-	scan.enter(folder)
-	for _, o := range slices.Concat(keys, marks) {
-		scan.add(o)
-	}
-	scan.pass("")
-	return keys, more, nil
-}
-
 // readMarker looks up the marker of a directory, and notes whether that is goosefs's own. Its Key is empty if there is none to read.
-func (u *UFS) readMarker(ctx context.Context, dir string) (store.Object, marking, error) {
+func (ms *markers) readMarker(ctx context.Context, dir string) (store.Object, marking, error) {
 	name, asked := dir+"/", time.Now()
 	if dir == "" {
 		name = ""
 	}
-	o, err := u.head(ctx, "stat", name)
+	o, err := ms.head(ctx, "stat", name)
 	if unreadable(err) {
 		o, err = store.Object{}, nil
 	}
 	if err != nil {
 		return o, marking{mark: never}, err
 	}
-	m := u.markings.update(u.folder(dir), func(m *marking) {
+	m := ms.lister.markings.update(ms.folder(dir), func(m *marking) {
 		if o.Key == "" && m.confirmed.After(asked) { // it has been written meanwhile
 			return
 		}
@@ -403,34 +371,34 @@ func describedAt(o store.Object) time.Time {
 	return modified
 }
 
-func (u *UFS) describeDir(ctx context.Context, name string, e *ufs.Info) error {
-	if u.CheckName("stat", name+"/") != nil {
+func (ms *markers) describeDir(ctx context.Context, name string, e *ufs.Info) error {
+	if ms.CheckName("stat", name+"/") != nil {
 		return nil
 	}
-	o, _, err := u.readMarker(ctx, name)
-	if e.Described = time.Unix(u.clock.now()-1, 0); o.Key != "" {
+	o, _, err := ms.readMarker(ctx, name)
+	if e.Described = time.Unix(ms.clock.now()-1, 0); o.Key != "" {
 		e.ModTime, e.Attributes, e.Described = o.LastModified, store.DecodeAttributes(o.Metadata), describedAt(o)
 	}
 	return err
 }
 
-func (u *UFS) describeFile(ctx context.Context, name string, e *ufs.Info) error {
+func (ms *markers) describeFile(ctx context.Context, name string, e *ufs.Info) error {
 	const op = "stat"
 	for range 3 {
-		o, err := u.head(ctx, op, name)
+		o, err := ms.head(ctx, op, name)
 		if unreadable(err) {
 			e.Described = e.ModTime
 			return nil
 		} else if err != nil {
 			return err
 		}
-		found := u.info(name, o)
-		if u.pinOf(o).etag == "" || found.Version == e.Version { // what a HEAD lacks stays as it was listed
+		found := ms.info(name, o)
+		if ms.pinOf(o).etag == "" || found.Version == e.Version { // what a HEAD lacks stays as it was listed
 			found = *e
 		}
 		found.Attributes, found.Described = store.DecodeAttributes(o.Metadata), describedAt(o)
 		if store.IsLink(o.Metadata) {
-			found.Attributes, err = u.readLink(ctx, name, found)
+			found.Attributes, err = ms.readLink(ctx, name, found)
 		}
 		switch errno := ufs.Errno(err); {
 		case errno == syscall.ESTALE || errno == syscall.ENOENT:
@@ -443,23 +411,5 @@ func (u *UFS) describeFile(ctx context.Context, name string, e *ufs.Info) error 
 		*e = found
 		return nil
 	}
-	return u.unsettled(change{op: op, name: name})
-}
-
-// readLink adds the target to the attributes of a link. An object whose content cannot be a target is a file without attributes.
-func (u *UFS) readLink(ctx context.Context, name string, link ufs.Info) (*ufs.Attributes, error) {
-	if link.Size == 0 || link.Size > longestTarget {
-		return nil, nil
-	}
-	body, err := u.Open(ctx, name, link.Version, 0, link.Size)
-	if err != nil {
-		return nil, err
-	}
-	defer body.Close()
-	target, err := io.ReadAll(body)
-	if err != nil || slices.Contains(target, 0) {
-		return nil, err
-	}
-	link.Attributes.Link = string(target)
-	return link.Attributes, nil
+	return ms.unsettled(change{op: op, name: name})
 }

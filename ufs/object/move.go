@@ -1,7 +1,6 @@
 package object
 
 import (
-	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -15,40 +14,29 @@ import (
 const mostTested = 1 << 20
 
 // Copies implements [ufs.Changer].
-func (u *UFS) Copies() bool { return true }
-
-// enterBoth is enterTarget for a move.
-func (u *UFS) enterBoth(ctx context.Context, op, from, to string) (_, _ string, err error) {
-	if from, err = u.enterTarget(ctx, op, from); err == nil {
-		to, err = u.enterNew(ctx, op, to)
-	}
-	if err == nil && (strings.HasPrefix(to+"/", from+"/")) {
-		err = u.failed(op, to, syscall.EINVAL, "nothing can be moved into itself")
-	}
-	return from, to, err
-}
+func (cp *copier) Copies() bool { return true }
 
 // MoveFile implements [ufs.Changer].
-func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info, err error) {
+func (cp *copier) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info, err error) {
 	const op = "rename"
-	if from.Name, to.Name, err = u.enterBoth(ctx, op, from.Name, to.Name); err != nil {
+	if from.Name, to.Name, err = cp.enterBoth(ctx, op, from.Name, to.Name); err != nil {
 		return info, err
 	}
-	source, err := u.head(ctx, op, from.Name)
-	if err == nil && !u.is(source, from.Version) {
-		err = u.failed(op, from.Name, syscall.ESTALE, "the object changed")
+	source, err := cp.head(ctx, op, from.Name)
+	if err == nil && !cp.is(source, from.Version) {
+		err = cp.failed(op, from.Name, syscall.ESTALE, "the object changed")
 	}
 	var o store.Object
-	described := u.KeepsAttributes() && store.DecodeAttributes(source.Metadata) != nil
+	described := cp.KeepsAttributes() && store.DecodeAttributes(source.Metadata) != nil
 	if err == nil && described {
-		err = u.markParent(ctx, to.Name, u.clock.now(), store.IsLink(source.Metadata))
+		err = cp.markers.markParent(ctx, to.Name, cp.clock.now(), store.IsLink(source.Metadata))
 	}
 	if err == nil {
-		o, err = u.copyOver(ctx, op, from.Name, to, source)
+		o, err = cp.copyOver(ctx, op, from.Name, to, source)
 	}
 	if errno := ufs.Errno(err); errno == syscall.ENOENT || errno == syscall.ESTALE { // an earlier try may have got further
 		var other error
-		if o, other = u.head(ctx, op, to.Name); other == nil && u.is(o, from.Version) {
+		if o, other = cp.head(ctx, op, to.Name); other == nil && cp.is(o, from.Version) {
 			err = nil
 		} else if other != nil && ufs.Errno(other) != syscall.ENOENT {
 			err = other
@@ -57,25 +45,25 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 	if err != nil {
 		return info, err
 	}
-	if info = u.info(to.Name, o); described {
+	if info = cp.info(to.Name, o); described {
 		info.Described = info.ModTime
 	}
 	return info, nil
 }
 
 // copyOver copies an object, which a HEAD has described, in place of a version. ESTALE and ENOENT are about the source.
-func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source store.Object) (store.Object, error) {
-	source, err := u.withACL(ctx, op, from, "", source)
+func (cp *copier) copyOver(ctx context.Context, op, from string, to ufs.Object, source store.Object) (store.Object, error) {
+	source, err := cp.describer.withACL(ctx, op, from, "", source)
 	if err != nil {
 		return store.Object{}, err
 	}
-	return u.copyUnless(ctx, op, from, to, source, func(o store.Object) bool { return u.twins(source, o) })
+	return cp.copyUnless(ctx, op, from, to, source, func(o store.Object) bool { return cp.twins(source, o) })
 }
 
 // copyUnless is copyOver. copied reports whether an object is the result of an earlier try.
-func (u *UFS) copyUnless(ctx context.Context, op, from string, to ufs.Object, source store.Object, copied func(store.Object) bool) (o store.Object, err error) {
+func (cp *copier) copyUnless(ctx context.Context, op, from string, to ufs.Object, source store.Object, copied func(store.Object) bool) (o store.Object, err error) {
 	inPlace := from == to.Name // which changes the attributes
-	inParts := inPlace && u.copyRenewsTime.lacked.Load()
+	inParts := inPlace && cp.copyRenewsTime.lacked.Load()
 	ours := func(_ context.Context, o store.Object) (bool, error) {
 		if inParts && o.ETag == source.ETag && !o.LastModified.After(source.LastModified) {
 			return false, nil
@@ -86,44 +74,44 @@ func (u *UFS) copyUnless(ctx context.Context, op, from string, to ufs.Object, so
 	ch := change{
 		op: op, name: to.Name, over: to.Version, request: copying, testable: source.Size <= mostTested && !inPlace,
 		send: func(ctx context.Context, cond store.Condition, _ *store.Object) (store.Object, error) {
-			return u.copyWhole(ctx, from, "", to.Name, source, cond)
+			return cp.copyWhole(ctx, from, "", to.Name, source, cond)
 		},
 		ours: ours,
 		possible: func(ctx context.Context) error {
-			now, err := u.head(ctx, op, from)
+			now, err := cp.head(ctx, op, from)
 			if err == nil && now.ETag != source.ETag {
-				err = u.failed(op, from, syscall.ESTALE, "the object changed")
+				err = cp.failed(op, from, syscall.ESTALE, "the object changed")
 			}
 			return err
 		},
 	}
-	whole := source.Size <= u.opt.MostCopy && !inParts
-	faster := whole && !inPlace && u.fasterInParts(source)
-	if !whole || faster || u.unmatched.Load() {
+	whole := source.Size <= cp.opt.MostCopy && !inParts
+	faster := whole && !inPlace && cp.fasterInParts(source)
+	if !whole || faster || cp.unmatched.Load() {
 		a, done := &attempts{}, false
-		err := u.Link().Do(ctx, func(ctx context.Context) (err error) { done, err = u.compare(ctx, ch, a); return err })
+		err := cp.Link().Do(ctx, func(ctx context.Context) (err error) { done, err = cp.conditions.compare(ctx, ch, a); return err })
 		if done || err != nil {
 			return a.made, err
 		}
 	}
 	spoiled := false
 	complete := func(id string, parts []store.Part) (err error) {
-		if o, err = u.completeOver(ctx, op, to, id, parts, source.Size, ours); ufs.Errno(err) == syscall.ENOENT {
-			err, spoiled = u.unsettled(ch), true // the upload is gone, not the source
+		if o, err = cp.uploader.completeOver(ctx, op, to, id, parts, source.Size, ours); ufs.Errno(err) == syscall.ENOENT {
+			err, spoiled = cp.unsettled(ch), true // the upload is gone, not the source
 		}
 		return err
 	}
-	err = u.copyOrResend(ctx, op, from, to.Name, source, func() (err error) {
+	err = cp.copyOrResend(ctx, op, from, to.Name, source, func() (err error) {
 		if inParts && source.Size <= mostTested { // also an empty one, which has no range to copy
-			return u.resend(ctx, op, from, to.Name, source, complete)
+			return cp.resend(ctx, op, from, to.Name, source, complete)
 		}
 		if !whole || faster {
-			err = u.copyParts(ctx, op, from, to.Name, source, complete)
+			err = cp.copyParts(ctx, op, from, to.Name, source, complete)
 			if !whole || err == nil || ufs.Errno(err) == syscall.EEXIST || ufs.Retryable(err) && !spoiled {
 				return err
 			}
 		}
-		o, err = u.apply(ctx, ch)
+		o, err = cp.conditions.apply(ctx, ch)
 		return err
 	}, complete)
 	return o, err
@@ -181,52 +169,47 @@ func (u *UFS) renameObject(ctx context.Context, from, to string, v ufs.Version) 
 	return nil
 }
 
-// removeKeys removes up to mostKeys keys in one request.
-func (u *UFS) removeKeys(ctx context.Context, op string, keys []store.Object) error {
-	return cmp.Or(u.removeBatch(ctx, op, keys)...)
-}
-
 // Moved describes what an object of version v is at its new name.
-func (u *UFS) Moved(ctx context.Context, to string, v ufs.Version) (ufs.Info, error) {
+func (cp *copier) Moved(ctx context.Context, to string, v ufs.Version) (ufs.Info, error) {
 	const op = "rename"
-	to, err := u.enterTarget(ctx, op, to)
+	to, err := cp.enterTarget(ctx, op, to)
 	if err != nil {
 		return ufs.Info{}, err
 	}
-	info, ok, err := u.find(ctx, op, to)
+	info, ok, err := cp.lister.find(ctx, op, to)
 	switch {
 	case err != nil:
 		return ufs.Info{}, err
 	case !ok:
-		return ufs.Info{}, u.failed(op, to, syscall.ENOENT, "")
+		return ufs.Info{}, cp.failed(op, to, syscall.ENOENT, "")
 	case info.Version == v:
 		return info, nil
 	case !info.Dir:
-		o, err := u.head(ctx, op, to)
+		o, err := cp.head(ctx, op, to)
 		if err != nil {
 			return ufs.Info{}, err
 		}
-		if u.is(o, v) || stagedVersion(o.Size, o.Metadata[tokenKey]) == v {
-			return u.info(to, o), nil
+		if cp.is(o, v) || stagedVersion(o.Size, o.Metadata[tokenKey]) == v {
+			return cp.info(to, o), nil
 		}
 	}
-	return ufs.Info{}, u.failed(op, to, syscall.ESTALE, "the object changed")
+	return ufs.Info{}, cp.failed(op, to, syscall.ESTALE, "the object changed")
 }
 
 // proveTwins reports whether the source of a pair, as it was listed, and its target have the same bytes. ENOENT says that one is gone.
-func (u *UFS) proveTwins(ctx context.Context, op, from, to string, p pair) (bool, error) {
+func (cp *copier) proveTwins(ctx context.Context, op, from, to string, p pair) (bool, error) {
 	if !p.taken || p.source.size != p.target.size {
 		return false, nil
 	}
-	if u.copies.take(p) || u.twins(p.source.object(), p.target.object()) {
+	if cp.copies.take(p) || cp.twins(p.source.object(), p.target.object()) {
 		return true, nil
 	}
-	target, err := u.head(ctx, op, to+"/"+p.rest)
-	if err != nil || u.twins(p.source.object(), target) {
+	target, err := cp.head(ctx, op, to+"/"+p.rest)
+	if err != nil || cp.twins(p.source.object(), target) {
 		return err == nil, err
 	}
-	source, err := u.head(ctx, op, from+"/"+p.rest)
-	return err == nil && source.ETag == p.source.etag && u.twins(source, target), err
+	source, err := cp.head(ctx, op, from+"/"+p.rest)
+	return err == nil && source.ETag == p.source.etag && cp.twins(source, target), err
 }
 
 // ownCopies remembers the copies of a directory's objects that got another ETag, as under KMS. Their metadata proves what they are copies
@@ -257,12 +240,4 @@ func (c *ownCopies) take(p pair) bool {
 		c.etags = nil
 	}
 	return known && etags == [2]string{p.source.etag, p.target.etag}
-}
-
-// twins says whether two objects have the same bytes, as far as what is known of them proves it.
-func (u *UFS) twins(a, b store.Object) bool {
-	if a.ETag == "" && b.ETag == "" { // a length and a time prove nothing of two objects
-		return a.Size == b.Size && (was(a, u.pinOf(b).version()) || was(b, u.pinOf(a).version()))
-	}
-	return u.is(a, u.pinOf(b).version()) || u.is(b, u.pinOf(a).version())
 }

@@ -14,58 +14,49 @@ import (
 	"goosefs/ufs/object/store"
 )
 
-// inParallel calls f for all items, for several at a time, until the first error.
-func inParallel[T any](ctx context.Context, u *UFS, items []T, f func(context.Context, T) error) error {
-	group, inner := u.Link().Group(ctx)
-	for _, item := range items {
-		group.Go(func() error { return f(inner, item) })
-	}
-	return group.Wait()
-}
-
 // MoveDir implements [ufs.Changer]. It looks at all objects before it copies one, so that a move that cannot end does not begin.
-func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error {
+func (cp *copier) MoveDir(ctx context.Context, from, to string, step ufs.Step) error {
 	const op = "rename"
-	from, to, err := u.enterBoth(ctx, op, from, to)
+	from, to, err := cp.enterBoth(ctx, op, from, to)
 	if err == nil {
 		err = step.Report(0)
 	}
 	if err != nil {
 		return err
 	}
-	there, taken, err := u.find(ctx, op, to)
+	there, taken, err := cp.lister.find(ctx, op, to)
 	if err != nil {
 		return err
 	}
-	if err := u.checkObstacles(ctx, op, from, to); err != nil {
+	if err := cp.checkObstacles(ctx, op, from, to); err != nil {
 		return err
 	}
-	check := func(ctx context.Context, p pair) error { return u.checkPair(ctx, op, from, to, p) }
-	pairs := &heldPairs{list: u.pairs(ctx, op, from, to, targetSide)}
-	count, err := u.eachPair(ctx, pairs.all, check, func(int) error { return step.Report(0) })
+	check := func(ctx context.Context, p pair) error { return cp.checkPair(ctx, op, from, to, p) }
+	pairs := &heldPairs{list: cp.pairs(ctx, op, from, to, targetSide)}
+	count, err := cp.eachPair(ctx, pairs.all, check, func(int) error { return step.Report(0) })
 	var marker store.Object
 	if err == nil && count == 0 {
-		marker, err = u.folderMarker(ctx, op, from)
+		marker, err = cp.lister.folderMarker(ctx, op, from)
 	}
 	switch {
 	case err != nil || count == 0 && there.Dir:
 		return err
 	case count == 0 && marker.Key == "":
-		return u.failed(op, from, syscall.ENOENT, "")
+		return cp.failed(op, from, syscall.ENOENT, "")
 	case taken && !there.Dir:
-		return u.failed(op, to, syscall.EEXIST, "")
+		return cp.failed(op, to, syscall.EEXIST, "")
 	case count == 0:
-		return u.mark(ctx, to)
+		return cp.markers.mark(ctx, to)
 	case there.Dir:
-		if err := u.dropAttributes(ctx, to); err != nil { // of the directory that is replaced
+		if err := cp.markers.dropAttributes(ctx, to); err != nil { // of the directory that is replaced
 			return err
 		}
 	}
 	var mu sync.Mutex
 	last := map[int][]pair{} // the files called ufs.Marker, by their depth
-	_, err = u.eachPair(ctx, pairs.all, func(ctx context.Context, p pair) error {
+	_, err = cp.eachPair(ctx, pairs.all, func(ctx context.Context, p pair) error {
 		if ufs.Base(p.rest) != ufs.Marker {
-			return u.copyPair(ctx, op, from, to, p)
+			return cp.copyPair(ctx, op, from, to, p)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -78,30 +69,30 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 			err = step.Report(count)
 		}
 		if err == nil {
-			err = inParallel(ctx, u, last[depth], func(ctx context.Context, p pair) error { return u.copyPair(ctx, op, from, to, p) })
+			err = inParallel(ctx, cp.Link(), last[depth], func(ctx context.Context, p pair) error { return cp.copyPair(ctx, op, from, to, p) })
 		}
 	}
 	return err
 }
 
 // checkObstacles is nil unless the store shows that an object of a directory could not be removed, or its copy could not get its tags.
-func (u *UFS) checkObstacles(ctx context.Context, op, from, to string) error {
-	lister, able := u.store.(store.ObstacleLister)
+func (cp *copier) checkObstacles(ctx context.Context, op, from, to string) error {
+	lister, able := cp.store.(store.ObstacleLister)
 	if !able {
 		return nil
 	}
 	tested := false
-	for o, err := range u.entries(ctx, op, from, func(ctx context.Context, token string) (store.Page, error) {
-		return lister.ListObstacles(ctx, u.folder(from), token)
+	for o, err := range cp.entries(ctx, op, from, func(ctx context.Context, token string) (store.Page, error) {
+		return lister.ListObstacles(ctx, cp.folder(from), token)
 	}) {
-		name := strings.TrimPrefix(o.Key, u.prefix)
+		name := strings.TrimPrefix(o.Key, cp.prefix)
 		if err == nil && o.Held != "" {
-			err = u.failed(op, name, syscall.EPERM, "it has "+o.Held+", so the store would not remove it")
+			err = cp.failed(op, name, syscall.EPERM, "it has "+o.Held+", so the store would not remove it")
 		}
 		if err == nil && !tested {
 			var tags map[string]string
-			if tags, err = u.allTags(ctx, op, name); err == nil {
-				tested, err = true, u.checkTags(ctx, op, to, tags)
+			if tags, err = cp.describer.allTags(ctx, op, name); err == nil {
+				tested, err = true, cp.uploader.checkTags(ctx, op, to, tags)
 			}
 		}
 		if err != nil && ufs.Errno(err) != syscall.ENOENT {
@@ -112,24 +103,24 @@ func (u *UFS) checkObstacles(ctx context.Context, op, from, to string) error {
 }
 
 // checkPair is nil if the source of a pair can be copied, or has been.
-func (u *UFS) checkPair(ctx context.Context, op, from, to string, p pair) error {
-	if err := u.CheckName(op, to+"/"+p.rest); err != nil {
+func (cp *copier) checkPair(ctx context.Context, op, from, to string, p pair) error {
+	if err := cp.CheckName(op, to+"/"+p.rest); err != nil {
 		return err
 	}
 	switch {
 	case p.marker() || ufs.IsStaged(ufs.Base(p.rest)):
 	case p.taken:
-		twins, err := u.proveTwins(ctx, op, from, to, p)
+		twins, err := cp.proveTwins(ctx, op, from, to, p)
 		if err == nil && !twins {
-			return u.failed(op, to+"/"+p.rest, syscall.EEXIST, "another program has written the object")
+			return cp.failed(op, to+"/"+p.rest, syscall.EEXIST, "another program has written the object")
 		} else if ufs.Errno(err) != syscall.ENOENT {
 			return err
 		}
 	case archived(p.source.object()) || tiered(p.source.object()):
-		o, err := u.head(ctx, op, from+"/"+p.rest)
+		o, err := cp.head(ctx, op, from+"/"+p.rest)
 		o.StorageClass = cmp.Or(o.StorageClass, p.source.class)
 		if err == nil && (archived(o) || tiered(o)) && needsRestore(o) {
-			return u.failed(op, from+"/"+p.rest, syscall.EACCES, store.Archived)
+			return cp.failed(op, from+"/"+p.rest, syscall.EACCES, store.Archived)
 		} else if ufs.Errno(err) != syscall.ENOENT {
 			return err
 		}
@@ -138,26 +129,26 @@ func (u *UFS) checkPair(ctx context.Context, op, from, to string, p pair) error 
 }
 
 // copyPair copies the source of a pair, as it is now, unless that has been done.
-func (u *UFS) copyPair(ctx context.Context, op, from, to string, p pair) error {
+func (cp *copier) copyPair(ctx context.Context, op, from, to string, p pair) error {
 	switch {
 	case p.marker():
-		return u.copyMarker(ctx, strings.TrimSuffix(from+"/"+p.rest, "/"), strings.TrimSuffix(to+"/"+p.rest, "/"), p.taken)
+		return cp.markers.copyMarker(ctx, strings.TrimSuffix(from+"/"+p.rest, "/"), strings.TrimSuffix(to+"/"+p.rest, "/"), p.taken)
 	case p.taken:
-		return u.checkPair(ctx, op, from, to, p)
+		return cp.checkPair(ctx, op, from, to, p)
 	case ufs.IsStaged(ufs.Base(p.rest)):
 		return nil
 	}
-	return u.copyAny(ctx, op, from+"/"+p.rest, ufs.Object{Name: to + "/" + p.rest})
+	return cp.copyAny(ctx, op, from+"/"+p.rest, ufs.Object{Name: to + "/" + p.rest})
 }
 
 // copyAny copies an object of whatever version, if it is there. A listing does not tell how it is encrypted, so this takes a HEAD.
-func (u *UFS) copyAny(ctx context.Context, op, from string, to ufs.Object) error {
+func (cp *copier) copyAny(ctx context.Context, op, from string, to ufs.Object) error {
 	for range 3 {
-		source, err := u.head(ctx, op, from)
+		source, err := cp.head(ctx, op, from)
 		if err == nil {
 			var made store.Object
-			if made, err = u.copyOver(ctx, op, from, to, source); err == nil {
-				u.copies.add(u.key(to.Name), source, made)
+			if made, err = cp.copyOver(ctx, op, from, to, source); err == nil {
+				cp.copies.add(cp.key(to.Name), source, made)
 			}
 		}
 		if errno := ufs.Errno(err); errno == syscall.ENOENT {
@@ -166,31 +157,31 @@ func (u *UFS) copyAny(ctx context.Context, op, from string, to ufs.Object) error
 			return err
 		}
 	}
-	return u.unsettled(change{op: op, name: from})
+	return cp.unsettled(change{op: op, name: from})
 }
 
 // RemoveMoved implements [ufs.Changer].
-func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (kept int, err error) {
+func (cp *copier) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (kept int, err error) {
 	const op = "remove"
-	if from, to, err = u.enterBoth(ctx, op, from, to); err == nil {
+	if from, to, err = cp.enterBoth(ctx, op, from, to); err == nil {
 		err = step.Report(0)
 	}
 	if err != nil {
 		return 0, err
 	}
-	defer u.markings.forget(func(folder string) bool { return strings.HasPrefix(folder, u.folder(from)) })
-	shared, leave := u.removing.enter(ufs.Parent(from))
+	defer cp.lister.markings.forget(func(folder string) bool { return strings.HasPrefix(folder, cp.folder(from)) })
+	shared, leave := cp.remover.removing.enter(ufs.Parent(from))
 	defer leave()
 	keepParent := sync.OnceValue(func() error {
-		return u.keepDir(ctx, op, ufs.Parent(from), []string{u.folder(from), u.folderKey(from)}, shared)
+		return cp.remover.keepDir(ctx, op, ufs.Parent(from), []string{cp.folder(from), cp.folderKey(from)}, shared)
 	})
 	count := 0
-	for batch, err := range inBatches(u.pairs(ctx, op, from, to, sourceSide)) {
+	for batch, err := range inBatches(cp.pairs(ctx, op, from, to, sourceSide)) {
 		if err == nil {
 			err = keepParent()
 		}
 		if err == nil {
-			err = u.removeCopied(ctx, op, from, to, batch)
+			err = cp.removeCopied(ctx, op, from, to, batch)
 		}
 		if count += len(batch); err == nil {
 			err = step.Report(count)
@@ -199,28 +190,28 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 			return 0, err
 		}
 	}
-	marker, err := u.folderMarker(ctx, op, from)
+	marker, err := cp.lister.folderMarker(ctx, op, from)
 	if marker.Key != "" {
 		if err = keepParent(); err == nil {
-			err = u.removeKeys(ctx, op, []store.Object{marker})
+			err = cp.remover.removeKeys(ctx, op, []store.Object{marker})
 		}
 	}
 	if err != nil || count == 0 {
 		return 0, err
 	}
-	r := &removals{u: u, ctx: ctx, op: op, dir: from, next: func(int) error { return step.Report(count) }}
-	if kept, err = u.removeMarkers(ctx, op, from, r, false); kept == 0 && err == nil {
-		u.removeLeftover(ctx, op, from)
+	r := &removals{remover: cp.remover, ctx: ctx, op: op, dir: from, next: func(int) error { return step.Report(count) }}
+	if kept, err = cp.remover.removeMarkers(ctx, op, from, r, false); kept == 0 && err == nil {
+		cp.remover.removeLeftover(ctx, op, from)
 	}
 	return kept, err
 }
 
 // removeCopied removes, in one request, the sources whose targets have the same bytes. One that has changed since it was listed stays.
-func (u *UFS) removeCopied(ctx context.Context, op, from, to string, batch []pair) error {
+func (cp *copier) removeCopied(ctx context.Context, op, from, to string, batch []pair) error {
 	var mu sync.Mutex
 	var proved []store.Object
-	err := inParallel(ctx, u, slices.DeleteFunc(batch, pair.marker), func(ctx context.Context, p pair) error {
-		twins, err := u.proveTwins(ctx, op, from, to, p)
+	err := inParallel(ctx, cp.Link(), slices.DeleteFunc(batch, pair.marker), func(ctx context.Context, p pair) error {
+		twins, err := cp.proveTwins(ctx, op, from, to, p)
 		if twins {
 			mu.Lock()
 			defer mu.Unlock()
@@ -234,8 +225,8 @@ func (u *UFS) removeCopied(ctx context.Context, op, from, to string, batch []pai
 	if err != nil {
 		return err
 	}
-	u.noteVacated(from, proved...)
-	for _, err := range u.removeBatch(ctx, op, proved) {
+	cp.lister.noteVacated(from, proved...)
+	for _, err := range cp.remover.removeBatch(ctx, op, proved) {
 		if err != nil && ufs.Errno(err) != syscall.ESTALE {
 			return err
 		}
@@ -261,15 +252,15 @@ const (
 )
 
 // pairs yields each key below from, and lists both directories concurrently. At a store that lists late, HEADs confirm the keys of one side.
-func (u *UFS) pairs(ctx context.Context, op, from, to string, confirmed side) iter.Seq2[pair, error] {
+func (cp *copier) pairs(ctx context.Context, op, from, to string, confirmed side) iter.Seq2[pair, error] {
 	return func(yield func(pair, error) bool) {
-		old, fresh := u.folder(from), u.folder(to)
+		old, fresh := cp.folder(from), cp.folder(to)
 		ctx, cancel := context.WithCancel(ctx)
 		targets := make(chan listed, mostKeys)
 		var targetErr error // valid once targets is closed
 		go func() {
 			defer close(targets)
-			for o, err := range u.confirmedKeys(ctx, op, to, fresh, confirmed == targetSide) {
+			for o, err := range cp.lister.confirmedKeys(ctx, op, to, fresh, confirmed == targetSide) {
 				if targetErr = err; err == nil {
 					targets <- listedOf(o)
 				}
@@ -281,7 +272,7 @@ func (u *UFS) pairs(ctx context.Context, op, from, to string, confirmed side) it
 			}
 		}()
 		target, more := listed{}, true
-		for o, err := range u.confirmedKeys(ctx, op, from, old, confirmed == sourceSide) {
+		for o, err := range cp.lister.confirmedKeys(ctx, op, from, old, confirmed == sourceSide) {
 			p := pair{rest: strings.TrimPrefix(o.Key, old), source: listedOf(o)}
 			for err == nil && more && target.key < fresh+p.rest {
 				if target, more = <-targets; !more {
@@ -333,13 +324,13 @@ func (h *heldPairs) all(yield func(pair, error) bool) {
 
 // eachPair calls f for as many pairs at a time as the link takes, until the first error. It reports the number of finished calls
 // after each thousand, and at the end. A slow call holds up no other.
-func (u *UFS) eachPair(ctx context.Context, pairs iter.Seq2[pair, error], f func(context.Context, pair) error, report ufs.Step) (count int, err error) {
-	group, inner := u.Link().Group(ctx)
+func (cp *copier) eachPair(ctx context.Context, pairs iter.Seq2[pair, error], f func(context.Context, pair) error, report ufs.Step) (count int, err error) {
+	group, inner := cp.Link().Group(ctx)
 	var mu sync.Mutex // guards done, and serializes the reports
 	done := 0
 	for p, listErr := range pairs {
 		if err = listErr; err == nil && inner.Err() != nil {
-			err = ufs.Ended("rename", u.opt.URI, context.Cause(inner))
+			err = ufs.Ended("rename", cp.opt.URI, context.Cause(inner))
 		}
 		if err != nil {
 			break

@@ -3,13 +3,9 @@ package object
 import (
 	"bytes"
 	"context"
-	"crypto/md5"
 	"encoding/gob"
-	"encoding/hex"
 	"errors"
-	"io"
 	"io/fs"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -22,12 +18,12 @@ import (
 var _ ufs.Changer = (*UFS)(nil)
 
 // PutFile implements [ufs.Changer].
-func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
+func (u *uploader) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
 	return u.putFile(ctx, d, content, false)
 }
 
 // putFile is PutFile. tests says that the caller has the turn to test the condition.
-func (u *UFS) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bool) (ufs.Info, error) {
+func (u *uploader) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bool) (ufs.Info, error) {
 	const op = "put"
 	name, err := u.enterNew(ctx, op, d.Name)
 	if err != nil {
@@ -35,7 +31,7 @@ func (u *UFS) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bo
 	}
 	link := d.Attributes != nil && d.Attributes.Link != ""
 	if d.Attributes != nil {
-		if err := u.markParent(ctx, name, u.clock.now(), link); err != nil {
+		if err := u.markers.markParent(ctx, name, u.clock.now(), link); err != nil {
 			return ufs.Info{}, err
 		}
 	}
@@ -44,11 +40,11 @@ func (u *UFS) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bo
 	var p store.Properties
 	var described bool // p is that of a write over basis
 	var basis *store.Object
-	o, err := u.apply(ctx, change{
+	o, err := u.conditions.apply(ctx, change{
 		op: op, name: name, over: d.Over, strict: d.Strict, request: putting, testable: true, tests: tests, inherits: true,
 		send: func(ctx context.Context, cond store.Condition, old *store.Object) (made store.Object, err error) {
 			if !described || old != basis {
-				if p, err = u.describeDraft(ctx, op, old, name, d, content); err != nil {
+				if p, err = u.describer.describeDraft(ctx, op, old, name, d, content); err != nil {
 					return made, err
 				}
 				described, basis = true, old
@@ -72,32 +68,6 @@ func (u *UFS) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bo
 
 func hasToken(o store.Object, token string) bool {
 	return token != "" && o.Metadata[tokenKey] == token
-}
-
-// holds says whether an object of the right length has exactly these bytes.
-func (u *UFS) holds(ctx context.Context, name string, o store.Object, content []byte) (bool, error) {
-	if sum := md5.Sum(content); o.Size == 0 || o.ETag == hex.EncodeToString(sum[:]) {
-		return true, nil
-	}
-	body, err := u.Open(ctx, name, u.pinOf(o).version(), 0, o.Size) // not every ETag is an MD5
-	var data []byte
-	if err == nil {
-		defer body.Close()
-		data, err = io.ReadAll(body)
-	}
-	if ufs.Retryable(err) || ufs.Errno(err) == syscall.ECANCELED {
-		return false, err
-	}
-	return err == nil && bytes.Equal(data, content), nil
-}
-
-// PutDir implements [ufs.Changer]. It does not look whether an object has the name.
-func (u *UFS) PutDir(ctx context.Context, name string, _ fs.FileMode) error {
-	name, err := u.enterTarget(ctx, "mkdir", name)
-	if err != nil {
-		return err
-	}
-	return u.mark(ctx, name)
 }
 
 // The process that decides about a write knows the store's traits, the marks of directories and the recent keys. The one that has the bytes
@@ -126,12 +96,12 @@ type putAnswer struct {
 }
 
 // CheckPut implements [uploads.Bucket].
-func (u *UFS) CheckPut(ctx context.Context, d ufs.Draft) uploads.PutCheck {
+func (u *uploader) CheckPut(ctx context.Context, d ufs.Draft) uploads.PutCheck {
 	check, want := uploads.PutCheck{End: func() {}}, conditionOf(d.Over)
-	if d.Size > u.opt.PartSize || !u.testable(putting, want) {
+	if d.Size > u.opt.PartSize || !u.conditions.testable(putting, want) {
 		return check
 	}
-	trust := u.trustIn(putting, want)
+	trust := u.conditions.trustIn(putting, want)
 	if d.Size <= longestTest {
 		if end := trust.volunteer(ctx, verdictPatience); end != nil {
 			check.Conditions, check.End = uploads.Untested, sync.OnceFunc(end)
@@ -146,12 +116,12 @@ func (u *UFS) CheckPut(ctx context.Context, d ufs.Draft) uploads.PutCheck {
 }
 
 // PutVia implements [uploads.Bucket].
-func (u *UFS) PutVia(ctx context.Context, d ufs.Draft, h uploads.Holder) (_ ufs.Info, err error) {
+func (u *uploader) PutVia(ctx context.Context, d ufs.Draft, h uploads.Holder) (_ ufs.Info, err error) {
 	const op = "put"
 	if d.Name, err = u.enterNew(ctx, op, d.Name); err != nil {
 		return ufs.Info{}, err
 	}
-	if want := conditionOf(d.Over); !u.testable(putting, want) || u.trustIn(putting, want).verdict() != honored {
+	if want := conditionOf(d.Over); !u.conditions.testable(putting, want) || u.conditions.trustIn(putting, want).verdict() != honored {
 		return ufs.Info{}, uploads.ErrNotSent
 	}
 	request, err := u.preparePut(ctx, d)
@@ -164,16 +134,16 @@ func (u *UFS) PutVia(ctx context.Context, d ufs.Draft, h uploads.Holder) (_ ufs.
 		err = u.decode(op, d.Name, receipt, &answer)
 	}
 	if err != nil {
-		u.noteWrite(d.Name, "", syscall.ECANCELED) // it may have arrived
+		u.lister.noteWrite(d.Name, "", syscall.ECANCELED) // it may have arrived
 		return ufs.Info{}, err
 	}
 	return u.concludePut(ctx, d, answer)
 }
 
 // preparePut does what has to come before the request, and returns that.
-func (u *UFS) preparePut(ctx context.Context, d ufs.Draft) ([]byte, error) {
+func (u *uploader) preparePut(ctx context.Context, d ufs.Draft) ([]byte, error) {
 	if d.Attributes != nil {
-		if err := u.markParent(ctx, d.Name, u.clock.now(), false); err != nil {
+		if err := u.markers.markParent(ctx, d.Name, u.clock.now(), false); err != nil {
 			return nil, err
 		}
 	}
@@ -183,7 +153,7 @@ func (u *UFS) preparePut(ctx context.Context, d ufs.Draft) ([]byte, error) {
 		return nil, err
 	}
 	r := putRequest{Name: d.Name, Size: d.Size, Condition: store.Condition{Absent: true}}
-	if r.Properties, err = u.describeDraft(ctx, "put", old, d.Name, d, nil); err != nil {
+	if r.Properties, err = u.describer.describeDraft(ctx, "put", old, d.Name, d, nil); err != nil {
 		return nil, err
 	}
 	if r.Properties.ACL != nil { // a worker of release 0.7 would drop it
@@ -200,11 +170,11 @@ func (u *UFS) preparePut(ctx context.Context, d ufs.Draft) ([]byte, error) {
 	return request.Bytes(), err
 }
 
-func (u *UFS) concludePut(ctx context.Context, d ufs.Draft, a putAnswer) (_ ufs.Info, err error) {
+func (u *uploader) concludePut(ctx context.Context, d ufs.Draft, a putAnswer) (_ ufs.Info, err error) {
 	if a.Failure != nil {
 		err = u.explain(ctx, "put", d.Name, a.Failure)
 	}
-	switch u.noteWrite(d.Name, a.ETag, err); {
+	switch u.lister.noteWrite(d.Name, a.ETag, err); {
 	case a.ETag != "":
 		return u.written(d.Name, store.Object{ETag: a.ETag, VersionID: a.VersionID, LastModified: a.LastModified, Size: d.Size}, d), nil
 	case ufs.Retryable(err):
@@ -213,7 +183,7 @@ func (u *UFS) concludePut(ctx context.Context, d ufs.Draft, a putAnswer) (_ ufs.
 	o, err := u.head(ctx, "put", d.Name) // a repeated request fails its condition if the first has arrived
 	switch {
 	case err == nil && made(o, d, note{Length: d.Size}):
-		u.noteWrite(d.Name, o.ETag, nil)
+		u.lister.noteWrite(d.Name, o.ETag, nil)
 		return u.written(d.Name, o, d), nil
 	case err != nil && ufs.Errno(err) != syscall.ENOENT:
 		return ufs.Info{}, err
@@ -222,7 +192,7 @@ func (u *UFS) concludePut(ctx context.Context, d ufs.Draft, a putAnswer) (_ ufs.
 }
 
 // SendPut implements [uploads.Bucket].
-func (u *UFS) SendPut(ctx context.Context, request []byte, read uploads.Read) (string, error) {
+func (u *uploader) SendPut(ctx context.Context, request []byte, read uploads.Read) (string, error) {
 	const op = "put"
 	var r putRequest
 	if gob.NewDecoder(bytes.NewReader(request)).Decode(&r) != nil || r.Condition.IsZero() {
@@ -257,20 +227,6 @@ func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Wr
 
 func (u *UFS) creator() ufs.CreateSource {
 	return ufs.CreateSource{Changer: u, Stat: u.Stat, Path: u.path, Whole: int(u.planParts(-1).Part)}
-}
-
-// replaced describes the object that a write will replace; nil if the name has not that version.
-func (u *UFS) replaced(ctx context.Context, op, name string, v ufs.Version) (*store.Object, error) {
-	if v == "" {
-		return nil, nil
-	}
-	o, err := u.head(ctx, op, name)
-	if err == nil && u.is(o, v) {
-		return &o, nil
-	} else if ufs.Errno(err) == syscall.ENOENT {
-		err = nil
-	}
-	return nil, err
 }
 
 // wantParent is nil if the directory that name is in exists.
@@ -316,64 +272,11 @@ func (u *UFS) Mkdir(ctx context.Context, name string, _ fs.FileMode) error {
 	return u.mark(ctx, name)
 }
 
-// mark puts the marker of a directory, or puts it again.
-func (u *UFS) mark(ctx context.Context, name string) error {
-	_, err := u.putMarker(ctx, name, store.Object{})
-	return err
-}
-
-// directoryType is the content type by which s3fs knows the marker of a directory.
-const directoryType = "application/x-directory"
-
-// putMarker is mark with the metadata of like. If that has a Key, it is a marker, and the new one gets all else of it, too. It returns the
-// store's time.
-func (u *UFS) putMarker(ctx context.Context, name string, like store.Object) (made time.Time, err error) {
-	if err := u.CheckName("mkdir", name+"/"); err != nil {
-		return made, err
+// written describes the object that the write of a draft has made or found. Another program's object with the same bytes has not got its attributes.
+func (u *uploader) written(name string, o store.Object, d ufs.Draft) ufs.Info {
+	info := u.info(name, o)
+	if answered := o.Key == ""; d.Attributes != nil && (answered || hasToken(o, d.Token) && store.DecodeAttributes(o.Metadata) != nil) {
+		info.Described = info.ModTime
 	}
-	options, metadata := u.put(""), like.Metadata
-	if like.Key != "" {
-		if like, err = u.withCarried(ctx, "mkdir", strings.TrimPrefix(like.Key, u.prefix), like); err != nil {
-			return made, err
-		}
-		options = u.like(like, "")
-	}
-	for key, value := range metadata {
-		options.Metadata[key], options.Content.Type = value, directoryType
-	}
-	u.writes.wait(ctx, name+"/")
-	tries := 0
-	err = u.do(ctx, "mkdir", name, func(ctx context.Context) error {
-		tries++
-		o, err := u.store.Put(ctx, u.key(name)+"/", withMD5(nil), options, store.Condition{})
-		made = o.LastModified.Truncate(time.Second)
-		return err
-	})
-	if tries > 1 && ufs.Refused(err) { // an earlier try may have made it
-		if o, failed := u.head(ctx, "mkdir", name+"/"); failed == nil && sameAttributes(o.Metadata, metadata) {
-			made, err = o.LastModified, nil
-		}
-	}
-	u.noteWrite(name+"/", "", err)
-	if err != nil {
-		return time.Time{}, err
-	}
-	u.markings.update(u.folder(name), func(m *marking) {
-		if m.own, m.read = metadata[madeKey] != "", made.Unix(); m.own {
-			m.confirmed = time.Now()
-		}
-	})
-	return made, nil
-}
-
-// keepParent sees to it that the directory which name was in outlives it.
-func (u *UFS) keepParent(ctx context.Context, op, name string) error {
-	parent := ufs.Parent(name)
-	if parent == "" {
-		return nil
-	}
-	if there, err := u.holdsKeys(ctx, op, name, u.folder(parent)); there || err != nil {
-		return err
-	}
-	return u.keepMarker(ctx, parent)
+	return info
 }

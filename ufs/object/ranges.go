@@ -59,7 +59,7 @@ func listPlainly[T any](ctx context.Context, next rangeStream[T]) iter.Seq2[rang
 func listInRanges[T any](ctx context.Context, src rangeSource[T]) iter.Seq2[rangePage[T], error] {
 	return func(yield func(rangePage[T], error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
-		l := &lister[T]{src: src, ctx: ctx, answers: make(chan answer[T]), left: make(chan struct{}), budget: ufs.PageBudgetOf(ctx)}
+		l := &rangeLister[T]{src: src, ctx: ctx, answers: make(chan answer[T]), left: make(chan struct{}), budget: ufs.PageBudgetOf(ctx)}
 		defer func() { l.budget.Add(-l.charged) }()
 		defer l.requests.Wait()
 		defer close(l.left)
@@ -69,7 +69,7 @@ func listInRanges[T any](ctx context.Context, src rangeSource[T]) iter.Seq2[rang
 	}
 }
 
-// lister divides the rest of a listing into spans, each with a stream of its own. A span ends where the next one begins.
+// rangeLister divides the rest of a listing into spans, each with a stream of its own. A span ends where the next one begins.
 //
 // No item is lost or repeated, whatever the store does with a start key. A span is read beyond its end, and the next one takes over only
 // if their items overlap. Otherwise that is dropped, and the earlier span goes on in its place.
@@ -79,7 +79,7 @@ func listInRanges[T any](ctx context.Context, src rangeSource[T]) iter.Seq2[rang
 // budget of its context, a listing goes on page by page.
 //
 // Only the reader's goroutine uses the lister. Requests report through answers.
-type lister[T any] struct {
+type rangeLister[T any] struct {
 	src      rangeSource[T]
 	ctx      context.Context
 	answers  chan answer[T]
@@ -117,7 +117,7 @@ type answer[T any] struct {
 }
 
 // next returns the next page, which ends at a boundary at the latest.
-func (l *lister[T]) next(context.Context) (rangePage[T], error) {
+func (l *rangeLister[T]) next(context.Context) (rangePage[T], error) {
 	for {
 		head := l.spans[0]
 		if l.await(head); len(head.pages) == 0 {
@@ -145,7 +145,7 @@ func (l *lister[T]) next(context.Context) (rangePage[T], error) {
 }
 
 // handOver ends the first span, if the second overlaps the items that the first has read beyond its end. If not, it drops the second.
-func (l *lister[T]) handOver(beyond []T) {
+func (l *rangeLister[T]) handOver(beyond []T) {
 	successor := l.spans[1]
 	if l.await(successor); len(successor.pages) > 0 {
 		if joined, ok := join(beyond, successor.pages[0].Items, l.src.Key); ok {
@@ -183,12 +183,12 @@ func join[T any](beyond, first []T, key func(T) string) (joined []T, ok bool) {
 	return first, ok
 }
 
-func (l *lister[T]) pagesOf(items []T) float64 {
+func (l *rangeLister[T]) pagesOf(items []T) float64 {
 	return float64(len(items)) / float64(max(1, l.pageSize))
 }
 
 // note records items that the reader gets.
-func (l *lister[T]) note(items []T) {
+func (l *rangeLister[T]) note(items []T) {
 	l.read += l.pagesOf(items)
 	if l.single || l.read < splitAfter-samplePages/2 {
 		return
@@ -200,7 +200,7 @@ func (l *lister[T]) note(items []T) {
 }
 
 // await takes the answers that have come, and waits until a span has a page or has failed.
-func (l *lister[T]) await(s *keySpan[T]) {
+func (l *rangeLister[T]) await(s *keySpan[T]) {
 	for {
 		select {
 		case a := <-l.answers:
@@ -218,7 +218,7 @@ func (l *lister[T]) await(s *keySpan[T]) {
 	}
 }
 
-func (l *lister[T]) receive(a answer[T]) {
+func (l *rangeLister[T]) receive(a answer[T]) {
 	s, items := a.span, a.page.Items
 	begins := s.after != "" && s.at == s.after
 	s.busy, s.ended, s.err = false, a.err != nil || a.page.Last, a.err
@@ -236,7 +236,7 @@ func (l *lister[T]) receive(a answer[T]) {
 }
 
 // request asks for the next page of a span, unless that is under way.
-func (l *lister[T]) request(s *keySpan[T], p link.Priority) {
+func (l *rangeLister[T]) request(s *keySpan[T], p link.Priority) {
 	if s.busy || s.ended {
 		return
 	}
@@ -252,7 +252,7 @@ func (l *lister[T]) request(s *keySpan[T], p link.Priority) {
 }
 
 // schedule starts the requests that the reader has earned, nearest first, and divides the spans that look long.
-func (l *lister[T]) schedule() {
+func (l *rangeLister[T]) schedule() {
 	window, held := min(maxAhead, l.read-1), 0
 	for _, s := range l.spans {
 		held += len(s.pages) + 1
@@ -284,7 +284,7 @@ func (l *lister[T]) schedule() {
 }
 
 // charge tells the budget of the pages that are requested and not read, but for one, and returns for how many more it has room.
-func (l *lister[T]) charge() (room int) {
+func (l *rangeLister[T]) charge() (room int) {
 	pages := 0
 	for _, s := range l.spans {
 		pages += len(s.pages)
@@ -298,7 +298,7 @@ func (l *lister[T]) charge() (room int) {
 }
 
 // maySplit reports whether further boundaries would help, and brings the forecast up to date. They do not help a reader that never waits.
-func (l *lister[T]) maySplit() bool {
+func (l *rangeLister[T]) maySplit() bool {
 	if l.single || l.read < splitAfter || l.waitedAt < max(splitAfter/2, l.read-maxAhead) || !l.src.Splits() {
 		return false
 	}
@@ -309,7 +309,7 @@ func (l *lister[T]) maySplit() bool {
 }
 
 // split gives the far part of a span to a new one, if that would get about a range.
-func (l *lister[T]) split(i int) {
+func (l *rangeLister[T]) split(i int) {
 	boundary, ok := l.forecast.boundary(l.spans[i].at)
 	if !ok || i+1 < len(l.spans) && (boundary >= l.spans[i+1].after || l.forecast.rangesBetween(boundary, l.spans[i+1].after) < 0.8) {
 		return

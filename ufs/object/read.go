@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/md5"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -28,9 +31,9 @@ type pin struct {
 	modified int64 // in seconds; only without an ETag
 }
 
-func (u *UFS) pinOf(o store.Object) pin {
+func (b *bucket) pinOf(o store.Object) pin {
 	p := pin{size: o.Size, etag: o.ETag}
-	if u.opt.Versioned && o.VersionID != "null" {
+	if b.opt.Versioned && o.VersionID != "null" {
 		p.id = o.VersionID
 	}
 	if p.etag == "" {
@@ -76,8 +79,8 @@ func parsePin(v ufs.Version) (p pin, ok bool) {
 }
 
 // info describes an object.
-func (u *UFS) info(name string, o store.Object) ufs.Info {
-	p := u.pinOf(o)
+func (b *bucket) info(name string, o store.Object) ufs.Info {
+	p := b.pinOf(o)
 	return ufs.Info{Name: ufs.Base(name), Size: o.Size, ModTime: o.LastModified.UTC().Truncate(time.Second), Version: p.version(), Weak: p.etag == "", Archived: archived(o)}
 }
 
@@ -109,12 +112,12 @@ func (p pin) sameBytes(q pin) bool {
 }
 
 // is says whether an object has the bytes of a version: it is that one, or a copy that we made of it.
-func (u *UFS) is(o store.Object, v ufs.Version) bool {
+func (b *bucket) is(o store.Object, v ufs.Version) bool {
 	want, ok := parsePin(v)
 	if !ok || want.size != o.Size {
 		return false
 	}
-	if want.sameBytes(u.pinOf(o)) {
+	if want.sameBytes(b.pinOf(o)) {
 		return true
 	}
 	for before := range strings.SplitSeq(o.Metadata[wasKey], "|") {
@@ -126,13 +129,13 @@ func (u *UFS) is(o store.Object, v ufs.Version) bool {
 }
 
 // Unchanged says whether an object only got another version when it was moved. See [ufs.Comparer].
-func (u *UFS) Unchanged(ctx context.Context, name string, old, now ufs.Info) bool {
-	name, err := u.enter(ctx, "stat", name)
+func (b *bucket) Unchanged(ctx context.Context, name string, old, now ufs.Info) bool {
+	name, err := b.enter(ctx, "stat", name)
 	if err != nil || old.Size != now.Size {
 		return false
 	}
-	o, err := u.head(ctx, "stat", name)
-	return err == nil && u.pinOf(o).version() == now.Version && was(o, old.Version)
+	o, err := b.head(ctx, "stat", name)
+	return err == nil && b.pinOf(o).version() == now.Version && was(o, old.Version)
 }
 
 // differs says how an answer's header contradicts a pin; "" if it does not. missing: it lacks what would tell.
@@ -158,15 +161,15 @@ func (p pin) differs(h http.Header, versionID string) (text string, missing bool
 }
 
 // Open reads n bytes from off of version v. An answer that breaks off or stalls is continued by a range that is pinned to the same version.
-func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64) (io.ReadCloser, error) {
-	name, err := u.enterRange(ctx, "open", name, v, off, n)
+func (b *bucket) Open(ctx context.Context, name string, v ufs.Version, off, n int64) (io.ReadCloser, error) {
+	name, err := b.enterRange(ctx, "open", name, v, off, n)
 	if err != nil {
 		return nil, err
 	}
 	if n == 0 {
 		return io.NopCloser(bytes.NewReader(nil)), nil
 	}
-	r, err := u.openRange(ctx, name, v, off, n)
+	r, err := b.openRange(ctx, name, v, off, n)
 	if err != nil {
 		return nil, err
 	}
@@ -174,26 +177,26 @@ func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64
 }
 
 // enterRange is enter for a range of a version.
-func (u *UFS) enterRange(ctx context.Context, op, name string, v ufs.Version, off, n int64) (string, error) {
-	name, err := u.enter(ctx, op, name)
+func (b *bucket) enterRange(ctx context.Context, op, name string, v ufs.Version, off, n int64) (string, error) {
+	name, err := b.enter(ctx, op, name)
 	if err != nil {
 		return "", err
 	}
 	want, ok := parsePin(v)
 	if !ok || name == "" {
-		return "", u.failed(op, name, syscall.EINVAL, "not a version of an object")
+		return "", b.failed(op, name, syscall.EINVAL, "not a version of an object")
 	}
 	if err := ufs.CheckRange(want.size, off, n); err != nil {
-		return "", &fs.PathError{Op: op, Path: u.path(name), Err: err}
+		return "", &fs.PathError{Op: op, Path: b.path(name), Err: err}
 	}
 	return name, nil
 }
 
 // openRange opens what enterRange has accepted, n > 0. The reader's pin is the one that the bytes have now.
-func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n int64) (*reader, error) {
+func (b *bucket) openRange(ctx context.Context, name string, v ufs.Version, off, n int64) (*reader, error) {
 	const op = "open"
 	want, _ := parsePin(v)
-	r := &reader{u: u, ctx: ctx, name: name, pin: want, off: off, n: n}
+	r := &reader{bucket: b, ctx: ctx, name: name, pin: want, off: off, n: n}
 	err := r.open()
 	if want.id != "" && err != nil && !ufs.Retryable(err) {
 		// The version may have expired, or the keys may not read by id. The current object serves if it has the same ETag and length.
@@ -204,8 +207,8 @@ func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n 
 	}
 	if errno := ufs.Errno(err); errno == syscall.ESTALE || want.id != "" && err != nil && !ufs.Retryable(err) {
 		// It may have been moved here, and have another version since.
-		if o, missing := u.head(ctx, op, name); missing == nil && (was(o, v) || want.id != "" && was(o, r.pin.version())) {
-			r.pin = u.pinOf(o)
+		if o, missing := b.head(ctx, op, name); missing == nil && (was(o, v) || want.id != "" && was(o, r.pin.version())) {
+			r.pin = b.pinOf(o)
 			err = r.open()
 		} else if errno == syscall.ESTALE && ufs.Errno(missing) == syscall.ENOENT { // SeaweedFS checks the condition first
 			err = missing
@@ -220,7 +223,7 @@ func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n 
 // reader is a range of a pinned version.
 type reader struct {
 	io.ReadCloser // nil until it is open
-	u             *UFS
+	bucket        *bucket
 	ctx           context.Context
 	name          string
 	pin           pin
@@ -228,9 +231,9 @@ type reader struct {
 }
 
 func (r *reader) open() (err error) {
-	r.ReadCloser, err = r.u.Link().Resume(r.ctx, link.Range{Off: r.off, N: r.n, Open: func(ctx context.Context, off, n int64) (*ufs.Exact, error) {
-		part, err := r.u.transfer(ctx, r.name, r.pin, off, n)
-		return part, r.u.explain(ctx, "open", r.name, err)
+	r.ReadCloser, err = r.bucket.Link().Resume(r.ctx, link.Range{Off: r.off, N: r.n, Open: func(ctx context.Context, off, n int64) (*ufs.Exact, error) {
+		part, err := r.bucket.transfer(ctx, r.name, r.pin, off, n)
+		return part, r.bucket.explain(ctx, "open", r.name, err)
 	}})
 	return err
 }
@@ -239,20 +242,20 @@ func (r *reader) open() (err error) {
 func (r *reader) Proven() bool { return true }
 
 // transfer makes one attempt to read [off, off+n) of a pinned version, n > 0.
-func (u *UFS) transfer(ctx context.Context, name string, want pin, off, n int64) (*ufs.Exact, error) {
+func (b *bucket) transfer(ctx context.Context, name string, want pin, off, n int64) (*ufs.Exact, error) {
 	var part store.Range
 	if off != 0 || n != want.size {
 		part = store.Range{Offset: off, Length: n}
 	}
-	body, err := u.store.Get(ctx, store.Ref{Key: u.key(name), VersionID: want.id, ETag: want.etag}, part)
+	body, err := b.store.Get(ctx, store.Ref{Key: b.key(name), VersionID: want.id, ETag: want.etag}, part)
 	if err != nil {
 		return nil, err
 	}
 	if reason := judge(body, want, off, n); reason != nil {
 		body.Close()
-		return nil, &fs.PathError{Op: "open", Path: u.path(name), Err: reason}
+		return nil, &fs.PathError{Op: "open", Path: b.path(name), Err: reason}
 	}
-	return &ufs.Exact{Op: "read", Path: u.path(name), Body: &reading{body.ReadCloser, u, ctx, name}, Length: n, Whole: true}, nil
+	return &ufs.Exact{Op: "read", Path: b.path(name), Body: &reading{body.ReadCloser, b, ctx, name}, Length: n, Whole: true}, nil
 }
 
 // judge decides from the head of an answer whether its body is [off, off+n) of the pinned version; nil if it is.
@@ -288,16 +291,73 @@ func judge(body store.Body, want pin, off, n int64) *ufs.Reason {
 // reading turns errors of a body into the caller's. End of data is left to [ufs.Exact] to judge.
 type reading struct {
 	io.ReadCloser
-	u    *UFS
-	ctx  context.Context
-	name string
+	bucket *bucket
+	ctx    context.Context
+	name   string
 }
 
 // Read implements io.Reader.
 func (r *reading) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
 	if err != nil && err != io.EOF && !errors.Is(err, io.ErrUnexpectedEOF) {
-		err = r.u.explain(r.ctx, "read", r.name, err)
+		err = r.bucket.explain(r.ctx, "read", r.name, err)
 	}
 	return n, err
 }
+
+// twins says whether two objects have the same bytes, as far as what is known of them proves it.
+func (b *bucket) twins(x, y store.Object) bool {
+	if x.ETag == "" && y.ETag == "" { // a length and a time prove nothing of two objects
+		return x.Size == y.Size && (was(x, b.pinOf(y).version()) || was(y, b.pinOf(x).version()))
+	}
+	return b.is(x, b.pinOf(y).version()) || b.is(y, b.pinOf(x).version())
+}
+
+// readLink adds the target to the attributes of a link. An object whose content cannot be a target is a file without attributes.
+func (b *bucket) readLink(ctx context.Context, name string, link ufs.Info) (*ufs.Attributes, error) {
+	if link.Size == 0 || link.Size > longestTarget {
+		return nil, nil
+	}
+	body, err := b.Open(ctx, name, link.Version, 0, link.Size)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	target, err := io.ReadAll(body)
+	if err != nil || slices.Contains(target, 0) {
+		return nil, err
+	}
+	link.Attributes.Link = string(target)
+	return link.Attributes, nil
+}
+
+// holds says whether an object of the right length has exactly these bytes.
+func (b *bucket) holds(ctx context.Context, name string, o store.Object, content []byte) (bool, error) {
+	if sum := md5.Sum(content); o.Size == 0 || o.ETag == hex.EncodeToString(sum[:]) {
+		return true, nil
+	}
+	body, err := b.Open(ctx, name, b.pinOf(o).version(), 0, o.Size) // not every ETag is an MD5
+	var data []byte
+	if err == nil {
+		defer body.Close()
+		data, err = io.ReadAll(body)
+	}
+	if ufs.Retryable(err) || ufs.Errno(err) == syscall.ECANCELED {
+		return false, err
+	}
+	return err == nil && bytes.Equal(data, content), nil
+}
+
+// pinNow finds a version that is not empty as Open does, by reading one byte. It has another pin if it was moved.
+func (b *bucket) pinNow(ctx context.Context, name string, v ufs.Version) (pin, error) {
+	r, err := b.openRange(ctx, name, v, 0, 1)
+	if err != nil {
+		return pin{}, err
+	}
+	defer r.Close()
+	_, err = io.Copy(io.Discard, r)
+	return r.pin, err
+}
+
+// ETagOf implements [ufs.HeaderKeeper].
+func (b *bucket) ETagOf(v ufs.Version) string { return conditionOf(v).etag }

@@ -1,16 +1,32 @@
 package object
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"io"
+	"iter"
 	"maps"
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"goosefs/ufs"
 	"goosefs/ufs/object/store"
 )
+
+// remover removes keys, and keeps the directories that would vanish with them.
+type remover struct {
+	*bucket
+	lister  *lister
+	markers *markers
+
+	plainRemovals atomic.Bool // the store refused ETags in a removal
+	removing      removing
+}
 
 // Remove removes an object or an empty directory. What waits in it for a name keeps no directory from being empty.
 func (u *UFS) Remove(ctx context.Context, name string) error {
@@ -78,17 +94,17 @@ func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 }
 
 // remove removes one key; that it is not there is fine.
-func (u *UFS) remove(ctx context.Context, op, name string) error {
-	err := u.do(ctx, op, name, func(ctx context.Context) error {
-		return u.store.Remove(ctx, u.key(name))
+func (rm *remover) remove(ctx context.Context, op, name string) error {
+	err := rm.do(ctx, op, name, func(ctx context.Context) error {
+		return rm.store.Remove(ctx, rm.key(name))
 	})
-	u.noteRemoval(u.key(name), err)
+	rm.lister.noteRemoval(rm.key(name), err)
 	return err
 }
 
 // removeMarkers removes the markers in a directory below which nothing else is left and, if staged, what waits for a name. It
 // says how many objects stay.
-func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals, staged bool) (kept int, err error) {
+func (rm *remover) removeMarkers(ctx context.Context, op, name string, r *removals, staged bool) (kept int, err error) {
 	type marker struct{ key, folder string } // a mark stays and goes with the directory that it is in
 	var open []marker                        // each within the one before
 	stays := ""                              // the last key that does
@@ -99,7 +115,7 @@ func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals, s
 		}
 		return err
 	}
-	for o, err := range u.confirmedKeys(ctx, op, name, u.folder(name), true) {
+	for o, err := range rm.lister.confirmedKeys(ctx, op, name, rm.folder(name), true) {
 		if err == nil {
 			err = leave(o.Key)
 		}
@@ -131,11 +147,11 @@ func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals, s
 
 // removals removes keys by the thousand.
 type removals struct {
-	u    *UFS
-	ctx  context.Context
-	op   string
-	dir  string // that the keys are in
-	next func(done int) error
+	remover *remover
+	ctx     context.Context
+	op      string
+	dir     string // that the keys are in
+	next    func(done int) error
 
 	gone []store.Object
 	done int
@@ -150,8 +166,8 @@ func (r *removals) add(key string) error {
 }
 
 func (r *removals) flush() error {
-	r.u.noteVacated(r.dir, r.gone...)
-	if err := r.u.removeKeys(r.ctx, r.op, r.gone); err != nil {
+	r.remover.lister.noteVacated(r.dir, r.gone...)
+	if err := r.remover.removeKeys(r.ctx, r.op, r.gone); err != nil {
 		return err
 	}
 	r.done += len(r.gone)
@@ -161,49 +177,49 @@ func (r *removals) flush() error {
 
 // removeBatch removes up to mostKeys keys in one request, each only if it has its ETag, where it has one and the store can. It returns
 // an error for each. A key that is gone is fine.
-func (u *UFS) removeBatch(ctx context.Context, op string, keys []store.Object) []error {
-	if u.opt.SingleRemovals {
-		return u.removeEach(ctx, op, keys)
+func (rm *remover) removeBatch(ctx context.Context, op string, keys []store.Object) []error {
+	if rm.opt.SingleRemovals {
+		return rm.removeEach(ctx, op, keys)
 	}
-	errs := u.removeChecked(ctx, op, keys, u.opt.Conditional && !u.plainRemovals.Load())
+	errs := rm.removeChecked(ctx, op, keys, rm.opt.Conditional && !rm.plainRemovals.Load())
 	for i, o := range keys {
-		u.noteRemoval(o.Key, errs[i])
+		rm.lister.noteRemoval(o.Key, errs[i])
 	}
 	return errs
 }
 
 // removeStrictly removes the key of a file, and fails if that is gone. It has a request of its own, because a batch passes over missing keys.
-func (u *UFS) removeStrictly(ctx context.Context, op, name string, o store.Object) error {
+func (rm *remover) removeStrictly(ctx context.Context, op, name string, o store.Object) error {
 	if o.Key == "" {
-		return u.failed(op, name, syscall.ENOENT, "another program has removed the object")
+		return rm.failed(op, name, syscall.ENOENT, "another program has removed the object")
 	}
-	if u.opt.Conditional && o.ETag != "" {
+	if rm.opt.Conditional && o.ETag != "" {
 		understood := true
-		err := u.do(ctx, op, name, func(ctx context.Context) error {
-			err := u.store.RemoveMatching(ctx, store.Ref{Key: o.Key, ETag: o.ETag})
+		err := rm.do(ctx, op, name, func(ctx context.Context) error {
+			err := rm.store.RemoveMatching(ctx, store.Ref{Key: o.Key, ETag: o.ETag})
 			understood = store.Details(err).Kind != store.NotUnderstood
-			if understood && ufs.Errno(u.explain(ctx, op, name, err)) == syscall.ESTALE { // some stores take no such condition for met
-				now, unseen := u.store.Head(ctx, o.Key, "")
+			if understood && ufs.Errno(rm.explain(ctx, op, name, err)) == syscall.ESTALE { // some stores take no such condition for met
+				now, unseen := rm.store.Head(ctx, o.Key, "")
 				understood = unseen != nil || now.ETag != o.ETag
 			}
 			return err
 		})
 		if understood {
-			u.noteRemoval(o.Key, err)
+			rm.lister.noteRemoval(o.Key, err)
 			return err
 		}
 	}
-	return u.removeBatch(ctx, op, []store.Object{o})[0]
+	return rm.removeBatch(ctx, op, []store.Object{o})[0]
 }
 
-func (u *UFS) removeChecked(ctx context.Context, op string, keys []store.Object, conditional bool) []error {
+func (rm *remover) removeChecked(ctx context.Context, op string, keys []store.Object, conditional bool) []error {
 	errs := make([]error, len(keys))
 	if len(keys) == 0 {
 		return errs
 	}
 	conditional = conditional && slices.ContainsFunc(keys, func(o store.Object) bool { return o.ETag != "" })
 	var unknown []int // keys whose condition the store may not know
-	name := func(o store.Object) string { return strings.TrimPrefix(o.Key, u.prefix) }
+	name := func(o store.Object) string { return strings.TrimPrefix(o.Key, rm.prefix) }
 	refs := make([]store.Ref, len(keys))
 	for i, o := range keys {
 		if refs[i].Key = o.Key; conditional {
@@ -211,13 +227,13 @@ func (u *UFS) removeChecked(ctx context.Context, op string, keys []store.Object,
 		}
 	}
 	sent := false
-	err := u.do(ctx, op, name(keys[0]), func(ctx context.Context) (again error) {
+	err := rm.do(ctx, op, name(keys[0]), func(ctx context.Context) (again error) {
 		sent, unknown = true, nil
-		for i, refusal := range u.store.RemoveMany(ctx, refs) {
+		for i, refusal := range rm.store.RemoveMany(ctx, refs) {
 			if store.Details(refusal).Kind == store.NotUnderstood {
 				unknown = append(unknown, i)
 			}
-			if errs[i] = u.explain(ctx, op, name(keys[i]), refusal); ufs.Retryable(errs[i]) {
+			if errs[i] = rm.explain(ctx, op, name(keys[i]), refusal); ufs.Retryable(errs[i]) {
 				again = errs[i]
 			}
 		}
@@ -231,9 +247,9 @@ func (u *UFS) removeChecked(ctx context.Context, op string, keys []store.Object,
 		for _, i := range unknown {
 			rest = append(rest, keys[i])
 		}
-		for j, err := range u.removeChecked(ctx, op, rest, false) {
+		for j, err := range rm.removeChecked(ctx, op, rest, false) {
 			if errs[unknown[j]] = err; err == nil {
-				u.plainRemovals.Store(true)
+				rm.plainRemovals.Store(true)
 			}
 		}
 	}
@@ -242,7 +258,7 @@ func (u *UFS) removeChecked(ctx context.Context, op string, keys []store.Object,
 
 // removeEach is removeBatch for a store without that call. A store with real directories removes only empty ones, so the markers go after
 // the files, the deepest first.
-func (u *UFS) removeEach(ctx context.Context, op string, keys []store.Object) []error {
+func (rm *remover) removeEach(ctx context.Context, op string, keys []store.Object) []error {
 	errs, rounds := make([]error, len(keys)), map[int][]int{}
 	for i, o := range keys {
 		depth := math.MaxInt
@@ -252,11 +268,11 @@ func (u *UFS) removeEach(ctx context.Context, op string, keys []store.Object) []
 		rounds[depth] = append(rounds[depth], i)
 	}
 	for _, depth := range slices.Backward(slices.Sorted(maps.Keys(rounds))) {
-		_ = inParallel(ctx, u, rounds[depth], func(ctx context.Context, i int) error { // the errors are in errs
-			if u.opt.Conditional && keys[i].ETag != "" {
-				errs[i] = u.removeChecked(ctx, op, keys[i:i+1], true)[0]
-				u.noteRemoval(keys[i].Key, errs[i])
-			} else if err := u.remove(ctx, op, strings.TrimPrefix(keys[i].Key, u.prefix)); ufs.Errno(err) != syscall.ENOENT {
+		_ = inParallel(ctx, rm.Link(), rounds[depth], func(ctx context.Context, i int) error { // the errors are in errs
+			if rm.opt.Conditional && keys[i].ETag != "" {
+				errs[i] = rm.removeChecked(ctx, op, keys[i:i+1], true)[0]
+				rm.lister.noteRemoval(keys[i].Key, errs[i])
+			} else if err := rm.remove(ctx, op, strings.TrimPrefix(keys[i].Key, rm.prefix)); ufs.Errno(err) != syscall.ENOENT {
 				errs[i] = err
 			}
 			return nil
@@ -269,31 +285,31 @@ func (u *UFS) removeEach(ctx context.Context, op string, keys []store.Object) []
 // marker is removed, which it never had. A failure only leaves it empty, and is logged.
 //
 // The directory must have been seen: SeaweedFS takes the removal of "a/" for that of a file "a", too.
-func (u *UFS) removeLeftover(ctx context.Context, op, name string) {
-	if !u.leftovers.Load() {
+func (rm *remover) removeLeftover(ctx context.Context, op, name string) {
+	if !rm.leftovers.Load() {
 		return
 	}
-	info, _, err := u.find(ctx, op, name)
+	info, _, err := rm.lister.find(ctx, op, name)
 	if err == nil && info.Dir {
 		var there bool
-		if there, err = u.holdsKeys(ctx, op, name, u.folder(name)); !there && err == nil {
-			err = u.removeEmptyPrefixes(ctx, op, name)
+		if there, err = rm.lister.holdsKeys(ctx, op, name, rm.folder(name)); !there && err == nil {
+			err = rm.removeEmptyPrefixes(ctx, op, name)
 		}
 	}
 	if err != nil && ctx.Err() == nil {
-		u.warn("an empty directory stays in the store", "bucket", u.opt.Bucket, "key", u.folder(name), "err", err)
+		rm.warn("an empty directory stays in the store", "bucket", rm.opt.Bucket, "key", rm.folder(name), "err", err)
 	}
 }
 
 // removeEmptyPrefixes removes the markers that a directory and those below it would have, the deepest first. It stops at any object.
-func (u *UFS) removeEmptyPrefixes(ctx context.Context, op, name string) error {
+func (rm *remover) removeEmptyPrefixes(ctx context.Context, op, name string) error {
 	var below []string
-	for batch, err := range u.scan(ctx, op, name, query{prefix: u.folder(name)}, byKey|byTree) {
+	for batch, err := range rm.lister.scan(ctx, op, name, query{prefix: rm.folder(name)}, byKey|byTree) {
 		if err != nil {
 			return err
 		}
 		for _, l := range batch.Items {
-			dir, common := strings.CutSuffix(l.key[len(u.folder(name)):], "/")
+			dir, common := strings.CutSuffix(l.key[len(rm.folder(name)):], "/")
 			if !common || !ufs.ValidElement(dir) {
 				return nil
 			}
@@ -301,9 +317,140 @@ func (u *UFS) removeEmptyPrefixes(ctx context.Context, op, name string) error {
 		}
 	}
 	for _, dir := range below {
-		if err := u.removeEmptyPrefixes(ctx, op, dir); err != nil {
+		if err := rm.removeEmptyPrefixes(ctx, op, dir); err != nil {
 			return err
 		}
 	}
-	return u.removeKeys(ctx, op, []store.Object{{Key: u.folder(name)}})
+	return rm.removeKeys(ctx, op, []store.Object{{Key: rm.folder(name)}})
+}
+
+// Unmark implements [ufs.HeaderKeeper].
+func (rm *remover) Unmark(ctx context.Context, dir string) error {
+	const op = "remove"
+	dir, err := rm.enterTarget(ctx, op, dir)
+	if err != nil {
+		return err
+	}
+	o, _, err := rm.markers.readMarker(ctx, dir)
+	if err != nil || o.Key == "" || store.DecodeAttributes(o.Metadata) != nil {
+		return err
+	}
+	return rm.remove(ctx, op, dir+"/")
+}
+
+// removeKeys removes up to mostKeys keys in one request.
+func (rm *remover) removeKeys(ctx context.Context, op string, keys []store.Object) error {
+	return cmp.Or(rm.removeBatch(ctx, op, keys)...)
+}
+
+// removeFolderMarker removes the folder marker of a directory, if it has one.
+func (rm *remover) removeFolderMarker(ctx context.Context, op, name string) error {
+	o, err := rm.lister.folderMarker(ctx, op, name)
+	if o.Key == "" {
+		return err
+	}
+	return rm.removeKeys(ctx, op, []store.Object{o})
+}
+
+// RemoveTree carries out the pending removals that journal formats up to 7 have stored.
+
+// RemoveTree removes a directory with what is in it. See [ufs.Trees].
+func (rm *remover) RemoveTree(ctx context.Context, name string, newest time.Time, hidden bool, next func(done int) error) error {
+	const op = "remove"
+	name, err := rm.enterTarget(ctx, op, name)
+	if err != nil {
+		return err
+	}
+	if err := next(0); err != nil {
+		return err
+	}
+	r := &removals{remover: rm, ctx: ctx, op: op, dir: name, next: next}
+	for o, err := range rm.removable(ctx, op, name, hidden) {
+		if err == nil && (newest.IsZero() || !o.LastModified.Truncate(time.Second).After(newest)) {
+			err = r.add(o.Key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := r.flush(); err != nil {
+		return err
+	}
+	if _, err := rm.removeMarkers(ctx, op, name, r, true); err != nil {
+		return err
+	}
+	if err := rm.removeFolderMarker(ctx, op, name); err != nil {
+		return err
+	}
+	return rm.markers.keepParent(ctx, op, name)
+}
+
+// removable yields the objects of a directory; unless hidden, only those that a listing shows.
+func (rm *remover) removable(ctx context.Context, op, name string, hidden bool) iter.Seq2[store.Object, error] {
+	folder := rm.folder(name)
+	return func(yield func(store.Object, error) bool) {
+		if hidden {
+			for o, err := range rm.lister.keys(ctx, op, name, folder) {
+				if (err != nil || !strings.HasSuffix(o.Key, "/")) && !yield(o, err) {
+					return
+				}
+			}
+			return
+		}
+		for info, err := range rm.lister.ListAll(ctx, name) {
+			if ufs.Errno(err) == syscall.ENOENT {
+				return
+			}
+			if (err != nil || !info.Dir && info.Omitted == nil) && !yield(store.Object{Key: folder + info.Name, LastModified: info.ModTime}, err) {
+				return
+			}
+		}
+	}
+}
+
+// What follows reads and removes what workers of journal formats up to 7 have left in buckets. They kept a file under a staged name until it was
+// complete: a short one itself, and for a long one a [note] of its unfinished upload.
+
+// lengthKey is the metadata by which a note is known.
+const lengthKey = "Goosefs-Length"
+
+// stagedVersion is the version that their masters stored for such a file before they gave it its name.
+func stagedVersion(size int64, token string) ufs.Version {
+	return pin{size: size, etag: "staged-" + token}.version()
+}
+
+// readNote reads the note under a staged name; nil if the object itself is there.
+func (rm *remover) readNote(ctx context.Context, op, staged string) (n *note, err error) {
+	err = rm.do(ctx, op, staged, func(ctx context.Context) error {
+		n = nil
+		body, err := rm.store.Get(ctx, store.Ref{Key: rm.key(staged)}, store.Range{})
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		if body.Object.Metadata[lengthKey] == "" {
+			return nil
+		}
+		text, err := io.ReadAll(body)
+		if err != nil {
+			return err
+		}
+		n = &note{}
+		return json.Unmarshal(text, n)
+	})
+	return n, err
+}
+
+// discard removes a staged object, and aborts the upload that it names.
+func (rm *remover) discard(ctx context.Context, op, staged string) error {
+	n, err := rm.readNote(ctx, op, staged)
+	if err != nil {
+		return err
+	}
+	if n != nil {
+		if err := rm.forget(ctx, n.Name, n.Upload); err != nil {
+			return err
+		}
+	}
+	return rm.remove(ctx, op, staged)
 }

@@ -50,14 +50,14 @@ type survey struct {
 }
 
 // survey lists a directory for as long as that is the cheapest way to learn about some of its keys, which are in order.
-func (u *UFS) survey(ctx context.Context, op, dir string, keys []string) (s survey, err error) {
+func (rm *remover) survey(ctx context.Context, op, dir string, keys []string) (s survey, err error) {
 	s.found = map[string]store.Object{}
-	q := query{prefix: u.folder(dir)}
+	q := query{prefix: rm.folder(dir)}
 	if len(keys) < worthListing {
 		q.most = 4 * worthListing
 	}
 	for {
-		page, _, more, err := u.page(ctx, op, dir, q)
+		page, _, more, err := rm.lister.page(ctx, op, dir, q)
 		if err != nil {
 			return s, err
 		}
@@ -72,7 +72,7 @@ func (u *UFS) survey(ctx context.Context, op, dir string, keys []string) (s surv
 		}
 		s.whole = !more && q.after == ""
 		at, _ := slices.BinarySearch(keys, last+"\x00")
-		if !more || u.opt.OpaqueMarkers || len(keys)-at < worthListing || q.after != "" && len(s.found)-before < worthListing {
+		if !more || rm.opt.OpaqueMarkers || len(keys)-at < worthListing || q.after != "" && len(s.found)-before < worthListing {
 			return s, nil
 		}
 		q.after = max(last, strings.ToValidUTF8(keys[at][:len(keys[at])-1], ""))
@@ -80,32 +80,32 @@ func (u *UFS) survey(ctx context.Context, op, dir string, keys []string) (s surv
 }
 
 // keep sees to it that a directory outlives the keys of a survey.
-func (u *UFS) keep(ctx context.Context, dir string, s survey, shared bool) error {
+func (rm *remover) keep(ctx context.Context, dir string, s survey, shared bool) error {
 	if dir == "" || s.marked || s.others && !shared {
 		return nil
 	}
-	if u.ListsLate() && u.markings.update(u.folder(ufs.Parent(dir)), nil).since() != never { // a marker with attributes may not be listed yet
-		if o, _, err := u.readMarker(ctx, dir); o.Key != "" || err != nil {
+	if rm.ListsLate() && rm.lister.markings.update(rm.folder(ufs.Parent(dir)), nil).since() != never { // a marker with attributes may not be listed yet
+		if o, _, err := rm.markers.readMarker(ctx, dir); o.Key != "" || err != nil {
 			return err
 		}
 	}
 	// Removing needs no right to write. At Azure a file may have the name of the marker.
-	if err := u.keepMarker(ctx, dir); ufs.Errno(err) != syscall.EACCES && ufs.Errno(err) != syscall.EEXIST {
+	if err := rm.markers.keepMarker(ctx, dir); ufs.Errno(err) != syscall.EACCES && ufs.Errno(err) != syscall.EEXIST {
 		return err
 	}
 	return nil
 }
 
 // keepDir is keep for keys that need not be compared.
-func (u *UFS) keepDir(ctx context.Context, op, dir string, keys []string, shared bool) error {
+func (rm *remover) keepDir(ctx context.Context, op, dir string, keys []string, shared bool) error {
 	if dir == "" {
 		return nil
 	}
-	s, err := u.survey(ctx, op, dir, slices.Sorted(slices.Values(keys)))
+	s, err := rm.survey(ctx, op, dir, slices.Sorted(slices.Values(keys)))
 	if err != nil {
 		return err
 	}
-	return u.keep(ctx, dir, s, shared)
+	return rm.keep(ctx, dir, s, shared)
 }
 
 // removal is one name of a call that removes many.
@@ -121,7 +121,7 @@ type removal struct {
 
 // byDirectory calls f for the removals in each directory that have no error yet, for several directories at a time. Its error is that
 // of them all. The directories count as being removed from until leave.
-func (u *UFS) byDirectory(ctx context.Context, all []removal, f func(dir string, at []int, shared bool) error) (leave func()) {
+func (rm *remover) byDirectory(ctx context.Context, all []removal, f func(dir string, at []int, shared bool) error) (leave func()) {
 	groups := map[string][]int{}
 	for i, r := range all {
 		if r.err == nil {
@@ -131,10 +131,10 @@ func (u *UFS) byDirectory(ctx context.Context, all []removal, f func(dir string,
 	shared := map[string]bool{}
 	var leaves []func()
 	for dir := range groups {
-		shared[dir], leave = u.removing.enter(dir)
+		shared[dir], leave = rm.removing.enter(dir)
 		leaves = append(leaves, leave)
 	}
-	_ = inParallel(ctx, u, slices.Collect(maps.Keys(groups)), func(_ context.Context, dir string) error {
+	_ = inParallel(ctx, rm.Link(), slices.Collect(maps.Keys(groups)), func(_ context.Context, dir string) error {
 		if err := f(dir, groups[dir], shared[dir]); err != nil {
 			for _, i := range groups[dir] {
 				all[i].err = cmp.Or(all[i].err, err)
@@ -150,7 +150,7 @@ func (u *UFS) byDirectory(ctx context.Context, all []removal, f func(dir string,
 }
 
 // removeAll removes the keys of the removals without an error, in their order, and returns the errors of all.
-func (u *UFS) removeAll(ctx context.Context, op string, all []removal) []error {
+func (rm *remover) removeAll(ctx context.Context, op string, all []removal) []error {
 	errs := make([]error, len(all))
 	var keys []store.Object
 	var at []int
@@ -158,13 +158,13 @@ func (u *UFS) removeAll(ctx context.Context, op string, all []removal) []error {
 		switch errs[i] = r.err; {
 		case r.err != nil:
 		case r.strict:
-			errs[i] = u.removeStrictly(ctx, op, r.name, r.key)
+			errs[i] = rm.removeStrictly(ctx, op, r.name, r.key)
 		case r.key.Key != "":
 			keys, at = append(keys, r.key), append(at, i)
 		}
 	}
 	for chunk := range slices.Chunk(keys, mostKeys) {
-		for j, err := range u.removeBatch(ctx, op, chunk) {
+		for j, err := range rm.removeBatch(ctx, op, chunk) {
 			errs[at[j]] = err
 		}
 		at = at[len(chunk):]
@@ -173,95 +173,95 @@ func (u *UFS) removeAll(ctx context.Context, op string, all []removal) []error {
 }
 
 // RemoveFiles implements [ufs.Changer].
-func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
+func (rm *remover) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
 	const op = "remove"
 	all := make([]removal, len(files))
 	for i, f := range files {
-		all[i].name, all[i].err = u.enterTarget(ctx, op, f.Name)
+		all[i].name, all[i].err = rm.enterTarget(ctx, op, f.Name)
 		all[i].strict = f.Strict
 	}
-	leave := u.byDirectory(ctx, all, func(dir string, at []int, shared bool) error {
+	leave := rm.byDirectory(ctx, all, func(dir string, at []int, shared bool) error {
 		var keys []string
 		for _, i := range at {
-			keys = append(keys, u.key(all[i].name))
+			keys = append(keys, rm.key(all[i].name))
 		}
 		slices.Sort(keys)
-		s, err := u.survey(ctx, op, dir, keys)
+		s, err := rm.survey(ctx, op, dir, keys)
 		if err != nil {
 			return err
 		}
-		_ = inParallel(ctx, u, at, func(ctx context.Context, i int) error {
-			all[i].key, all[i].err = u.doomed(ctx, op, ufs.Object{Name: all[i].name, Version: files[i].Version}, s)
+		_ = inParallel(ctx, rm.Link(), at, func(ctx context.Context, i int) error {
+			all[i].key, all[i].err = rm.doomed(ctx, op, ufs.Object{Name: all[i].name, Version: files[i].Version}, s)
 			return nil
 		})
 		if !slices.ContainsFunc(at, func(i int) bool { return all[i].key.Key != "" }) {
 			return nil
 		}
-		return u.keep(ctx, dir, s, shared)
+		return rm.keep(ctx, dir, s, shared)
 	})
 	defer leave()
-	return u.removeAll(ctx, op, all)
+	return rm.removeAll(ctx, op, all)
 }
 
 // doomed is the key of a file, if that is there and has its version.
-func (u *UFS) doomed(ctx context.Context, op string, file ufs.Object, s survey) (key store.Object, err error) {
-	o, listed := s.found[u.key(file.Name)]
+func (rm *remover) doomed(ctx context.Context, op string, file ufs.Object, s survey) (key store.Object, err error) {
+	o, listed := s.found[rm.key(file.Name)]
 	switch {
-	case u.ListsLate():
-		if o, err = u.observe(ctx, op, u.key(file.Name)); o.Key == "" {
-			u.changed.add(file.Name) // by an earlier try
+	case rm.ListsLate():
+		if o, err = rm.lister.observe(ctx, op, rm.key(file.Name)); o.Key == "" {
+			rm.lister.changed.add(file.Name) // by an earlier try
 			return key, err
 		}
 	case !listed && s.whole:
 		return key, nil
-	case !listed || !u.is(o, file.Version): // only a HEAD shows what a copy was
-		if o, err = u.head(ctx, op, file.Name); ufs.Errno(err) == syscall.ENOENT {
+	case !listed || !rm.is(o, file.Version): // only a HEAD shows what a copy was
+		if o, err = rm.head(ctx, op, file.Name); ufs.Errno(err) == syscall.ENOENT {
 			return key, nil
 		} else if err != nil {
 			return key, err
 		}
 	}
-	if !u.is(o, file.Version) {
-		return key, u.failed(op, file.Name, syscall.ESTALE, "the object changed")
+	if !rm.is(o, file.Version) {
+		return key, rm.failed(op, file.Name, syscall.ESTALE, "the object changed")
 	}
-	return store.Object{Key: u.key(file.Name), ETag: o.ETag}, nil
+	return store.Object{Key: rm.key(file.Name), ETag: o.ETag}, nil
 }
 
 // RemoveDirs implements [ufs.Changer].
-func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
+func (rm *remover) RemoveDirs(ctx context.Context, names []string) []error {
 	const op = "remove"
 	all := make([]removal, len(names))
 	named := map[string]int{} // by the directory's marker
 	var at []int
 	for i, name := range names {
-		if all[i].name, all[i].err = u.enterTarget(ctx, op, name); all[i].err == nil {
-			named[u.folder(all[i].name)], at = i, append(at, i)
+		if all[i].name, all[i].err = rm.enterTarget(ctx, op, name); all[i].err == nil {
+			named[rm.folder(all[i].name)], at = i, append(at, i)
 		}
 	}
 	inside := make([][]int, len(names)) // the directories of this call that each one holds
-	_ = inParallel(ctx, u, at, func(ctx context.Context, i int) error {
-		inside[i], all[i].err = u.emptied(ctx, op, &all[i], named)
+	_ = inParallel(ctx, rm.Link(), at, func(ctx context.Context, i int) error {
+		inside[i], all[i].err = rm.emptied(ctx, op, &all[i], named)
 		return nil
 	})
 	failing := make([]bool, len(names))
 	for i := range all {
 		if all[i].err == nil && slices.ContainsFunc(inside[i], func(j int) bool { return j > i || all[j].err != nil }) {
-			all[i].err = u.failed(op, all[i].name, syscall.ENOTEMPTY, "")
+			all[i].err = rm.failed(op, all[i].name, syscall.ENOTEMPTY, "")
 		}
 		failing[i] = all[i].err != nil
 	}
-	leave := u.byDirectory(ctx, all, func(dir string, at []int, shared bool) error {
+	leave := rm.byDirectory(ctx, all, func(dir string, at []int, shared bool) error {
 		var keys []string
 		for _, i := range at {
-			keys = append(keys, u.folder(all[i].name), u.folderKey(all[i].name))
+			keys = append(keys, rm.folder(all[i].name), rm.folderKey(all[i].name))
 		}
 		slices.Sort(keys)
-		s, err := u.survey(ctx, op, dir, keys)
+		s, err := rm.survey(ctx, op, dir, keys)
 		if err == nil {
-			err = inParallel(ctx, u, at, func(ctx context.Context, i int) (err error) {
-				o, listed := s.found[u.folderKey(all[i].name)]
+			err = inParallel(ctx, rm.Link(), at, func(ctx context.Context, i int) (err error) {
+				o, listed := s.found[rm.folderKey(all[i].name)]
 				if !listed && !s.whole {
-					o, err = u.folderMarker(ctx, op, all[i].name)
+					o, err = rm.lister.folderMarker(ctx, op, all[i].name)
 				}
 				if _, marks := folderOf(o); marks {
 					all[i].before = append(all[i].before, o)
@@ -270,13 +270,13 @@ func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
 			})
 		}
 		there := func(i int) bool { return all[i].key.Key != "" || len(all[i].before) > 0 || len(inside[i]) > 0 }
-		if j, goes := named[u.folder(dir)]; err != nil || !slices.ContainsFunc(at, there) || goes && !failing[j] {
+		if j, goes := named[rm.folder(dir)]; err != nil || !slices.ContainsFunc(at, there) || goes && !failing[j] {
 			return err
 		}
-		return u.keep(ctx, dir, s, shared)
+		return rm.keep(ctx, dir, s, shared)
 	})
 	defer leave()
-	defer u.markings.forget(func(folder string) bool { _, goes := named[folder]; return goes })
+	defer rm.lister.markings.forget(func(folder string) bool { _, goes := named[folder]; return goes })
 	var first []removal
 	var owners []int
 	for i, r := range all {
@@ -284,21 +284,21 @@ func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
 			first, owners = append(first, removal{key: o, err: r.err}), append(owners, i)
 		}
 	}
-	for j, err := range u.removeAll(ctx, op, first) {
+	for j, err := range rm.removeAll(ctx, op, first) {
 		all[owners[j]].err = cmp.Or(all[owners[j]].err, err)
 	}
-	errs := u.removeAll(ctx, op, all)
+	errs := rm.removeAll(ctx, op, all)
 	for i := range errs {
 		for _, j := range inside[i] {
 			errs[i] = cmp.Or(errs[i], errs[j])
 		}
 		if errs[i] == nil {
-			u.noteVacated(all[i].name)
+			rm.lister.noteVacated(all[i].name)
 		}
 	}
-	_ = inParallel(ctx, u, at, func(ctx context.Context, i int) error {
-		if j, goes := named[u.folder(ufs.Parent(all[i].name))]; errs[i] == nil && (!goes || errs[j] != nil) && (all[i].key.Key == "" || len(inside[i]) > 0) {
-			u.removeLeftover(ctx, op, all[i].name)
+	_ = inParallel(ctx, rm.Link(), at, func(ctx context.Context, i int) error {
+		if j, goes := named[rm.folder(ufs.Parent(all[i].name))]; errs[i] == nil && (!goes || errs[j] != nil) && (all[i].key.Key == "" || len(inside[i]) > 0) {
+			rm.removeLeftover(ctx, op, all[i].name)
 		}
 		return nil
 	})
@@ -306,14 +306,14 @@ func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
 }
 
 // emptied lists a directory that should hold nothing but directories that are named. It adds the marker and the marks to the removal.
-func (u *UFS) emptied(ctx context.Context, op string, r *removal, named map[string]int) (inside []int, err error) {
-	name, folder := r.name, u.folder(r.name)
-	if u.ListsLate() {
-		u.Recheck(name + "/")
+func (rm *remover) emptied(ctx context.Context, op string, r *removal, named map[string]int) (inside []int, err error) {
+	name, folder := r.name, rm.folder(r.name)
+	if rm.ListsLate() {
+		rm.lister.Recheck(name + "/")
 	}
-	for next, more := (query{prefix: folder, most: min(len(named)+2, mostKeys), confirm: u.ListsLate()}), true; more; {
+	for next, more := (query{prefix: folder, most: min(len(named)+2, mostKeys), confirm: rm.ListsLate()}), true; more; {
 		var keys []store.Object
-		if keys, next, more, err = u.page(ctx, op, name, next); err != nil {
+		if keys, next, more, err = rm.lister.page(ctx, op, name, next); err != nil {
 			return nil, err
 		}
 		for _, o := range keys {
@@ -328,7 +328,7 @@ func (u *UFS) emptied(ctx context.Context, op string, r *removal, named map[stri
 			case goes:
 				inside = append(inside, j)
 			default:
-				return nil, u.failed(op, name, syscall.ENOTEMPTY, "")
+				return nil, rm.failed(op, name, syscall.ENOTEMPTY, "")
 			}
 		}
 	}

@@ -9,12 +9,24 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"goosefs/ufs"
 	"goosefs/ufs/object/store"
 )
+
+// lister finds out which keys a bucket has. It brings listings into order, corrects those that lag (late.go), and turns keys into the
+// entries of directories (list.go, stat.go).
+type lister struct {
+	*bucket
+
+	broken   atomic.Uint32 // the orders that a listing has broken
+	recent   recentKeys
+	changed  changedNames
+	markings markings // what listings and markers have shown of directories
+}
 
 // No store says in which order it lists. A listing is passed on page by page while the store has kept an order that the caller can use.
 // Once the store has broken it, the mount reads its listings to their end and sorts them.
@@ -40,14 +52,14 @@ func (l listed) object() store.Object {
 }
 
 // keeps is those of some orders that the store has never broken.
-func (u *UFS) keeps(some orders) orders { return some &^ orders(u.broken.Load()) }
+func (ls *lister) keeps(some orders) orders { return some &^ orders(ls.broken.Load()) }
 
 // batch is some keys of a listing. Only the last may be empty.
 type batch = rangePage[listed]
 
 // scan yields all keys of a query in batches, each key once. The keys of a flat query are in one of the usable orders, of which byKey must
 // be one. Those of a directory are so within each batch.
-func (u *UFS) scan(ctx context.Context, op, name string, q query, usable orders) iter.Seq2[batch, error] {
+func (ls *lister) scan(ctx context.Context, op, name string, q query, usable orders) iter.Seq2[batch, error] {
 	return func(yield func(batch, error) bool) {
 		trial := 1
 		if q.flat && q.after == "" {
@@ -57,19 +69,19 @@ func (u *UFS) scan(ctx context.Context, op, name string, q query, usable orders)
 		passed := "" // the last key that was yielded
 		// rclone repeats the common prefixes of its first page on each later one.
 		var first map[string]bool
-		for page, err := range u.pages(ctx, op, name, q) {
+		for page, err := range ls.pages(ctx, op, name, q) {
 			if err != nil {
 				yield(batch{}, err)
 				return
 			}
-			ordered := u.keeps(usable) != 0
+			ordered := ls.keeps(usable) != 0
 			if !ordered && q.flat && passed != "" {
 				text := "the store lists in an unexpected order: try again, and the listing will be sorted first"
-				yield(batch{}, &fs.PathError{Op: op, Path: u.path(name), Err: &ufs.Reason{Errno: syscall.EIO, Text: text, Temporary: true}})
+				yield(batch{}, &fs.PathError{Op: op, Path: ls.path(name), Err: &ufs.Reason{Errno: syscall.EIO, Text: text, Temporary: true}})
 				return
 			}
 			if q.after != "" && (!ordered || passed == "" && len(page.Items) > 0 && page.Items[0].key <= q.after) {
-				yield(batch{}, u.failed(op, name, syscall.ENOTSUP, noStartKey))
+				yield(batch{}, ls.failed(op, name, syscall.ENOTSUP, noStartKey))
 				return
 			}
 			for _, l := range page.Items {
@@ -112,15 +124,15 @@ func commonPrefixes(keys []listed) map[string]bool {
 }
 
 // pages yields the pages of a query. Those of a directory are sorted by key.
-func (u *UFS) pages(ctx context.Context, op, name string, q query) iter.Seq2[batch, error] {
+func (ls *lister) pages(ctx context.Context, op, name string, q query) iter.Seq2[batch, error] {
 	open := func(after string) rangeStream[listed] {
 		q, seq := q, sequence{flat: q.flat}
 		q.after = max(q.after, after)
 		return func(ctx context.Context) (batch, error) {
-			found, next, more, err := u.page(ctx, op, name, q)
+			found, next, more, err := ls.page(ctx, op, name, q)
 			q = next
 			q.room = found
-			u.broken.Or(uint32(seq.add(found)))
+			ls.broken.Or(uint32(seq.add(found)))
 			keys := make([]listed, 0, len(found))
 			for _, o := range found {
 				keys = append(keys, listedOf(o))
@@ -134,29 +146,29 @@ func (u *UFS) pages(ctx context.Context, op, name string, q query) iter.Seq2[bat
 	if !q.ahead {
 		return listPlainly(ctx, open(""))
 	}
-	return listInRanges(ctx, rangeSource[listed]{Open: open, Key: func(l listed) string { return l.key }, Splits: u.splits})
+	return listInRanges(ctx, rangeSource[listed]{Open: open, Key: func(l listed) string { return l.key }, Splits: ls.splits})
 }
 
 // startsAtKeys reports whether a listing can begin after any key, as far as is known.
-func (u *UFS) startsAtKeys() bool { return !u.opt.OpaqueMarkers && u.keeps(byKey|byTree) != 0 }
+func (ls *lister) startsAtKeys() bool { return !ls.opt.OpaqueMarkers && ls.keeps(byKey|byTree) != 0 }
 
 // splits reports whether a long listing can be read in several ranges.
-func (u *UFS) splits() bool { return u.startsAtKeys() && u.keeps(byKey) != 0 }
+func (ls *lister) splits() bool { return ls.startsAtKeys() && ls.keeps(byKey) != 0 }
 
 // keys yields all keys with a prefix, in their order. No page is older than its reader's wish for it, so a change can rely on it.
-func (u *UFS) keys(ctx context.Context, op, name, prefix string) iter.Seq2[store.Object, error] {
-	return u.confirmedKeys(ctx, op, name, prefix, false)
+func (ls *lister) keys(ctx context.Context, op, name, prefix string) iter.Seq2[store.Object, error] {
+	return ls.confirmedKeys(ctx, op, name, prefix, false)
 }
 
 // confirmedKeys is keys. With confirm, a HEAD confirms each key if the store lists late.
-func (u *UFS) confirmedKeys(ctx context.Context, op, name, prefix string, confirm bool) iter.Seq2[store.Object, error] {
-	return u.objects(ctx, op, name, query{prefix: prefix, flat: true, confirm: confirm && u.ListsLate()})
+func (ls *lister) confirmedKeys(ctx context.Context, op, name, prefix string, confirm bool) iter.Seq2[store.Object, error] {
+	return ls.objects(ctx, op, name, query{prefix: prefix, flat: true, confirm: confirm && ls.ListsLate()})
 }
 
 // objects yields the keys of a flat query, in their order.
-func (u *UFS) objects(ctx context.Context, op, name string, q query) iter.Seq2[store.Object, error] {
+func (ls *lister) objects(ctx context.Context, op, name string, q query) iter.Seq2[store.Object, error] {
 	return func(yield func(store.Object, error) bool) {
-		for batch, err := range u.scan(ctx, op, name, q, byKey) {
+		for batch, err := range ls.scan(ctx, op, name, q, byKey) {
 			if err != nil {
 				yield(store.Object{}, err)
 				return
@@ -172,7 +184,7 @@ func (u *UFS) objects(ctx context.Context, op, name string, q query) iter.Seq2[s
 
 // identify finds the ids of the versions of a batch's objects, which are sorted by key and come behind q.after. The listing of versions
 // alone would not do: it has directories in which everything was removed.
-func (u *UFS) identify(ctx context.Context, op, name string, q query, batch []listed) error {
+func (ls *lister) identify(ctx context.Context, op, name string, q query, batch []listed) error {
 	at := map[string]int{}
 	last := ""
 	for i, l := range batch {
@@ -184,12 +196,12 @@ func (u *UFS) identify(ctx context.Context, op, name string, q query, batch []li
 		return nil
 	}
 	list := store.Query{Prefix: q.prefix, Flat: q.flat}
-	sorted := u.keeps(byKey) != 0
+	sorted := ls.keeps(byKey) != 0
 	if sorted {
 		list.StartAfter = q.after
 	}
 	left := len(at)
-	for o, err := range u.versions(ctx, op, name, list) {
+	for o, err := range ls.versions(ctx, op, name, list) {
 		if err != nil {
 			return err
 		}
@@ -240,20 +252,20 @@ type query struct {
 //
 // After a key that does not exist, some releases of MinIO read one key too many, and may return a token that lies behind it. So the second
 // page of a listing that began at a key begins at the last key of the first. Later pages go by token, which stores serve faster.
-func (u *UFS) page(ctx context.Context, op, name string, q query) (found []store.Object, next query, more bool, err error) {
+func (ls *lister) page(ctx context.Context, op, name string, q query) (found []store.Object, next query, more bool, err error) {
 	if q.correction == nil {
-		q.correction = &correction{revision: u.recent.revision(), added: map[string]bool{}}
+		q.correction = &correction{revision: ls.recent.revision(), added: map[string]bool{}}
 	}
 	for {
-		found, q.token, more, err = u.onePage(ctx, op, name, q)
+		found, q.token, more, err = ls.onePage(ctx, op, name, q)
 		found = slices.DeleteFunc(found, q.startsIn)
 		listed, last := len(found), ""
-		if q.after != "" && !q.afterListed && u.startsAtKeys() {
-			last = q.lastKey(found, u.keeps(byKey|byTree))
+		if q.after != "" && !q.afterListed && ls.startsAtKeys() {
+			last = q.lastKey(found, ls.keeps(byKey|byTree))
 		}
 		repeated := more && listed > 1 && q.seen.repeats(position{key: found[0].Key}, position{key: found[listed-1].Key})
 		if err == nil {
-			found, err = u.correct(ctx, op, name, q, found, more)
+			found, err = ls.correct(ctx, op, name, q, found, more)
 		}
 		if err != nil || !more {
 			return found, q, false, err
@@ -264,7 +276,7 @@ func (u *UFS) page(ctx context.Context, op, name string, q query) (found []store
 		if last != "" {
 			q.after, q.afterListed, q.token = last, true, ""
 		} else if q.token == "" || repeated || q.seen.repeats(position{key: q.token}) {
-			return nil, q, false, u.failed(op, name, syscall.EIO, repeatedPage)
+			return nil, q, false, ls.failed(op, name, syscall.EIO, repeatedPage)
 		}
 		if len(found) > 0 || q.mayBeEmpty {
 			return found, q, true, nil
@@ -295,54 +307,54 @@ func (q query) lastKey(page []store.Object, possible orders) (last string) {
 }
 
 // onePage is one request of a listing. token is where the next one begins.
-func (u *UFS) onePage(ctx context.Context, op, name string, q query) (found []store.Object, token string, more bool, err error) {
+func (ls *lister) onePage(ctx context.Context, op, name string, q query) (found []store.Object, token string, more bool, err error) {
 	list := store.Query{Prefix: q.prefix, StartAfter: q.after, Flat: q.flat, Limit: q.most, Token: q.token, Buffer: q.room}
 	var page store.Page
-	err = u.do(ctx, op, name, func(ctx context.Context) (err error) {
-		page, err = u.store.List(ctx, list)
+	err = ls.do(ctx, op, name, func(ctx context.Context) (err error) {
+		page, err = ls.store.List(ctx, list)
 		return err
 	})
-	u.noteServer(page.Server)
+	ls.noteServer(page.Server)
 	return page.Objects, page.Next, page.More, err
 }
 
 // holdsKeys says whether any key has a prefix.
-func (u *UFS) holdsKeys(ctx context.Context, op, name, prefix string) (bool, error) {
-	keys, _, _, err := u.page(ctx, op, name, query{prefix: prefix, flat: true, most: 1})
+func (ls *lister) holdsKeys(ctx context.Context, op, name, prefix string) (bool, error) {
+	keys, _, _, err := ls.page(ctx, op, name, query{prefix: prefix, flat: true, most: 1})
 	return len(keys) > 0, err
 }
 
 const repeatedPage = "the store gives the same page of its listing again"
 
 // versions yields the versions and delete markers of a query.
-func (u *UFS) versions(ctx context.Context, op, name string, q store.Query) iter.Seq2[store.Object, error] {
-	return itemsOf(listPlainly(ctx, u.versionStream(op, name, q)))
+func (b *bucket) versions(ctx context.Context, op, name string, q store.Query) iter.Seq2[store.Object, error] {
+	return itemsOf(listPlainly(ctx, b.versionStream(op, name, q)))
 }
 
-func (u *UFS) versionStream(op, name string, q store.Query) rangeStream[store.Object] {
-	return u.entryStream(op, name, func(ctx context.Context, token string) (store.Page, error) {
+func (b *bucket) versionStream(op, name string, q store.Query) rangeStream[store.Object] {
+	return b.entryStream(op, name, func(ctx context.Context, token string) (store.Page, error) {
 		q.Token = token
-		return u.store.ListVersions(ctx, q)
+		return b.store.ListVersions(ctx, q)
 	})
 }
 
 // entries yields the entries of all pages of versions or uploads.
-func (u *UFS) entries(ctx context.Context, op, name string, list func(ctx context.Context, token string) (store.Page, error)) iter.Seq2[store.Object, error] {
-	return itemsOf(listPlainly(ctx, u.entryStream(op, name, list)))
+func (b *bucket) entries(ctx context.Context, op, name string, list func(ctx context.Context, token string) (store.Page, error)) iter.Seq2[store.Object, error] {
+	return itemsOf(listPlainly(ctx, b.entryStream(op, name, list)))
 }
 
 // entryStream returns the pages of versions or uploads. Each is retried by itself. A listing without progress fails.
-func (u *UFS) entryStream(op, name string, list func(ctx context.Context, token string) (store.Page, error)) rangeStream[store.Object] {
+func (b *bucket) entryStream(op, name string, list func(ctx context.Context, token string) (store.Page, error)) rangeStream[store.Object] {
 	var seen seenPages
 	token := ""
 	return func(ctx context.Context) (rangePage[store.Object], error) {
 		var page store.Page
-		err := u.do(ctx, op, name, func(ctx context.Context) (err error) {
+		err := b.do(ctx, op, name, func(ctx context.Context) (err error) {
 			page, err = list(ctx, token)
 			return err
 		})
 		if err == nil && page.More && seen.repeatsPage(page) {
-			err = u.failed(op, name, syscall.EIO, repeatedPage)
+			err = b.failed(op, name, syscall.EIO, repeatedPage)
 		}
 		token = page.Next
 		return rangePage[store.Object]{Items: page.Objects, Last: !page.More}, err
@@ -449,7 +461,7 @@ func (s *sequence) add(page []store.Object) (broken orders) {
 // collation turns keys, by key or by tree, into what a file system shows. An object "a" waits until it is certain that no
 // key begins with "a/": between the two there are only keys that begin with "a", so few wait at a time.
 type collation struct {
-	u      *UFS
+	bucket *bucket
 	prefix string
 	yield  func(ufs.Info)
 
@@ -479,7 +491,7 @@ func (c *collation) add(o store.Object) {
 		_, mark := parseMark(element)
 		hidden := ufs.IsStaged(element) || mark && at+len(element) < len(rel)
 		if !hidden && !ufs.ValidElement(element) {
-			c.u.warn("a key that cannot be shown was left out of a listing", "bucket", c.u.opt.Bucket, "key", o.Key)
+			c.bucket.warn("a key that cannot be shown was left out of a listing", "bucket", c.bucket.opt.Bucket, "key", o.Key)
 			c.enter(strings.TrimSuffix(name[:at], "/"))
 			c.omit(name[:at], rel[at:], "cannot be a path")
 			return
@@ -496,7 +508,7 @@ func (c *collation) add(o store.Object) {
 	}
 	c.enter(dir)
 	if !marker {
-		info := c.u.info(name, o)
+		info := c.bucket.info(name, o)
 		info.Name = name
 		c.waiting, c.taken = append(c.waiting, info), append(c.taken, name)
 	}
@@ -535,7 +547,7 @@ func (c *collation) settle(i int, hidden bool) {
 		c.yield(object)
 		return
 	}
-	c.u.warn("an object with the name of a directory was left out of a listing", "bucket", c.u.opt.Bucket, "key", c.prefix+object.Name)
+	c.bucket.warn("an object with the name of a directory was left out of a listing", "bucket", c.bucket.opt.Bucket, "key", c.prefix+object.Name)
 	name := ufs.Base(object.Name)
 	c.omit(strings.TrimSuffix(object.Name, name), name, "has the name of a directory")
 }

@@ -128,19 +128,8 @@ func (f *filler) confirm(ctx context.Context) error {
 	return nil
 }
 
-// pinNow finds a version that is not empty as Open does, by reading one byte. It has another pin if it was moved.
-func (u *UFS) pinNow(ctx context.Context, name string, v ufs.Version) (pin, error) {
-	r, err := u.openRange(ctx, name, v, 0, 1)
-	if err != nil {
-		return pin{}, err
-	}
-	defer r.Close()
-	_, err = io.Copy(io.Discard, r)
-	return r.pin, err
-}
-
 // sourceFailed words an error of a source that Write or Finish may return. From them, ENOENT is about the upload.
-func (u *UFS) sourceFailed(from *source, err error) error {
+func (u *uploader) sourceFailed(from *source, err error) error {
 	if ufs.Errno(err) == syscall.ENOENT {
 		return u.failed("splice", from.name, syscall.ESTALE, "the object was removed")
 	}
@@ -173,7 +162,7 @@ func (s span) closelyAfter(before span) bool {
 }
 
 // readGaps fills the gaps of a part.
-func (u *UFS) readGaps(ctx context.Context, part []byte, gaps []gap) error {
+func (u *uploader) readGaps(ctx context.Context, part []byte, gaps []gap) error {
 	for len(gaps) > 0 {
 		n := 1
 		for n < len(gaps) && gaps[n].closelyAfter(gaps[n-1].span) {
@@ -188,7 +177,7 @@ func (u *UFS) readGaps(ctx context.Context, part []byte, gaps []gap) error {
 }
 
 // readClose fills gaps whose ranges follow each other closely, with one request.
-func (u *UFS) readClose(ctx context.Context, part []byte, gaps []gap) error {
+func (u *uploader) readClose(ctx context.Context, part []byte, gaps []gap) error {
 	from, off, last := gaps[0].from, gaps[0].off, gaps[len(gaps)-1]
 	body, err := u.openRange(ctx, from.name, from.pin.version(), off, last.off+last.n-off)
 	if err != nil {
@@ -212,7 +201,7 @@ func (u *UFS) readClose(ctx context.Context, part []byte, gaps []gap) error {
 // The answer to a copy does not say what was copied. A look at the source afterwards is not enough either: it may have been replaced and
 // put back. So ranges are copied only by a store that has proved, once for each mount, that it heeds their condition and their bounds.
 type source struct {
-	u    *UFS
+	u    *uploader
 	to   handle
 	name string
 	pin  pin // that its bytes have now
@@ -223,7 +212,7 @@ type source struct {
 }
 
 // CopierOf implements [uploads.Bucket].
-func (u *UFS) CopierOf(ctx context.Context, upload string, from ufs.Object) (uploads.Copier, error) {
+func (u *uploader) CopierOf(ctx context.Context, upload string, from ufs.Object) (uploads.Copier, error) {
 	h, err := u.openHandle(upload)
 	if err == nil {
 		from.Name, err = u.enterRange(ctx, "splice", from.Name, from.Version, 0, 1)
@@ -234,7 +223,7 @@ func (u *UFS) CopierOf(ctx context.Context, upload string, from ufs.Object) (upl
 	return u.openSource(ctx, h, from)
 }
 
-func (u *UFS) openSource(ctx context.Context, to handle, from ufs.Object) (*source, error) {
+func (u *uploader) openSource(ctx context.Context, to handle, from ufs.Object) (*source, error) {
 	now, err := u.pinNow(ctx, from.Name, from.Version)
 	return &source{u: u, to: to, name: from.Name, pin: now, testing: make(chan struct{}, 1)}, err
 }
@@ -308,7 +297,7 @@ func (s *source) statusOfCopy(ctx context.Context, number int, etag string, off 
 	return status
 }
 
-func (u *UFS) warnOfReading(key string, value any) {
+func (u *uploader) warnOfReading(key string, value any) {
 	u.warn("the store does not copy ranges of one version: they are read and sent again", "bucket", u.opt.Bucket, key, value)
 }
 

@@ -299,7 +299,7 @@ func TestSpliceWithoutChecksumsOfCopies(t *testing.T) {
 func TestSourceWithoutETagIsNotCopied(t *testing.T) {
 	s := startSpliced(t, 1, Options{}, nil)
 	s.u.ranges.learn(honored)
-	if from := (&source{u: s.u, name: "f", pin: pin{size: 1 << 30, modified: 1}, testing: make(chan struct{}, 1)}); from.copies(t.Context(), 1) {
+	if from := (&source{u: s.u.uploader, name: "f", pin: pin{size: 1 << 30, modified: 1}, testing: make(chan struct{}, 1)}); from.copies(t.Context(), 1) {
 		t.Error("a copy would have no condition")
 	}
 }

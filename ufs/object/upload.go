@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"goosefs/internal/host/memory"
@@ -24,6 +25,24 @@ import (
 	"goosefs/ufs/uploads"
 )
 
+// uploader stores the bytes of files: by one request (put.go), or in parts that are written (fill.go) or spliced (splice.go).
+type uploader struct {
+	*bucket
+	describer  *describer
+	lister     *lister
+	conditions *conditions
+	markers    *markers
+	remover    *remover
+
+	outbox     *outbox
+	onlyMD5    atomic.Bool // the store knows no other checksum of parts
+	equalParts atomic.Bool // the store refused parts of different sizes
+	unsummed   atomic.Bool // the store gave a copied part no CRC32C
+	notesStay  atomic.Bool // the store refused to delete a completion note
+	ranges     trust       // in the condition and the range of a copy into a part
+	tagging    acceptance  // of tags with a new file
+}
+
 // tokenKey is the metadata of an object by which its writer finds it again, after an answer that was lost. (The store shows
 // the name with a prefix, in its own letters.)
 const tokenKey = "Goosefs-Token"
@@ -31,7 +50,7 @@ const tokenKey = "Goosefs-Token"
 // upload brings bytes into the store: parts go up while the next one is filled. Up to one part it is a plain object. It is
 // for one goroutine.
 type upload struct {
-	u      *UFS
+	u      *uploader
 	name   string
 	token  string
 	ctx    context.Context // of the parts; ends with the upload
@@ -55,16 +74,14 @@ type upload struct {
 	}
 }
 
-func (u *UFS) newUpload(ctx context.Context, name string) *upload {
+func (u *uploader) newUpload(ctx context.Context, name string) *upload {
 	// The bytes come after the call that began it: its context has no say over them.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	return &upload{u: u, name: name, token: rand.Text(), plan: u.planParts(-1), ctx: ctx, cancel: cancel, slots: newPartSlots(ctx, u.opt.Parallel)}
 }
 
-func (u *UFS) uploadOf(name, id string) store.Upload { return store.Upload{Key: u.key(name), ID: id} }
-
 // planParts plans the upload of a file whose length may not be known.
-func (u *UFS) planParts(length int64) partPlan {
+func (u *uploader) planParts(length int64) partPlan {
 	return planParts(u.opt.PartSize, length, u.opt.EqualParts || u.equalParts.Load())
 }
 
@@ -174,7 +191,7 @@ func (w *upload) putPart(number int, data []byte, gaps []gap, started func()) (p
 	return part, err
 }
 
-func (u *UFS) putPart(ctx context.Context, name, id string, number int, payload store.Payload) (part store.Part, err error) {
+func (u *uploader) putPart(ctx context.Context, name, id string, number int, payload store.Payload) (part store.Part, err error) {
 	err = u.doLong(ctx, "write", name, func(ctx context.Context) (err error) {
 		part, err = u.store.PutPart(ctx, u.uploadOf(name, id), number, payload)
 		return err
@@ -215,17 +232,6 @@ func (w *upload) abort() error {
 }
 
 var errAborted = errors.New("the upload was given up")
-
-// forget removes the parts of an upload.
-func (u *UFS) forget(ctx context.Context, name, id string) error {
-	err := u.do(ctx, "abort", name, func(ctx context.Context) error {
-		return u.store.Abort(ctx, u.uploadOf(name, id))
-	})
-	if ufs.Errno(err) == syscall.ENOENT {
-		return nil
-	}
-	return err
-}
 
 const (
 	leastPart  = uploads.MinPart  // bytes of each part but the last that every store takes
@@ -315,7 +321,7 @@ func (l layout) cut(filled, n int64) (topUp, copied int64) {
 // an upload, on both sides. CRC32C takes almost none, so it is used where the store confirms that it knows it.
 
 // beginUpload begins an upload in parts. crc says that they are checked by CRC32C.
-func (u *UFS) beginUpload(ctx context.Context, name string, options store.Properties) (id string, crc bool, err error) {
+func (u *uploader) beginUpload(ctx context.Context, name string, options store.Properties) (id string, crc bool, err error) {
 	status := 0 // of the last refusal
 	begin := func(wantCRC bool) error {
 		return u.do(ctx, "write", name, func(ctx context.Context) (err error) {
@@ -343,7 +349,7 @@ func (u *UFS) beginUpload(ctx context.Context, name string, options store.Proper
 // beginOver is beginUpload for an upload that replaces a version, and so may copy ranges of it. An upload with CRC32C cannot be completed
 // without the checksum of each part. Some stores give a copied part none, or that of the whole source (versitygw 1.8), and some refuse a
 // copy that brings none (MinIO). The copy of one byte shows that, and MD5 is used then. The upload's first part takes the place of that byte.
-func (u *UFS) beginOver(ctx context.Context, name string, options store.Properties, over ufs.Version) (id string, crc bool, err error) {
+func (u *uploader) beginOver(ctx context.Context, name string, options store.Properties, over ufs.Version) (id string, crc bool, err error) {
 	old, ok := parsePin(over)
 	if !ok || old.size < leastPart {
 		return u.beginUpload(ctx, name, options)
@@ -366,7 +372,7 @@ func (u *UFS) beginOver(ctx context.Context, name string, options store.Properti
 }
 
 // copyLacksCRC copies the first byte of an object into the upload that replaces it. It reports whether that fails for the checksum.
-func (u *UFS) copyLacksCRC(ctx context.Context, name, id string) (lacks bool) {
+func (u *uploader) copyLacksCRC(ctx context.Context, name, id string) (lacks bool) {
 	_ = u.do(ctx, "write", name, func(ctx context.Context) error { // a range that cannot be copied for another reason is read
 		part, err := u.store.CopyPart(ctx, u.uploadOf(name, id), 1, store.Ref{Key: u.key(name)}, store.Range{Length: 1})
 		lacks = err == nil && !isCRC32C(part.CRC32C) || store.Details(err).Status == http.StatusBadRequest

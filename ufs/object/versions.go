@@ -16,6 +16,14 @@ import (
 	"goosefs/ufs/object/store"
 )
 
+// history reads the old versions of a bucket: what existed at an instant, and which version still has the bytes of a file.
+type history struct {
+	*bucket
+	describer *describer
+	lister    *lister
+	markers   *markers
+}
+
 // past is the keys of a bucket at an instant, as its versions and delete markers show them. It takes them in any order, except that of
 // two with the same key and time the newer one comes first, or is the latest.
 type past struct {
@@ -66,21 +74,21 @@ func (p past) add(o store.Object) {
 }
 
 // eachVersion lists the versions and delete markers with a prefix.
-func (u *UFS) eachVersion(ctx context.Context, name, prefix string, do func(store.Object)) error {
-	return u.listVersions(ctx, name, prefix, true, do)
+func (hs *history) eachVersion(ctx context.Context, name, prefix string, do func(store.Object)) error {
+	return hs.listVersions(ctx, name, prefix, true, do)
 }
 
 // eachVersionOf is eachVersion for the key of one file.
-func (u *UFS) eachVersionOf(ctx context.Context, name string, do func(store.Object)) error {
-	return u.listVersions(ctx, name, u.key(name), false, func(o store.Object) {
-		if o.Key == u.key(name) {
+func (hs *history) eachVersionOf(ctx context.Context, name string, do func(store.Object)) error {
+	return hs.listVersions(ctx, name, hs.key(name), false, func(o store.Object) {
+		if o.Key == hs.key(name) {
 			do(o)
 		}
 	})
 }
 
-func (u *UFS) listVersions(ctx context.Context, name, prefix string, recursive bool, do func(store.Object)) error {
-	for o, err := range u.versions(ctx, "list", name, store.Query{Prefix: prefix, Flat: recursive}) {
+func (hs *history) listVersions(ctx context.Context, name, prefix string, recursive bool, do func(store.Object)) error {
+	for o, err := range hs.versions(ctx, "list", name, store.Query{Prefix: prefix, Flat: recursive}) {
 		if err != nil {
 			return err
 		}
@@ -92,70 +100,70 @@ func (u *UFS) listVersions(ctx context.Context, name, prefix string, recursive b
 }
 
 // versionWithID names a version by its id, whether or not the mount reads by ids.
-func (u *UFS) versionWithID(l listed) ufs.Version {
-	p := u.pinOf(l.object())
+func (hs *history) versionWithID(l listed) ufs.Version {
+	p := hs.pinOf(l.object())
 	p.id = l.id
 	return p.version()
 }
 
 // StatDeleted describes the newest version that the store keeps of an object that has been deleted.
-func (u *UFS) StatDeleted(ctx context.Context, name string) (ufs.Info, error) {
-	name, err := u.enterTarget(ctx, "stat", name)
+func (hs *history) StatDeleted(ctx context.Context, name string) (ufs.Info, error) {
+	name, err := hs.enterTarget(ctx, "stat", name)
 	if err != nil {
 		return ufs.Info{}, err
 	}
 	var newest listed
-	err = u.eachVersionOf(ctx, name, func(o store.Object) {
+	err = hs.eachVersionOf(ctx, name, func(o store.Object) {
 		if !o.IsDeleteMarker && (newest.key == "" || o.LastModified.After(newest.modified)) {
 			newest = listedOf(o)
 		}
 	})
 	if err == nil && newest.key == "" {
-		err = u.failed("stat", name, syscall.ENOENT, "")
+		err = hs.failed("stat", name, syscall.ENOENT, "")
 	}
-	return ufs.Info{Name: ufs.Base(name), Size: newest.size, Version: u.versionWithID(newest)}, err
+	return ufs.Info{Name: ufs.Base(name), Size: newest.size, Version: hs.versionWithID(newest)}, err
 }
 
 // ListAt returns a directory and all that was below it at an instant of the store's clock, with attributes and lasting versions. Names
 // are paths below the directory, and each comes after its parent. There are none if the directory did not exist.
 // undated are the files that were deleted at a time that the store does not tell, so perhaps before the instant.
-func (u *UFS) ListAt(ctx context.Context, dir string, at time.Time) (entries []ufs.Info, undated []string, err error) {
-	if dir, err = u.enter(ctx, "list", dir); err != nil {
+func (hs *history) ListAt(ctx context.Context, dir string, at time.Time) (entries []ufs.Info, undated []string, err error) {
+	if dir, err = hs.enter(ctx, "list", dir); err != nil {
 		return nil, nil, err
 	}
-	if u.opt.UndatedDeletions {
-		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "Azure does not record when a blob was deleted, so its past cannot be told: make snapshots beforehand")
+	if hs.opt.UndatedDeletions {
+		return nil, nil, hs.failed("list", dir, syscall.ENOTSUP, "Azure does not record when a blob was deleted, so its past cannot be told: make snapshots beforehand")
 	}
-	switch versioning, err := u.versioning(ctx, dir); {
+	switch versioning, err := hs.versioning(ctx, dir); {
 	case err != nil:
 		return nil, nil, err
 	case !versioning.Configured:
-		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "the bucket has no versioning, so it keeps no past")
-	case u.redates.Load():
-		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "versitygw gives a version a new time when it is replaced, so its past cannot be told")
+		return nil, nil, hs.failed("list", dir, syscall.ENOTSUP, "the bucket has no versioning, so it keeps no past")
+	case hs.redates.Load():
+		return nil, nil, hs.failed("list", dir, syscall.ENOTSUP, "versitygw gives a version a new time when it is replaced, so its past cannot be told")
 	case !versioning.Enabled:
-		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "the bucket's versioning is suspended, so the next write may destroy a version: enable it")
+		return nil, nil, hs.failed("list", dir, syscall.ENOTSUP, "the bucket's versioning is suspended, so the next write may destroy a version: enable it")
 	}
-	then, prefix := newPast(at), u.folder(dir)
-	if err := u.eachVersion(ctx, dir, prefix, then.add); err != nil {
+	then, prefix := newPast(at), hs.folder(dir)
+	if err := hs.eachVersion(ctx, dir, prefix, then.add); err != nil {
 		return nil, nil, err
 	}
-	if err := u.dropUnfinished(ctx, then); err != nil {
+	if err := hs.dropUnfinished(ctx, then); err != nil {
 		return nil, nil, err
 	}
-	if err := u.addTombstones(ctx, dir, then); err != nil {
+	if err := hs.addTombstones(ctx, dir, then); err != nil {
 		return nil, nil, err
 	}
 	if maps.DeleteFunc(then.keys, func(_ string, k pastKey) bool { return !k.exists() }); len(then.keys) == 0 {
 		return nil, nil, nil
 	}
 	entries = []ufs.Info{{Dir: true}}
-	names := &collation{u: u, prefix: prefix, yield: func(info ufs.Info) {
+	names := &collation{bucket: hs.bucket, prefix: prefix, yield: func(info ufs.Info) {
 		if info.Omitted != nil {
 			return
 		}
 		if k := then.keys[prefix+info.Name]; !info.Dir {
-			if info.Version = u.versionWithID(k.listed); !k.dated {
+			if info.Version = hs.versionWithID(k.listed); !k.dated {
 				undated = append(undated, info.Name)
 			}
 		}
@@ -166,15 +174,15 @@ func (u *UFS) ListAt(ctx context.Context, dir string, at time.Time) (entries []u
 		o.Key = key // and not that of a tombstone
 		names.add(o)
 	}
-	if names.release(""); u.KeepsAttributes() {
-		err = u.describePast(ctx, dir, then, entries)
+	if names.release(""); hs.KeepsAttributes() {
+		err = hs.describePast(ctx, dir, then, entries)
 	}
 	return entries, undated, err
 }
 
 // describePast reads the attributes of the directories that had markers, and of the files that may have had some by the rules of marks.go.
 // The marks of a file that is not current may be gone. Where the marker of the time is lost, the next one tells the mode.
-func (u *UFS) describePast(ctx context.Context, dir string, then past, entries []ufs.Info) error {
+func (hs *history) describePast(ctx context.Context, dir string, then past, entries []ufs.Info) error {
 	since := map[string]int64{} // by a directory's prefix
 	for key := range then.keys {
 		if folder, mark, ok := markOf(key); ok {
@@ -185,21 +193,21 @@ func (u *UFS) describePast(ctx context.Context, dir string, then past, entries [
 	}
 	own := make([]bool, len(entries))
 	for _, dirs := range []bool{true, false} {
-		group, ctx := u.Link().Group(ctx)
+		group, ctx := hs.Link().Group(ctx)
 		for i := range entries {
 			e, name := &entries[i], path.Join(dir, entries[i].Name)
-			key := u.key(name)
+			key := hs.key(name)
 			if e.Dir {
-				key = u.folder(name)
+				key = hs.folder(name)
 			}
-			mark, marked := since[u.folder(ufs.Parent(name))]
+			mark, marked := since[hs.folder(ufs.Parent(name))]
 			k := then.keys[key]
 			if !k.exists() {
 				k.listed = then.next[key]
 			}
 			if e.Dir == dirs && k.exists() && (e.Dir || !k.current || marked && k.modified.Unix() >= mark) {
 				group.Go(func() (err error) {
-					own[i], err = u.describeVersion(ctx, name, k.listed, e)
+					own[i], err = hs.describeVersion(ctx, name, k.listed, e)
 					return err
 				})
 			}
@@ -209,7 +217,7 @@ func (u *UFS) describePast(ctx context.Context, dir string, then past, entries [
 		}
 		for i, e := range entries {
 			if e.Dir && own[i] {
-				since[u.folder(path.Join(dir, e.Name))] = 0
+				since[hs.folder(path.Join(dir, e.Name))] = 0
 			}
 		}
 	}
@@ -217,26 +225,18 @@ func (u *UFS) describePast(ctx context.Context, dir string, then past, entries [
 }
 
 // describeVersion adds the attributes of one version to its entry. own reports whether it is the marker of a directory that goosefs or s3fs made.
-func (u *UFS) describeVersion(ctx context.Context, name string, version listed, e *ufs.Info) (own bool, err error) {
-	o, err := u.headVersion(ctx, name, version)
+func (hs *history) describeVersion(ctx context.Context, name string, version listed, e *ufs.Info) (own bool, err error) {
+	o, err := hs.headVersion(ctx, name, version)
 	if ufs.Errno(err) == syscall.ENOENT && e.Dir && version.id == nullID { // some stores keep no versions of markers
-		o, _, err = u.readMarker(ctx, name)
+		o, _, err = hs.markers.readMarker(ctx, name)
 	}
 	if err != nil {
 		return false, err
 	}
 	if e.Attributes = store.DecodeAttributes(o.Metadata); !e.Dir && store.IsLink(o.Metadata) {
-		e.Attributes, err = u.readLink(ctx, name, *e)
+		e.Attributes, err = hs.readLink(ctx, name, *e)
 	}
 	return o.Metadata[madeKey] != "" || store.MadeDirectory(o.Metadata), err
-}
-
-func (u *UFS) headVersion(ctx context.Context, name string, version listed) (o store.Object, err error) {
-	err = u.do(ctx, "stat", name, func(ctx context.Context) (err error) {
-		o, err = u.store.Head(ctx, version.key, version.id)
-		return err
-	})
-	return o, err
 }
 
 // clockError bounds the error of comparing a time of this host with an object's. Stores give their own time, and some the times of their
@@ -245,26 +245,26 @@ const clockError = 2 * time.Second
 
 // ExistedAt reports for each file whether it existed at an instant of the store's clock. It asks for the versions of each key by itself,
 // so it does not depend on the pages of a directory's listing.
-func (u *UFS) ExistedAt(ctx context.Context, names []string, at time.Time) ([]bool, error) {
-	return u.testEach(ctx, names, func(ctx context.Context, name string) (bool, error) { return u.existedDuring(ctx, name, at, at) })
+func (hs *history) ExistedAt(ctx context.Context, names []string, at time.Time) ([]bool, error) {
+	return hs.testEach(ctx, names, func(ctx context.Context, name string) (bool, error) { return hs.existedDuring(ctx, name, at, at) })
 }
 
 // ExistedAround is ExistedAt for an instant of this host's clock. A file that was created or deleted too near to it to tell the order does
 // not count. Where the store shows no reliable history, only the current object is evidence.
-func (u *UFS) ExistedAround(ctx context.Context, names []string, at time.Time) ([]bool, error) {
-	versioning, err := u.versioning(ctx, "")
+func (hs *history) ExistedAround(ctx context.Context, names []string, at time.Time) ([]bool, error) {
+	versioning, err := hs.versioning(ctx, "")
 	if ufs.Retryable(err) {
 		return nil, err
 	}
-	hasHistory := err == nil && versioning.Enabled && !u.redates.Load() && !u.opt.Generations && !u.opt.UndatedDeletions
-	from, to := u.clock.convert(at).Add(-clockError), u.clock.convert(at).Add(clockError)
-	return u.testEach(ctx, names, func(ctx context.Context, name string) (bool, error) {
+	hasHistory := err == nil && versioning.Enabled && !hs.redates.Load() && !hs.opt.Generations && !hs.opt.UndatedDeletions
+	from, to := hs.clock.convert(at).Add(-clockError), hs.clock.convert(at).Add(clockError)
+	return hs.testEach(ctx, names, func(ctx context.Context, name string) (bool, error) {
 		if hasHistory {
-			if existed, err := u.existedDuring(ctx, name, from, to); !ufs.Refused(err) {
+			if existed, err := hs.existedDuring(ctx, name, from, to); !ufs.Refused(err) {
 				return existed, err
 			}
 		}
-		o, err := u.head(ctx, "stat", name)
+		o, err := hs.head(ctx, "stat", name)
 		if errno := ufs.Errno(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
 			return false, nil
 		}
@@ -273,11 +273,11 @@ func (u *UFS) ExistedAround(ctx context.Context, names []string, at time.Time) (
 }
 
 // testEach runs a test for several files concurrently. The result is false for a name that no object can have.
-func (u *UFS) testEach(ctx context.Context, names []string, test func(context.Context, string) (bool, error)) ([]bool, error) {
+func (hs *history) testEach(ctx context.Context, names []string, test func(context.Context, string) (bool, error)) ([]bool, error) {
 	results := make([]bool, len(names))
-	group, ctx := u.Link().Group(ctx)
+	group, ctx := hs.Link().Group(ctx)
 	for i, name := range names {
-		if u.CheckName("stat", name) != nil {
+		if hs.CheckName("stat", name) != nil {
 			continue
 		}
 		group.Go(func() (err error) {
@@ -289,30 +289,30 @@ func (u *UFS) testEach(ctx context.Context, names []string, test func(context.Co
 }
 
 // existedDuring reports whether a file existed at from, and was not deleted until to.
-func (u *UFS) existedDuring(ctx context.Context, name string, from, to time.Time) (bool, error) {
-	key, then, deleted := u.key(name), newPast(from), false
-	err := u.eachVersionOf(ctx, name, func(o store.Object) {
+func (hs *history) existedDuring(ctx context.Context, name string, from, to time.Time) (bool, error) {
+	key, then, deleted := hs.key(name), newPast(from), false
+	err := hs.eachVersionOf(ctx, name, func(o store.Object) {
 		then.add(o)
 		deleted = deleted || o.IsDeleteMarker && o.LastModified.After(from) && !o.LastModified.After(to)
 	})
 	if err == nil && madeOfParts(then.keys[key].etag) {
-		err = u.eachVersion(ctx, name, u.key(completionsOf(name)), then.add)
+		err = hs.eachVersion(ctx, name, hs.key(completionsOf(name)), then.add)
 	}
 	if err == nil {
-		err = u.dropUnfinished(ctx, then)
+		err = hs.dropUnfinished(ctx, then)
 	}
 	return then.keys[key].exists() && !deleted, err
 }
 
 // MayHaveExpired names a lifecycle rule of the bucket by which one of some files may have lost a version that was current an age ago. It
 // returns "" if there is none, or the store does not show its rules.
-func (u *UFS) MayHaveExpired(ctx context.Context, names []string, age time.Duration) (rule string, err error) {
-	expirer, able := u.store.(store.Expirer)
+func (hs *history) MayHaveExpired(ctx context.Context, names []string, age time.Duration) (rule string, err error) {
+	expirer, able := hs.store.(store.Expirer)
 	if !able {
 		return "", nil
 	}
 	var rules []store.Expiry
-	err = u.do(ctx, "list", "", func(ctx context.Context) (err error) {
+	err = hs.do(ctx, "list", "", func(ctx context.Context) (err error) {
 		rules, err = expirer.Expiries(ctx)
 		return err
 	})
@@ -320,7 +320,7 @@ func (u *UFS) MayHaveExpired(ctx context.Context, names []string, age time.Durat
 		return "", nil
 	}
 	for _, r := range rules {
-		covers := func(name string) bool { return strings.HasPrefix(u.key(name), r.Prefix) }
+		covers := func(name string) bool { return strings.HasPrefix(hs.key(name), r.Prefix) }
 		if age.Hours() >= 24*float64(r.Days) && slices.ContainsFunc(names, covers) {
 			return fmt.Sprintf("a lifecycle rule of the bucket removes old versions of %q after %d day(s)", r.Prefix+"*", r.Days), nil
 		}
@@ -339,43 +339,43 @@ const nullID = "null"
 //
 // current, unless it is nil, gets the current objects and directory markers of the listing, with their whole names, in no order, and perhaps
 // twice for an object.
-func (u *UFS) FindAndList(ctx context.Context, dir string, files []ufs.Sought, current func(ufs.Info)) (unversioned string, err error) {
-	if dir, err = u.enter(ctx, "list", dir); err != nil {
+func (hs *history) FindAndList(ctx context.Context, dir string, files []ufs.Sought, current func(ufs.Info)) (unversioned string, err error) {
+	if dir, err = hs.enter(ctx, "list", dir); err != nil {
 		return "", err
 	}
-	versioning, err := u.versioning(ctx, dir)
+	versioning, err := hs.versioning(ctx, dir)
 	switch {
 	case ufs.Retryable(err) || ctx.Err() != nil:
 		return "", err
 	case err == nil && !versioning.Configured:
-		return "the bucket has no versioning", u.findCurrent(ctx, dir, files, current)
+		return "the bucket has no versioning", hs.findCurrent(ctx, dir, files, current)
 	case err != nil: // the keys may still be allowed to list versions
 		unversioned = "the store does not say whether the bucket has versioning: " + err.Error()
 	case !versioning.Enabled:
 		unversioned = "the bucket's versioning is suspended"
 	}
-	if err = u.findAmongVersions(ctx, dir, files, versioning.Enabled, current); err == nil {
-		err = u.tryReadByID(ctx, files)
+	if err = hs.findAmongVersions(ctx, dir, files, versioning.Enabled, current); err == nil {
+		err = hs.tryReadByID(ctx, files)
 	}
 	if err == nil || ufs.Retryable(err) || ctx.Err() != nil {
 		return unversioned, err
 	}
-	return "old versions cannot be listed or read: " + err.Error(), u.findCurrent(ctx, dir, files, current)
+	return "old versions cannot be listed or read: " + err.Error(), hs.findCurrent(ctx, dir, files, current)
 }
 
-func (u *UFS) versioning(ctx context.Context, dir string) (state store.Versioning, err error) {
-	err = u.do(ctx, "list", dir, func(ctx context.Context) (err error) {
-		state, err = u.store.Versioning(ctx)
-		u.noteServer(state.Server)
+func (hs *history) versioning(ctx context.Context, dir string) (state store.Versioning, err error) {
+	err = hs.do(ctx, "list", dir, func(ctx context.Context) (err error) {
+		state, err = hs.store.Versioning(ctx)
+		hs.noteServer(state.Server)
 		return err
 	})
 	return state, err
 }
 
 // findCurrent looks for files among the current objects.
-func (u *UFS) findCurrent(ctx context.Context, dir string, files []ufs.Sought, current func(ufs.Info)) error {
-	m := u.newMatcher(files, false, current)
-	for o, err := range u.objects(ctx, "list", dir, query{prefix: u.folder(dir), flat: true, ahead: true}) {
+func (hs *history) findCurrent(ctx context.Context, dir string, files []ufs.Sought, current func(ufs.Info)) error {
+	m := hs.newMatcher(files, false, current)
+	for o, err := range hs.lister.objects(ctx, "list", dir, query{prefix: hs.folder(dir), flat: true, ahead: true}) {
 		if err != nil {
 			return err
 		}
@@ -386,17 +386,17 @@ func (u *UFS) findCurrent(ctx context.Context, dir string, files []ufs.Sought, c
 }
 
 // findAmongVersions looks for files among all versions.
-func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sought, nullLasts bool, current func(ufs.Info)) error {
+func (hs *history) findAmongVersions(ctx context.Context, dir string, files []ufs.Sought, nullLasts bool, current func(ufs.Info)) error {
 	open := func(after string) rangeStream[store.Object] {
-		next := u.versionStream("list", dir, store.Query{Prefix: u.folder(dir), Flat: true, StartAfter: after})
+		next := hs.versionStream("list", dir, store.Query{Prefix: hs.folder(dir), Flat: true, StartAfter: after})
 		return func(ctx context.Context) (rangePage[store.Object], error) {
 			page, err := next(ctx)
 			page.Items = slices.DeleteFunc(page.Items, func(o store.Object) bool { return o.IsDeleteMarker }) // some stores list those first
 			return page, err
 		}
 	}
-	all := rangeSource[store.Object]{Open: open, Key: func(o store.Object) string { return o.Key }, Splits: u.splits}
-	m := u.newMatcher(files, nullLasts, current)
+	all := rangeSource[store.Object]{Open: open, Key: func(o store.Object) string { return o.Key }, Splits: hs.lister.splits}
+	m := hs.newMatcher(files, nullLasts, current)
 	for o, err := range itemsOf(listInRanges(link.WithPriority(ctx, link.Bulk), all)) {
 		if err != nil {
 			return err
@@ -407,22 +407,22 @@ func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sou
 }
 
 // tryReadByID reads one byte of one file by its id. Keys may lack the right to, and a store may list ids that it does not serve.
-func (u *UFS) tryReadByID(ctx context.Context, files []ufs.Sought) error {
+func (hs *history) tryReadByID(ctx context.Context, files []ufs.Sought) error {
 	for _, f := range files {
 		if p, ok := parsePin(f.Lasting); ok && p.size > 0 {
-			return u.CheckReadByID(ctx, ufs.Object{Name: f.Name, Version: f.Lasting})
+			return hs.CheckReadByID(ctx, ufs.Object{Name: f.Name, Version: f.Lasting})
 		}
 	}
 	return nil
 }
 
 // CheckReadByID returns an error if a version has an id and bytes, and the store does not serve it by that id.
-func (u *UFS) CheckReadByID(ctx context.Context, o ufs.Object) error {
+func (hs *history) CheckReadByID(ctx context.Context, o ufs.Object) error {
 	p, _ := parsePin(o.Version)
 	if p.id == "" || p.size == 0 {
 		return nil
 	}
-	r := &reader{u: u, ctx: ctx, name: o.Name, pin: p, n: 1}
+	r := &reader{bucket: hs.bucket, ctx: ctx, name: o.Name, pin: p, n: 1}
 	err := r.open()
 	switch {
 	case err == nil:
@@ -436,25 +436,25 @@ func (u *UFS) CheckReadByID(ctx context.Context, o ufs.Object) error {
 
 // matcher compares a listing with files, which are sorted by name.
 type matcher struct {
-	u         *UFS
+	bucket    *bucket
 	files     []ufs.Sought
 	nullLasts bool
 	current   func(ufs.Info) // may be nil
 	others    map[int]pin    // by file: the current object, if it has the same length and another ETag
 }
 
-func (u *UFS) newMatcher(files []ufs.Sought, nullLasts bool, current func(ufs.Info)) *matcher {
+func (hs *history) newMatcher(files []ufs.Sought, nullLasts bool, current func(ufs.Info)) *matcher {
 	for i := range files {
 		files[i].Readable, files[i].Lasting = false, ""
 	}
-	return &matcher{u: u, files: files, nullLasts: nullLasts, current: current, others: map[int]pin{}}
+	return &matcher{bucket: hs.bucket, files: files, nullLasts: nullLasts, current: current, others: map[int]pin{}}
 }
 
 // add takes one version of an object. Of several with a file's bytes, the one with its id counts, or else the current one.
 func (m *matcher) add(o store.Object) {
-	name, inside := strings.CutPrefix(o.Key, m.u.prefix)
+	name, inside := strings.CutPrefix(o.Key, m.bucket.prefix)
 	if m.current != nil && inside && o.IsLatest && listable(name) {
-		info := m.u.info(name, o)
+		info := m.bucket.info(name, o)
 		info.Name, info.Dir = strings.CutSuffix(name, "/")
 		m.current(info)
 	}
@@ -462,7 +462,7 @@ func (m *matcher) add(o store.Object) {
 	if !inside || !sought {
 		return
 	}
-	f, have := &m.files[i], m.u.pinOf(o)
+	f, have := &m.files[i], m.bucket.pinOf(o)
 	have.id = o.VersionID
 	want, ok := parsePin(f.Version)
 	switch {
@@ -488,14 +488,14 @@ func (m *matcher) keep(f *ufs.Sought, p pin) {
 
 // findMoved finds the files that got another ETag when their directory was moved. Only their metadata tells.
 func (m *matcher) findMoved(ctx context.Context) error {
-	group, ctx := m.u.Link().Group(ctx)
+	group, ctx := m.bucket.Link().Group(ctx)
 	for i, have := range m.others {
 		f := &m.files[i]
 		if f.Readable || f.Lasting != "" {
 			continue
 		}
 		group.Go(func() error {
-			o, err := m.u.head(ctx, "stat", f.Name)
+			o, err := m.bucket.head(ctx, "stat", f.Name)
 			if unreadable(err) {
 				return nil
 			}

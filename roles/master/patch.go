@@ -49,7 +49,7 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 		return nil, err
 	}
 	if early := req.GetEarly(); early != nil {
-		_ = s.core.WithLog(func(l *writeback.Log) error { l.AbortEarly(early); return nil }) // if the patch could not take it
+		_ = s.core.WithLog(func(l *writeback.Log) error { l.Early.Abort(early); return nil }) // if the patch could not take it
 	}
 	n, reply := &result.Inode, &clusterpb.PatchedFile{}
 	if t := s.core.CurrentTerm(); t != nil && cutsRival(c) {
@@ -171,7 +171,7 @@ func (s *filesService) BeginEarly(ctx context.Context, req *clusterpb.EarlyUploa
 		return nil, metastore.NewError("upload", f.Path, syscall.ENOTSUP, "No under file system is to get %s", f.Path)
 	}
 	err = s.core.WithLog(func(l *writeback.Log) (err error) {
-		begun, err = l.BeginEarly(ctx, f)
+		begun, err = l.Early.Begin(ctx, f)
 		return err
 	})
 	return begun, s.core.Rights.Conceal(ctx, err)
@@ -198,7 +198,7 @@ func (s *filesService) SendEarly(ctx context.Context, req *clusterpb.EarlyUpload
 		allowed[p.GetSource()] = true
 	}
 	err = s.core.WithLog(func(l *writeback.Log) (err error) {
-		ended, err = l.SendEarly(ctx, req, f, core.RoundBlockSize(0, s.core.Options.BlockSize))
+		ended, err = l.Early.Send(ctx, req, f, core.RoundBlockSize(0, s.core.Options.BlockSize))
 		return err
 	})
 	return ended, err
@@ -209,7 +209,7 @@ func (s *filesService) AbortEarly(ctx context.Context, req *clusterpb.EarlyUploa
 	if _, err := s.writable(ctx, "upload", req.GetNumber()); err != nil {
 		return nil, err
 	}
-	return &clusterpb.EarlyUpload{}, s.core.WithLog(func(l *writeback.Log) error { l.AbortEarly(req); return nil })
+	return &clusterpb.EarlyUpload{}, s.core.WithLog(func(l *writeback.Log) error { l.Early.Abort(req); return nil })
 }
 
 // sealEarly gives a patch the early upload that its request names, if any.
@@ -221,7 +221,7 @@ func (s *filesService) sealEarly(ctx context.Context, c *metastore.PatchFile, f 
 		return metastore.NewError("patch", "", syscall.EINVAL, "The upload is not one of file %d", c.Number)
 	}
 	return s.core.WithLog(func(l *writeback.Log) (err error) {
-		c.Early, err = l.SealEarly(early, c.Size)
+		c.Early, err = l.Early.Seal(early, c.Size)
 		if err != nil || !early.GetThrough() || s.core.Store.RecordOf(f.ID, metastore.Put) == nil {
 			return err
 		}

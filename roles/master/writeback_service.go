@@ -99,9 +99,9 @@ func (s *writebackService) CheckWrites(ctx context.Context, req *clusterpb.Check
 	}
 	return reply, s.core.WithLog(func(l *writeback.Log) (err error) {
 		if req.GetFile() {
-			reply.Refusals, reply.Doubted, err = l.CheckFile(ctx, p)
+			reply.Refusals, reply.Doubted, err = l.Checks.CheckFile(ctx, p)
 		} else {
-			reply.Refusals, err = l.CheckWrites(ctx, p)
+			reply.Refusals, err = l.Checks.CheckWrites(ctx, p)
 		}
 		return err
 	})
@@ -147,7 +147,7 @@ func (s *workersService) Persisted(ctx context.Context, req *clusterpb.Persisted
 	if req.GetTicket() == 0 && req.GetReceipt() == "" {
 		return nil, metastore.NewError("persist", "", syscall.EINVAL, "The report names neither an order nor an upload")
 	}
-	return &clusterpb.PersistedReply{}, s.core.WithLog(func(l *writeback.Log) error { return l.Sent(ctx, req) })
+	return &clusterpb.PersistedReply{}, s.core.WithLog(func(l *writeback.Log) error { return l.Senders.Sent(ctx, req) })
 }
 
 // CheckPersistenceDone says whether nothing is left to be persisted.
@@ -203,7 +203,7 @@ func (s *fileService) CountFailedPersistence(ctx context.Context, req *pb.CountF
 
 // ConfirmPut allows a worker the request that stores a file.
 func (s *workersService) ConfirmPut(_ context.Context, req *clusterpb.ConfirmPutRequest) (*clusterpb.PersistedReply, error) {
-	return &clusterpb.PersistedReply{}, s.core.WithLog(func(l *writeback.Log) error { return l.ConfirmPut(req.GetTicket()) })
+	return &clusterpb.PersistedReply{}, s.core.WithLog(func(l *writeback.Log) error { return l.Senders.ConfirmPut(req.GetTicket()) })
 }
 
 // Persistence tells how the tries to persist a file went.

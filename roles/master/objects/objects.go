@@ -51,7 +51,7 @@ func (s *Service) checkStorable(ctx context.Context, p string, d *clusterpb.Obje
 	if !core.Persists(s.writeType(ctx, p)) {
 		return nil
 	}
-	return s.core.WithLog(func(l *writeback.Log) error { return l.CheckHeaders(ctx, p, d) })
+	return s.core.WithLog(func(l *writeback.Log) error { return l.Checks.CheckHeaders(ctx, p, d) })
 }
 
 func describeObject(n *metastore.Inode) *clusterpb.ObjectDescription {

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/ufs"
 )
@@ -247,7 +249,7 @@ func (t *try) followDenials(s store, k *task, stored ufs.Info) {
 	if _, folder := s.plain.(ufs.Chowner); !folder || denied == 0 || stored.Mode == 0 || k.Edit != metastore.NoEdit || !t.Store.TakesDenials() {
 		return
 	}
-	l, m, file, put := t.Log, t.mount, k.File, t.pathOf(k.Record)
+	l, m, file, put := t.log, t.mount, k.File, t.pathOf(k.Record)
 	l.running.Go(func() {
 		if l.AwaitPath(l.ctx, m, put) != nil {
 			return
@@ -277,4 +279,53 @@ func (l *Log) modeInStore(m metastore.Mount, path string) (mode uint32, err erro
 		return err
 	})
 	return mode, err
+}
+
+// What S3 clients put through the proxy reaches a bucket as they have put it: with its headers and tags, and without markers for the
+// directories that its key implies.
+
+// headers are those that the client has given the file of a task; nil if it came another way.
+func (t *try) headers(k *task) *ufs.Headers {
+	if held := k.HeldPut().Description; held != nil {
+		return headersOf(held)
+	}
+	n, _, err := t.Store.Get(k.File)
+	if err != nil || n.Description() == nil {
+		return nil // if it is gone, a later record replaces or removes it
+	}
+	return headersOf(n.Description())
+}
+
+func headersOf(description []byte) *ufs.Headers {
+	return headersIn(wire.DecodeDescription(description))
+}
+
+func headersIn(d *clusterpb.ObjectDescription) *ufs.Headers {
+	if !d.GetPut() {
+		return nil
+	}
+	h := &ufs.Headers{Fields: map[string]string{}, Tags: d.GetTags()}
+	for name, value := range d.GetHeaders() {
+		h.Fields[name] = string(value)
+	}
+	return h
+}
+
+// implied reports whether the store needs nothing of the directory of a task but the keys below it.
+func (t *try) implied(s store, k *task) bool {
+	if _, bucket := s.plain.(ufs.HeaderKeeper); !bucket {
+		return false
+	}
+	n, _, err := t.Store.Get(k.File)
+	if err != nil || !n.MadeForKeys() {
+		return false
+	}
+	parent, _, err := t.Store.Get(n.ParentID)
+	return err == nil && n.Implied(&parent, n.Owner, n.Group)
+}
+
+// madeForKeys reports whether the directory of a task may never have been in the store.
+func (t *try) madeForKeys(k *task) bool {
+	n, _, err := t.Store.Get(k.File)
+	return err == nil && n.MadeForKeys()
 }

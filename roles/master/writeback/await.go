@@ -107,8 +107,6 @@ func (l *Log) hurryLocked(mount int64, upTo uint64) {
 	l.wake()
 }
 
-func (l *Log) pathOf(r *metastore.Record) string { return l.Store.PathsOf(r)[0] }
-
 // await returns when a record is over, or has failed.
 func (l *Log) await(ctx context.Context, seq uint64) error { return l.awaitRecord(ctx, seq, false) }
 
@@ -147,6 +145,14 @@ func (l *Log) AwaitFile(ctx context.Context, file int64) error {
 			return err
 		}
 	}
+}
+
+// AwaitDir returns when the store has a directory that was made.
+func (l *Log) AwaitDir(ctx context.Context, dir int64) error {
+	if r := l.Store.RecordOf(dir, metastore.Mkdir); r != nil {
+		return l.await(ctx, r.Seq)
+	}
+	return nil
 }
 
 // AwaitMove returns when a version has been moved from the key of its upload, or a try has failed. The move stays in the log.
@@ -199,7 +205,7 @@ const admitLimit = 30 * time.Second
 // TakesMore reports whether changes of a mount are accepted without a wait or a check.
 func (l *Log) TakesMore(m metastore.Mount) bool {
 	changes, bytes := l.Store.Backlog(m.ID)
-	return changes < l.MostChanges && bytes < l.MostBytes && l.Store.Parked(m.ID, metastore.Refused) == 0 && !l.writeCheckOf(m).doubted.Load()
+	return changes < l.MostChanges && bytes < l.MostBytes && l.Store.Parked(m.ID, metastore.Refused) == 0 && !l.Checks.of(m).doubted.Load()
 }
 
 // Admit returns when the backlog of a mount has room for a change, which adds bytes or not.
@@ -263,7 +269,7 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 		if err := l.Admit(ctx, m, c.Adds); err != nil {
 			return nil, err
 		}
-		if err := l.checkWrite(ctx, m, c); err != nil {
+		if err := l.Checks.checkWrite(ctx, m, c); err != nil {
 			return nil, err
 		}
 		h.Wait, h.Store = c.Wait, l.Abilities(m)
@@ -327,13 +333,4 @@ func (l *Log) awaitRest(ctx context.Context, seq uint64) error {
 		return err
 	}
 	return l.Leader.Confirm(ctx) // a try also fails when the leadership ends, and then the caller asks the next leader
-}
-
-// nameIn is a clean path within its mount.
-func nameIn(m metastore.Mount, path string) string {
-	name := path[min(len(m.Path), len(path)):]
-	if name != "" && name[0] == '/' {
-		return name[1:]
-	}
-	return name
 }

@@ -75,15 +75,15 @@ func (l *Log) takeLocked(seq uint64) *metastore.Record {
 }
 
 func (l *Log) startLocked(m metastore.Mount, q *queue, n lane, records []*metastore.Record) {
-	t := &try{Log: l, mount: m, over: make(chan struct{})}
-	t.ctx, t.cancel = context.WithCancelCause(ufs.WithGuard(link.WithPatience(l.loggingCopies(l.ctx, m.ID), l.patienceFor(records)), t.guard))
+	t := &try{stores: l.stores, log: l, mount: m, over: make(chan struct{})}
+	t.ctx, t.cancel = context.WithCancelCause(ufs.WithGuard(link.WithPatience(l.loggingCopies(l.ctx, m.ID), patienceFor(records, l.OutageWait)), t.guard))
 	for _, r := range records {
 		e := l.mu.entries[r.Seq]
 		if e.try = t; e.began.IsZero() {
 			e.began = time.Now()
 		}
 		t.awaited = t.awaited || e.urgent || r.Held != "" || r.Seq <= q.hurried
-		e.growth = l.growthOf(r)
+		e.growth = growthOf(l.Store, r)
 		e.growth.awaited = e.awaited
 		t.tasks = append(t.tasks, &task{Record: r, first: !r.Tried && !r.Older, repeated: r.Claimed() && r.Tried, unsure: e.unsure, yielded: e.yielded, late: e.late, failures: e.failures, restarts: e.restarts, err: e.withdraw})
 	}

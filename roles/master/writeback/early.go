@@ -24,7 +24,7 @@ import (
 // parts that are still right. The put of that version sends the others, and completes it (put_parts.go). None of this is in the journal. A new
 // leader gets the receipts from the mount, or after the patch sends the file anew.
 //
-// At most one request for each part is in flight. The lock of [earlyUploads] guards all that changes.
+// At most one request for each part is in flight. The lock of [EarlyUploads] guards all that changes.
 type earlyUpload struct {
 	ctx       context.Context // of its parts; it ends when the upload is given up
 	giveUp    context.CancelFunc
@@ -35,111 +35,110 @@ type earlyUpload struct {
 	recalls   atomic.Int32         // changes that wait for it, see early_pin.go
 }
 
-// earlyUploads has them by the numbers of their records. The zero value is empty.
-type earlyUploads struct {
+// EarlyUploads owns the uploads of files that are still being written, and has workers send their parts.
+type EarlyUploads struct {
+	*stores
+	senders    *Senders
+	inherited  uint64                                               // the last record that another leader may have tried
+	awaitPath  func(context.Context, metastore.Mount, string) error // [Log.AwaitPath]
+	reconsider func(seq uint64)                                     // has the schedule look at a record again
+
 	mu    sync.Mutex
-	bySeq map[uint64]*earlyUpload
+	bySeq map[uint64]*earlyUpload // by the numbers of their records
 }
 
-func (s *earlyUploads) of(ctx context.Context, seq uint64) *earlyUpload {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.bySeq == nil {
-		s.bySeq = map[uint64]*earlyUpload{}
+func (e *EarlyUploads) of(seq uint64) *earlyUpload {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.bySeq == nil {
+		e.bySeq = map[uint64]*earlyUpload{}
 	}
-	u := s.bySeq[seq]
+	u := e.bySeq[seq]
 	if u == nil {
 		u = &earlyUpload{parts: map[int32]*earlyPart{}}
-		u.ctx, u.giveUp = context.WithCancel(ctx)
-		s.bySeq[seq] = u
+		u.ctx, u.giveUp = context.WithCancel(e.ctx)
+		e.bySeq[seq] = u
 	}
 	return u
 }
 
+// all returns the numbers of the records of all uploads.
+func (e *EarlyUploads) all() []uint64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Collect(maps.Keys(e.bySeq))
+}
+
 // noteWriter is called when the writer of an upload is heard of.
-func (s *earlyUploads) noteWriter(u *earlyUpload) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (e *EarlyUploads) noteWriter(u *earlyUpload) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	u.unwritten = time.Now()
 }
 
-func (s *earlyUploads) partsOf(u *earlyUpload) (ordered, sealed map[int32]*earlyPart) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (e *EarlyUploads) partsOf(u *earlyUpload) (ordered, sealed map[int32]*earlyPart) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	return maps.Clone(u.parts), u.sealed
 }
 
-func (s *earlyUploads) forget(seq uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if u := s.bySeq[seq]; u != nil {
+func (e *EarlyUploads) forget(seq uint64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if u := e.bySeq[seq]; u != nil {
 		u.giveUp()
-		delete(s.bySeq, seq)
+		delete(e.bySeq, seq)
 	}
 }
 
-// useBucket calls do with the store of a mount. ENOTSUP says that it is no bucket.
-func (l *Log) useBucket(m metastore.Mount, do func(store, uploads.Bucket) error) error {
-	if err := stopped(m); err != nil {
-		return err
-	}
-	return l.use(m, func(s store) error {
-		bucket, is := s.plain.(uploads.Bucket)
-		if !is {
-			return errorf(m.Path, syscall.ENOTSUP, "%s is no bucket", m.Path)
-		}
-		return do(s, bucket)
-	})
-}
-
-// BeginEarly begins the upload of the next version of a file.
-func (l *Log) BeginEarly(ctx context.Context, f metastore.File) (begun *clusterpb.EarlyLayout, err error) {
-	m := l.Store.MountAt(f.Path)
-	l.awaitWorkers(ctx)
-	err = l.useBucket(m, func(s store, bucket uploads.Bucket) error {
-		if f.Linked || !l.Workers.AnyLive() {
+// Begin begins the upload of the next version of a file.
+func (e *EarlyUploads) Begin(ctx context.Context, f metastore.File) (begun *clusterpb.EarlyLayout, err error) {
+	m := e.Store.MountAt(f.Path)
+	e.awaitWorkers(ctx)
+	err = e.useBucket(m, func(s store, bucket uploads.Bucket) error {
+		if f.Linked || !e.Workers.AnyLive() {
 			return errorf(f.Path, syscall.ENOTSUP, "%s has several names, or no worker is running", f.Path)
 		}
-		if err := l.AwaitPath(ctx, m, f.Path); err != nil { // Amazon completes no upload whose key has changed since it began
+		if err := e.awaitPath(ctx, m, f.Path); err != nil { // Amazon completes no upload whose key has changed since it began
 			return err
 		}
-		if f, err = l.Store.File(f.FileNumber()); err != nil {
+		if f, err = e.Store.File(f.FileNumber()); err != nil {
 			return err
 		}
-		begun, err = l.beginEarly(s, bucket, m, f)
+		begun, err = e.begin(s, bucket, m, f)
 		return err
 	})
 	if err == nil && ctx.Err() != nil {
-		l.giveUpEarly(begun.Id)
+		e.giveUp(begun.Id)
 	}
 	return begun, err
 }
 
 // awaitWorkers gives the workers a moment to report to a new leader.
-func (l *Log) awaitWorkers(ctx context.Context) {
-	for began := time.Now(); !l.Workers.AnyLive() && time.Since(began) < silenceLimit && ctx.Err() == nil; {
+func (e *EarlyUploads) awaitWorkers(ctx context.Context) {
+	for began := time.Now(); !e.Workers.AnyLive() && time.Since(began) < silenceLimit && ctx.Err() == nil; {
 		retry.For(ctx, earlyAnswer)
 	}
 }
 
-// beginEarly goes on when its caller has gone: an upload whose answer is lost cannot be aborted.
-func (l *Log) beginEarly(s store, bucket uploads.Bucket, m metastore.Mount, f metastore.File) (*clusterpb.EarlyLayout, error) {
-	draft := &metastore.Record{Name: nameIn(m, f.Path), Token: l.Cluster + "-" + rand.Text(), Length: -1, Over: metastore.Stored{Version: cmp.Or(f.Version, f.Outdated)}}
+// begin goes on when its caller has gone: an upload whose answer is lost cannot be aborted.
+func (e *EarlyUploads) begin(s store, bucket uploads.Bucket, m metastore.Mount, f metastore.File) (*clusterpb.EarlyLayout, error) {
+	draft := &metastore.Record{Name: nameIn(m, f.Path), Token: e.Cluster + "-" + rand.Text(), Length: -1, Over: metastore.Stored{Version: cmp.Or(f.Version, f.Outdated)}}
 	d := draftOf(draft)
 	if s.keeper() != nil {
 		d.Attributes = &ufs.Attributes{Mode: f.StoredMode(), HasMode: true}
 	}
-	d.Edit = f.Version != "" || f.Edit != metastore.NoEdit || l.Store.IsOldEdit(&f.Inode)
+	d.Edit = f.Version != "" || f.Edit != metastore.NoEdit || e.Store.IsOldEdit(&f.Inode)
 	mergeInto(&d, &f.Inode)
-	upload, err := s.Begin(l.ctx, d)
+	upload, err := s.Begin(e.ctx, d)
 	if err != nil {
 		return nil, forCallers(draft, f.Path, err)
 	}
-	result, err := l.Leader.ProposeReserved(l.ctx, metastore.BeginUpload{
-		Header: l.Leader.Header(), Early: f.FileNumber(), Mode: f.StoredMode(), Name: draft.Name, Token: draft.Token, Upload: upload, Follows: true,
+	result, err := e.Leader.ProposeReserved(e.ctx, metastore.BeginUpload{
+		Header: e.Leader.Header(), Early: f.FileNumber(), Mode: f.StoredMode(), Name: draft.Name, Token: draft.Token, Upload: upload, Follows: true,
 	})
 	if err != nil {
-		_ = l.cancelUpload(m, draft, upload) // it has no byte
+		_ = e.cancelUpload(m, draft, upload) // it has no byte
 		return nil, err
 	}
 	layout, err := bucket.LayoutOf(upload)
@@ -148,10 +147,10 @@ func (l *Log) beginEarly(s store, bucket uploads.Bucket, m metastore.Mount, f me
 	}, err
 }
 
-// openEarly finds the upload that a mount names, if no patch has taken it and it is not given up.
-func (l *Log) openEarly(req *clusterpb.EarlyUpload) (*metastore.Record, *earlyUpload, error) {
-	if r, _ := l.Store.Record(req.GetId()); r != nil && r.Early != 0 && r.Early == req.GetNumber() && r.File == 0 && !r.Tried && r.Binding != metastore.Displaced {
-		if u := l.early.of(l.ctx, r.Seq); u.ctx.Err() == nil {
+// open finds the upload that a mount names, if no patch has taken it and it is not given up.
+func (e *EarlyUploads) open(req *clusterpb.EarlyUpload) (*metastore.Record, *earlyUpload, error) {
+	if r, _ := e.Store.Record(req.GetId()); r != nil && r.Early != 0 && r.Early == req.GetNumber() && r.File == 0 && !r.Tried && r.Binding != metastore.Displaced {
+		if u := e.of(r.Seq); u.ctx.Err() == nil {
 			return r, u, nil
 		}
 	}
@@ -162,33 +161,33 @@ func errGivenUp() error {
 	return errorf("", syscall.ENOSPC, "the upload of the file has been given up")
 }
 
-// AbortEarly gives up an upload, unless a patch has taken it.
-func (l *Log) AbortEarly(req *clusterpb.EarlyUpload) {
-	if r, _, err := l.openEarly(req); err == nil {
-		l.giveUpEarly(r.Seq)
+// Abort gives up an upload, unless a patch has taken it.
+func (e *EarlyUploads) Abort(req *clusterpb.EarlyUpload) {
+	if r, _, err := e.open(req); err == nil {
+		e.giveUp(r.Seq)
 	}
 }
 
-func (l *Log) giveUpEarly(seq uint64) {
-	l.early.of(l.ctx, seq).giveUp()
-	l.reconsider(seq)
+func (e *EarlyUploads) giveUp(seq uint64) {
+	e.of(seq).giveUp()
+	e.reconsider(seq)
 }
 
 // abandoned reports whether an early upload is to be aborted. From then on it stays so.
-func (l *Log) abandoned(r *metastore.Record) bool {
-	u := l.early.of(l.ctx, r.Seq)
+func (e *EarlyUploads) abandoned(r *metastore.Record) bool {
+	u := e.of(r.Seq)
 	var needless bool
 	if r.File == 0 {
-		needless = l.unwritten(r, u)
+		needless = e.unwritten(r, u)
 	} else {
-		n, _, _ := l.Store.Get(r.File) // before its put, which the end of the withholding adds
-		put := l.Store.RecordOf(r.File, metastore.Put)
+		n, _, _ := e.Store.Get(r.File) // before its put, which the end of the withholding adds
+		put := e.Store.RecordOf(r.File, metastore.Put)
 		if put != nil && put.Upload == r.Upload {
-			l.early.noteWriter(u) // in case it is given back
-			return false          // the put has taken it over
+			e.noteWriter(u) // in case it is given back
+			return false    // the put has taken it over
 		}
 		needless = put == nil && !n.Withheld || put != nil && (put.Park != metastore.NotParked || put.Name != r.Name && !n.Withheld)
-		if now, _ := l.Store.Record(r.Seq); now != r { // a held put has given it back
+		if now, _ := e.Store.Record(r.Seq); now != r { // a held put has given it back
 			return false
 		}
 	}
@@ -199,11 +198,11 @@ func (l *Log) abandoned(r *metastore.Record) bool {
 }
 
 // unwritten reports whether the file of an early upload is gone, or its writer is.
-func (l *Log) unwritten(r *metastore.Record, u *earlyUpload) bool {
-	f, err := l.Store.File(r.Early)
-	written, _ := l.writerOf(r.Early)
-	l.early.mu.Lock()
-	defer l.early.mu.Unlock()
+func (e *EarlyUploads) unwritten(r *metastore.Record, u *earlyUpload) bool {
+	f, err := e.Store.File(r.Early)
+	written, _ := e.writerOf(r.Early)
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	if written || u.unwritten.IsZero() {
 		u.unwritten = time.Now()
 	}
@@ -211,28 +210,25 @@ func (l *Log) unwritten(r *metastore.Record, u *earlyUpload) bool {
 }
 
 // freeStaged has the workers drop the parts that were staged for an upload that has been aborted. Its writer may be dead.
-func (l *Log) freeStaged(seq uint64) {
-	u := l.early.of(l.ctx, seq)
+func (e *EarlyUploads) freeStaged(seq uint64) {
+	u := e.of(seq)
 	var staged []int64
-	l.early.mu.Lock()
+	e.mu.Lock()
 	for _, p := range u.parts {
-		if p.staged && l.Store.Reserved(p.source) {
+		if p.staged && e.Store.Reserved(p.source) {
 			staged = append(staged, p.source)
 		}
 	}
-	l.early.mu.Unlock()
-	l.Workers.FreeOnHolders(staged)
+	e.mu.Unlock()
+	e.Workers.FreeOnHolders(staged)
 }
 
 // awaitAborts gives the stores a moment to forget the abandoned uploads. A flush may be the last thing that a cluster does.
 func (l *Log) awaitAborts(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cancelLimit)
 	defer cancel()
-	l.early.mu.Lock()
-	all := slices.Collect(maps.Keys(l.early.bySeq))
-	l.early.mu.Unlock()
-	for _, seq := range all {
-		if r, _ := l.Store.Record(seq); r != nil && l.abandoned(r) {
+	for _, seq := range l.Early.all() {
+		if r, _ := l.Store.Record(seq); r != nil && l.Early.abandoned(r) {
 			_ = l.await(ctx, seq) // the log goes on with it
 		}
 	}
@@ -242,15 +238,15 @@ func (l *Log) awaitAborts(ctx context.Context) {
 const recallLimit = 2 * time.Minute
 
 // pin makes an upload [metastore.Pinned] if it can be, and returns its record.
-func (l *Log) pin(ctx context.Context, r *metastore.Record) (*metastore.Record, error) {
+func (e *EarlyUploads) pin(ctx context.Context, r *metastore.Record) (*metastore.Record, error) {
 	if r.Binding != metastore.Follows {
 		return r, nil
 	}
 	step := metastore.Step{Seq: r.Seq, Kind: metastore.Pin, Token: r.Token}
-	if _, err := l.Leader.ProposeReserved(ctx, metastore.Advance{Header: l.Leader.Header(), Steps: []metastore.Step{step}}); err != nil {
+	if _, err := e.Leader.ProposeReserved(ctx, metastore.Advance{Header: e.Leader.Header(), Steps: []metastore.Step{step}}); err != nil {
 		return nil, err
 	}
-	now, _ := l.Store.Record(r.Seq)
+	now, _ := e.Store.Record(r.Seq)
 	if now == nil || now.Binding == metastore.Displaced {
 		return nil, errGivenUp()
 	}
@@ -258,9 +254,9 @@ func (l *Log) pin(ctx context.Context, r *metastore.Record) (*metastore.Record, 
 }
 
 // recall has the writer of a pinned upload publish its file, and returns when the upload is no longer in the way. The writer hears of that
-// in the answer to [Log.SendEarly], which it calls at least once a second.
+// in the answer to [EarlyUploads.Send], which it calls at least once a second.
 func (l *Log) recall(ctx context.Context, r *metastore.Record) error {
-	u := l.early.of(l.ctx, r.Seq)
+	u := l.Early.of(r.Seq)
 	u.recalls.Add(1)
 	defer u.recalls.Add(-1)
 	began := time.Now()
@@ -276,21 +272,21 @@ func (l *Log) recall(ctx context.Context, r *metastore.Record) error {
 	})
 }
 
-// SealEarly takes the parts that a patch of size bytes names, and returns what its command says of them. It fails only if the patch has no
+// Seal takes the parts that a patch of size bytes names, and returns what its command says of them. It fails only if the patch has no
 // other bytes.
-func (l *Log) SealEarly(req *clusterpb.EarlyUpload, size int64) (metastore.EarlyParts, error) {
+func (e *EarlyUploads) Seal(req *clusterpb.EarlyUpload, size int64) (metastore.EarlyParts, error) {
 	sealed := metastore.EarlyParts{Seq: req.GetId(), Written: req.GetWrittenMs()}
 	if req.GetThrough() {
 		var err error
-		sealed.Receipt, err = l.joinEarly(req, size)
+		sealed.Receipt, err = e.join(req, size)
 		return sealed, err
 	}
-	_, u, err := l.openEarly(req)
+	_, u, err := e.open(req)
 	if err != nil {
 		return metastore.EarlyParts{}, nil
 	}
-	l.early.mu.Lock()
-	defer l.early.mu.Unlock()
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	var sent int64
 	u.sealed = map[int32]*earlyPart{}
 	for _, named := range req.GetParts() {
@@ -311,18 +307,18 @@ func (l *Log) SealEarly(req *clusterpb.EarlyUpload, size int64) (metastore.Early
 // noReceipt stands for that of an upload that has ended. The metastore refuses its patch, unless it has applied it before.
 const noReceipt = "none"
 
-// joinEarly returns the receipt of an upload that has all of its file. A repeated patch may have attached it already.
-func (l *Log) joinEarly(req *clusterpb.EarlyUpload, size int64) (receipt string, err error) {
-	r, _ := l.Store.Record(req.GetId())
+// join returns the receipt of an upload that has all of its file. A repeated patch may have attached it already.
+func (e *EarlyUploads) join(req *clusterpb.EarlyUpload, size int64) (receipt string, err error) {
+	r, _ := e.Store.Record(req.GetId())
 	if r == nil || r.Early != req.GetNumber() {
 		return noReceipt, nil
 	}
-	l.early.noteWriter(l.early.of(l.ctx, r.Seq))
+	e.noteWriter(e.of(r.Seq))
 	var receipts []string
 	for _, p := range req.GetParts() {
 		receipts = append(receipts, p.GetReceipt())
 	}
-	err = l.useBucket(l.mountOf(r.Mount), func(_ store, bucket uploads.Bucket) (err error) {
+	err = e.useBucket(e.mountOf(r.Mount), func(_ store, bucket uploads.Bucket) (err error) {
 		if receipt, err = bucket.Join(r.Upload, size, receipts); err != nil {
 			err = errorf(r.Name, syscall.EINVAL, "%v", err)
 		}
@@ -337,14 +333,14 @@ func (t *try) earlyOf(k *task) *metastore.Record {
 	if r == nil || r.Early == 0 {
 		return nil
 	}
-	u := t.early.of(t.Log.ctx, r.Seq)
-	t.early.mu.Lock()
+	u := t.log.Early.of(r.Seq)
+	t.log.Early.mu.Lock()
 	sealed := u.sealed != nil
-	t.early.mu.Unlock()
+	t.log.Early.mu.Unlock()
 	n, _, err := t.Store.Get(k.File)
 	if sealed && u.ctx.Err() == nil && r.Mount == k.Mount && r.Name == k.Name && k.From == "" && (r.KeepsName || err != nil || r.Describes(&n)) {
 		return r
 	}
-	t.giveUpEarly(r.Seq)
+	t.log.Early.giveUp(r.Seq)
 	return nil
 }

@@ -54,32 +54,32 @@ type partsOrder struct {
 	parts  []*earlyPart
 }
 
-// SendEarly starts those of some parts that can start, and returns those that have ended. The mount names a part until then.
-func (l *Log) SendEarly(ctx context.Context, req *clusterpb.EarlyUpload, f metastore.File, blockSize int64) (*clusterpb.EarlyUpload, error) {
-	r, u, err := l.openEarly(req)
+// Send starts those of some parts that can start, and returns those that have ended. The mount names a part until then.
+func (e *EarlyUploads) Send(ctx context.Context, req *clusterpb.EarlyUpload, f metastore.File, blockSize int64) (*clusterpb.EarlyUpload, error) {
+	r, u, err := e.open(req)
 	if err == nil && req.GetPinned() {
-		r, err = l.pin(ctx, r)
+		r, err = e.pin(ctx, r)
 	}
 	if err != nil {
 		return nil, err
 	}
-	l.early.noteWriter(u)
-	m := l.mountOf(r.Mount)
-	if err := l.useBucket(m, func(_ store, bucket uploads.Bucket) error { return checkParts(bucket, r, req.GetParts()) }); err != nil {
+	e.noteWriter(u)
+	m := e.mountOf(r.Mount)
+	if err := e.useBucket(m, func(_ store, bucket uploads.Bucket) error { return checkParts(bucket, r, req.GetParts()) }); err != nil {
 		return nil, err
 	}
-	if l.Workers.AnyLive() {
-		for _, o := range l.planParts(r, u, req, l.orderOfVersion(r, f), blockSize) {
-			go l.sendParts(u, m, o, !req.GetThrough())
+	if e.Workers.AnyLive() {
+		for _, o := range e.planParts(r, u, req, e.orderOfVersion(r, f), blockSize) {
+			go e.sendParts(u, m, o, !req.GetThrough())
 		}
 	}
-	answer := l.endedParts(ctx, u, req)
+	answer := e.endedParts(ctx, u, req)
 	answer.Pinned, answer.Recalled = r.Binding == metastore.Pinned, u.recalls.Load() > 0
 	return answer, nil
 }
 
 // orderOfVersion begins the order for the parts that an upload takes from the published version of its file. It is nil if no worker can make them.
-func (l *Log) orderOfVersion(r *metastore.Record, f metastore.File) *partsOrder {
+func (e *EarlyUploads) orderOfVersion(r *metastore.Record, f metastore.File) *partsOrder {
 	o := &partsOrder{file: sourceOf(r, f.ID, f.BlockSize), stored: f.Persistence == metastore.Persisted}
 	o.file.Length = f.Length
 	if f.Patched {
@@ -89,7 +89,7 @@ func (l *Log) orderOfVersion(r *metastore.Record, f metastore.File) *partsOrder 
 		return nil
 	}
 	var err error
-	if o.worker, err = l.chooseHolder(&o.file); err != nil {
+	if o.worker, err = e.senders.chooseHolder(&o.file); err != nil {
 		return nil
 	}
 	return o
@@ -113,9 +113,9 @@ func checkParts(bucket uploads.Bucket, r *metastore.Record, parts []*clusterpb.E
 }
 
 // planParts notes the parts as in flight whose bytes workers can read, and returns their orders.
-func (l *Log) planParts(r *metastore.Record, u *earlyUpload, req *clusterpb.EarlyUpload, version *partsOrder, blockSize int64) map[int64]*partsOrder {
-	l.early.mu.Lock()
-	defer l.early.mu.Unlock()
+func (e *EarlyUploads) planParts(r *metastore.Record, u *earlyUpload, req *clusterpb.EarlyUpload, version *partsOrder, blockSize int64) map[int64]*partsOrder {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	orders := map[int64]*partsOrder{} // by block; the version's has 0
 	for _, p := range req.GetParts() {
 		if before := u.parts[p.GetIndex()]; before.is(p) || before.inFlight() {
@@ -124,7 +124,7 @@ func (l *Log) planParts(r *metastore.Record, u *earlyUpload, req *clusterpb.Earl
 		block, end := int64(0), p.GetOffset()+p.GetSize()
 		if version != nil && p.GetSource() == version.file.File && end <= version.file.Length {
 			orders[block] = version
-		} else if worker, cached := l.holderOfPart(p, blockSize); cached && l.Store.Reserved(p.GetSource()) {
+		} else if worker, cached := e.holderOfPart(p, blockSize); cached && e.Store.Reserved(p.GetSource()) {
 			block = wire.BlockID(p.GetSource(), p.GetOffset()/blockSize)
 			orders[block] = cmp.Or(orders[block], &partsOrder{worker: worker, file: sourceOf(r, p.GetSource(), blockSize)})
 		} else {
@@ -141,25 +141,25 @@ func (l *Log) planParts(r *metastore.Record, u *earlyUpload, req *clusterpb.Earl
 }
 
 // holderOfPart returns the worker that has the start of a part, if workers have all of it.
-func (l *Log) holderOfPart(p *clusterpb.EarlyPart, blockSize int64) (worker int64, cached bool) {
+func (e *EarlyUploads) holderOfPart(p *clusterpb.EarlyPart, blockSize int64) (worker int64, cached bool) {
 	for i := (p.GetOffset() + p.GetSize() - 1) / blockSize; i >= p.GetOffset()/blockSize; i-- {
-		if worker, cached = l.Workers.HolderOf(wire.BlockID(p.GetSource(), i)); !cached {
+		if worker, cached = e.Workers.HolderOf(wire.BlockID(p.GetSource(), i)); !cached {
 			break
 		}
 	}
 	return worker, cached
 }
 
-func (l *Log) sendParts(u *earlyUpload, m metastore.Mount, o *partsOrder, early bool) {
+func (e *EarlyUploads) sendParts(u *earlyUpload, m metastore.Mount, o *partsOrder, early bool) {
 	var answer *clusterpb.PersistedRequest
-	body, err := l.Leader.UploadOrder(m, &o.file)
+	body, err := e.Leader.UploadOrder(m, &o.file)
 	if err == nil {
 		body.Source.Upload, body.Ranges, body.Early, body.Stored = o.file.Upload, o.ranges, early, o.stored
-		answer, err = l.delegate(u.ctx, &order{worker: o.worker, file: o.file.File}, body)
+		answer, err = e.senders.delegate(u.ctx, &order{worker: o.worker, file: o.file.File}, body)
 	}
-	if err == nil && l.early.noteAnswer(u, answer) {
-		l.Logger.Warn("the under file system has lost an upload", "mount", m.Path, "name", o.file.Name)
-		l.giveUpEarly(o.file.Seq)
+	if err == nil && e.noteAnswer(u, answer) {
+		e.Logger.Warn("the under file system has lost an upload", "mount", m.Path, "name", o.file.Name)
+		e.giveUp(o.file.Seq)
 	}
 	failure := cmp.Or(answer.GetFailure(), "the worker has not sent the part")
 	if err != nil {
@@ -180,9 +180,9 @@ func (l *Log) sendParts(u *earlyUpload, m metastore.Mount, o *partsOrder, early 
 const missingFor = 5 * time.Second
 
 // noteAnswer takes note of what came of an order of parts, and reports whether the upload is lost.
-func (s *earlyUploads) noteAnswer(u *earlyUpload, answer *clusterpb.PersistedRequest) (lost bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (e *EarlyUploads) noteAnswer(u *earlyUpload, answer *clusterpb.PersistedRequest) (lost bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	if syscall.Errno(answer.GetErrno()) != uploads.Missing {
 		u.missing = time.Time{}
 		return false
@@ -192,9 +192,9 @@ func (s *earlyUploads) noteAnswer(u *earlyUpload, answer *clusterpb.PersistedReq
 }
 
 // endedParts waits a moment, and returns the outcomes of the named parts.
-func (l *Log) endedParts(ctx context.Context, u *earlyUpload, req *clusterpb.EarlyUpload) *clusterpb.EarlyUpload {
+func (e *EarlyUploads) endedParts(ctx context.Context, u *earlyUpload, req *clusterpb.EarlyUpload) *clusterpb.EarlyUpload {
 	ended := &clusterpb.EarlyUpload{}
-	l.early.mu.Lock()
+	e.mu.Lock()
 	named := make(map[*clusterpb.EarlyPart]*earlyPart)
 	for _, p := range req.GetParts() {
 		if sent := u.parts[p.GetIndex()]; sent.is(p) {
@@ -203,7 +203,7 @@ func (l *Log) endedParts(ctx context.Context, u *earlyUpload, req *clusterpb.Ear
 			ended.Parts = append(ended.Parts, &clusterpb.EarlyPart{Index: p.GetIndex(), Source: p.GetSource(), Failure: "no worker has the part"})
 		}
 	}
-	l.early.mu.Unlock()
+	e.mu.Unlock()
 	retry.For(ctx, earlyAnswer)
 	for p, sent := range named {
 		if !sent.inFlight() {
@@ -211,4 +211,17 @@ func (l *Log) endedParts(ctx context.Context, u *earlyUpload, req *clusterpb.Ear
 		}
 	}
 	return ended
+}
+
+// mayGetParts reports whether a part of an early upload may be on its way. A new leader cannot know.
+func (e *EarlyUploads) mayGetParts(seq uint64) bool {
+	u := e.of(seq)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, p := range u.parts {
+		if p.inFlight() || p.receipt == "" {
+			return true
+		}
+	}
+	return seq <= e.inherited
 }

@@ -27,20 +27,20 @@ type firstUse struct {
 
 // lagging returns the store of a mount if its listings may lack changes that it does not know of, and otherwise nil. The first call tells
 // the store which keys were changed before its time.
-func (l *Log) lagging(mount int64, u ufs.UFS) ufs.LateLister {
+func (ss *stores) lagging(mount int64, u ufs.UFS) ufs.LateLister {
 	late, able := u.(ufs.LateLister)
 	if !able || !late.ListsLate() {
 		return nil
 	}
-	l.mu.Lock()
-	if l.mu.firstUses[mount].store != late {
-		l.mu.firstUses[mount] = firstUse{late, time.Now(), new(sync.Once)}
+	ss.firstUses.Lock()
+	if ss.firstUses.byMount[mount].store != late {
+		ss.firstUses.byMount[mount] = firstUse{late, time.Now(), new(sync.Once)}
 	}
-	first := l.mu.firstUses[mount]
-	l.mu.Unlock()
+	first := ss.firstUses.byMount[mount]
+	ss.firstUses.Unlock()
 	first.informed.Do(func() {
 		late.TakeChanged()
-		names, _ := l.Store.RecentKeys(mount, time.Now()) // a closed store takes no listing either
+		names, _ := ss.Store.RecentKeys(mount, time.Now()) // a closed store takes no listing either
 		late.Recheck(names...)
 	})
 	if time.Since(first.at) > ufs.ListingLag {
@@ -53,16 +53,16 @@ func (l *Log) lagging(mount int64, u ufs.UFS) ufs.LateLister {
 const mostRecentKeys = 2000
 
 // takeRecentKeys returns the keys that stores have changed since the last call, for the next Advance. It logs those that are too many.
-func (l *Log) takeRecentKeys() (keys []metastore.RecentKey, err error) {
-	l.mu.Lock()
-	for mount, first := range l.mu.firstUses {
+func (ss *stores) takeRecentKeys() (keys []metastore.RecentKey, err error) {
+	ss.firstUses.Lock()
+	for mount, first := range ss.firstUses.byMount {
 		for _, name := range first.store.TakeChanged() {
 			keys = append(keys, metastore.RecentKey{Mount: mount, Name: name})
 		}
 	}
-	l.mu.Unlock()
+	ss.firstUses.Unlock()
 	for ; len(keys) > mostRecentKeys && err == nil; keys = keys[mostRecentKeys:] {
-		_, err = l.Leader.ProposeReserved(l.ctx, metastore.Advance{Header: l.Leader.Header(), Recent: keys[:mostRecentKeys]})
+		_, err = ss.Leader.ProposeReserved(ss.ctx, metastore.Advance{Header: ss.Leader.Header(), Recent: keys[:mostRecentKeys]})
 	}
 	return keys, err
 }
@@ -85,18 +85,18 @@ func (t *try) recheckKnown(s store, k *task) error {
 
 // eachKnown calls do for the directory of a record and for all that may be in it, with the rest of each name: "/" for the directory
 // itself, "/a/" for a directory in it, "/a/b" for a file. It errs towards too many names.
-func (l *Log) eachKnown(r *metastore.Record, do func(rest string)) error {
+func (t *try) eachKnown(r *metastore.Record, do func(rest string)) error {
 	dir := r.File
 	if r.Copied { // the record no longer names it
-		if now, err := l.Store.Resolve(l.pathOf(r)); err == nil && now.Inode != nil {
+		if now, err := t.Store.Resolve(t.pathOf(r)); err == nil && now.Inode != nil {
 			dir = now.Inode.ID
 		}
 	}
-	if err := l.eachBelow(dir, "/", do); err != nil || r.Kind != metastore.Move {
+	if err := eachBelow(t.Store, dir, "/", do); err != nil || r.Kind != metastore.Move {
 		return err
 	}
 	var moves []*metastore.Record // of directories, since r
-	for _, later := range l.Store.Records(r.Mount) {
+	for _, later := range t.Store.Records(r.Mount) {
 		if later.Seq <= r.Seq {
 			continue
 		}
@@ -107,7 +107,7 @@ func (l *Log) eachKnown(r *metastore.Record, do func(rest string)) error {
 			}
 			if !later.Dir {
 				do(name[len(r.Name):])
-			} else if err := l.eachBelow(later.File, name[len(r.Name):]+"/", do); err != nil {
+			} else if err := eachBelow(t.Store, later.File, name[len(r.Name):]+"/", do); err != nil {
 				return err
 			}
 		}
@@ -132,10 +132,10 @@ func nameBefore(name string, moves []*metastore.Record) string {
 const knownPage = 1000
 
 // eachBelow calls do for a directory, whose name ends in a slash, and for all that the namespace has below it. dir may be 0.
-func (l *Log) eachBelow(dir int64, name string, do func(name string)) error {
+func eachBelow(ns *metastore.Store, dir int64, name string, do func(name string)) error {
 	do(name)
 	for after := ""; dir != 0; {
-		children, err := l.Store.StoredChildren(dir, after, knownPage)
+		children, err := ns.StoredChildren(dir, after, knownPage)
 		if err != nil || len(children) == 0 {
 			return err
 		}
@@ -144,7 +144,7 @@ func (l *Log) eachBelow(dir int64, name string, do func(name string)) error {
 			switch {
 			case child.MountID != 0:
 			case child.Dir:
-				err = l.eachBelow(child.ID, path.Join(name, child.Name)+"/", do)
+				err = eachBelow(ns, child.ID, path.Join(name, child.Name)+"/", do)
 			default:
 				do(path.Join(name, child.Name))
 			}
@@ -163,16 +163,16 @@ const mostInVain = 8
 // Confirm takes out of a command what a late listing of a directory wrongly says: that a known entry is gone, has an older version,
 // or that a removed one is back. It makes requests only while the store may lag behind a former leader: see known_names.go.
 func (k *Look) Confirm(ctx context.Context, dir metastore.Resolution, c *metastore.LoadEntries) error {
-	m := k.l.mountOf(dir.Mount.ID)
-	if m.ID == 0 || k.l.Store.LastRecord() == 0 {
+	m := k.stores.mountOf(dir.Mount.ID)
+	if m.ID == 0 || k.stores.Store.LastRecord() == 0 {
 		return nil
 	}
-	return k.l.Leader.UseSource(m, func(u ufs.UFS) error {
-		late := k.l.lagging(dir.Mount.ID, u)
+	return k.stores.Leader.UseSource(m, func(u ufs.UFS) error {
+		late := k.stores.lagging(dir.Mount.ID, u)
 		if late == nil {
 			return nil
 		}
-		x := &confirmation{log: k.l, ctx: ctx, dir: dir, plain: u, late: late}
+		x := &confirmation{ns: k.stores.Store, ctx: ctx, dir: dir, plain: u, late: late}
 		c.Gone = slices.DeleteFunc(c.Gone, x.stillThere)
 		c.Entries = slices.DeleteFunc(c.Entries, x.outdated)
 		if ufs.Retryable(x.err) {
@@ -184,7 +184,7 @@ func (k *Look) Confirm(ctx context.Context, dir metastore.Resolution, c *metasto
 
 // confirmation is the lookups for one command. After the first error it makes none.
 type confirmation struct {
-	log   *Log
+	ns    *metastore.Store
 	ctx   context.Context
 	dir   metastore.Resolution
 	plain ufs.UFS
@@ -199,7 +199,7 @@ func (x *confirmation) known(name string) (n *metastore.Inode, ok bool) {
 	if x.err != nil {
 		return nil, false
 	}
-	r, err := x.log.Store.Resolve(path.Join(x.dir.Path, name))
+	r, err := x.ns.Resolve(path.Join(x.dir.Path, name))
 	x.err = err
 	return r.Inode, err == nil && !r.Pending
 }
@@ -225,7 +225,7 @@ func (x *confirmation) stillThere(g metastore.Gone) bool {
 	}
 	name := path.Join(x.dir.Rel, g.Name)
 	if n.Dir { // it need not have a marker
-		if x.err = x.log.eachBelow(n.ID, name+"/", func(name string) { x.late.Recheck(name) }); x.err != nil {
+		if x.err = eachBelow(x.ns, n.ID, name+"/", func(name string) { x.late.Recheck(name) }); x.err != nil {
 			return false
 		}
 	}
@@ -256,6 +256,7 @@ func (x *confirmation) outdated(e metastore.Entry) bool {
 // otherNames has the namespace learn that an edit in place has changed a file under its other names, too. Those are files of their own
 // there, and nothing leads from one to the other. So all known files of the mount are searched, once for all edits that have gathered.
 type otherNames struct {
+	*stores
 	mu     sync.Mutex
 	edited map[int64]map[string]bool // by mount, while it is searched: the [ufs.HardLinker.FileOf] of what the next search looks for
 }
@@ -263,16 +264,15 @@ type otherNames struct {
 // searchPage is how many entries a search reads at once.
 const searchPage = 1000
 
-func (l *Log) refreshOtherNames(m metastore.Mount, linker ufs.HardLinker, edited ufs.Version) {
-	o := &l.otherNames
+func (o *otherNames) refresh(m metastore.Mount, linker ufs.HardLinker, edited ufs.Version) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.edited[m.ID] == nil {
 		o.edited[m.ID] = map[string]bool{}
-		l.running.Go(func() {
+		o.running.Go(func() {
 			for files := o.take(m.ID); files != nil; files = o.take(m.ID) {
-				if r, _ := l.Store.Resolve(m.Path); r.Inode != nil {
-					l.syncMatching(m.Path, r.Inode.ID, func(v ufs.Version) bool { return files[linker.FileOf(v)] })
+				if r, _ := o.Store.Resolve(m.Path); r.Inode != nil {
+					o.syncMatching(m.Path, r.Inode.ID, func(v ufs.Version) bool { return files[linker.FileOf(v)] })
 				}
 			}
 		})
@@ -294,15 +294,15 @@ func (o *otherNames) take(mount int64) map[string]bool {
 }
 
 // syncMatching compares the stored files below a directory with their store, if their versions match. What fails is left to the next refresh.
-func (l *Log) syncMatching(dir string, id int64, matches func(ufs.Version) bool) {
-	for after := ""; l.ctx.Err() == nil; {
-		page, _ := l.Store.List(id, after, searchPage)
+func (o *otherNames) syncMatching(dir string, id int64, matches func(ufs.Version) bool) {
+	for after := ""; o.ctx.Err() == nil; {
+		page, _ := o.Store.List(id, after, searchPage)
 		for _, n := range page {
 			switch after = n.Name; {
 			case n.Dir && n.MountID == 0:
-				l.syncMatching(path.Join(dir, n.Name), n.ID, matches)
+				o.syncMatching(path.Join(dir, n.Name), n.ID, matches)
 			case !n.Dir && n.Persistence == metastore.Persisted && matches(ufs.Version(n.Version)):
-				_ = l.SyncPath(l.ctx, path.Join(dir, n.Name))
+				_ = o.SyncPath(o.ctx, path.Join(dir, n.Name))
 			}
 		}
 		if len(page) < searchPage {

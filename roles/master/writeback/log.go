@@ -3,23 +3,17 @@
 // What there is to do is in the metastore: its records ([metastore.Record]), their order and their merging. A [Log] carries them out
 // for one leadership:
 //
-//	schedule.go   where each record waits; start.go decides until when, and delay.go has the waits that writers ask for
-//	dispatch.go   starts and stops tries, within the limits of their lanes (lanes.go)
-//	try.go        one try: claim, perform, and say what came of it; steps.go brings that into the journal
-//	look.go       readings of a store; looks.go keeps them from undoing a record that ends meanwhile
-//	confirm.go    whether this master still leads, right before a request
-//	put.go, move.go, remove.go, perform.go   the requests to the store
-//	way.go        how the bytes of a file get there: put_single.go has one request, and put_parts.go an upload
-//	attributes.go, unstored.go   links and attributes, and those that a store lacks
-//	old_data.go   converts the pending work and the links that earlier releases have stored
-//	links.go      changes that would pass through a symbolic link in a folder
-//	withheld.go   files that their writers have not closed yet
-//	doubt.go      what a failed request of a waiting caller has done
-//	stray.go      uploads that are only to be aborted; abort_again.go is for parts that land late
-//	late.go       removals that a store may still carry out after they have failed
-//	known_names.go, confirm_listing.go   stores whose listings lag
-//	send.go       the orders to workers; orders.go waits for them
-//	early.go, early_parts.go, early_seal.go   files that are uploaded while they are written; early_pin.go is for those that fit nowhere else
+//	schedule.go     where each record waits, and until when; withheld.go has the waits that writers ask for
+//	dispatch.go     starts and stops tries, within the limits of their lanes
+//	try.go          one try: claim, perform, and say what came of it; steps.go brings that into the journal
+//	perform.go      the requests to the store, with put.go, put_parts.go, remove.go and attributes.go
+//	send.go         the orders to workers
+//	await.go        changes, and the callers that wait for them; write_check.go refuses those that a store will not take
+//	through.go      uploads that begin before their files are complete; early.go and early_parts.go have those of mounts
+//	look.go         readings of a store, which must not undo a record that ends meanwhile
+//	known_names.go  stores whose listings lag
+//	report.go       what is pending; resolve.go has the decisions about it
+//	stores.go       the way to the store of each mount
 //
 // Every request names the version that it may replace, and can be repeated. So a new leader just goes on, and the late request of a
 // former one finds another version. How often a record has failed is known to the leader only; that it is parked is in the log.
@@ -42,11 +36,9 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/secrets"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/ufs"
-	"goosefs/ufs/link"
 
 	"golang.org/x/sync/singleflight"
 )
@@ -110,54 +102,54 @@ type Options struct {
 }
 
 // Log carries out the records during one leadership. Its methods may be called from many goroutines.
+//
+// The Log itself owns the schedule: it decides when each record gets a [try], which performs it, and it lets callers wait for records and
+// report on them. Each of its parts has its own state, and none of them knows the Log.
+//
+// Locks are taken in this order: mu, that of the early uploads, that of the metastore. No other part's lock is held while those of the
+// Log or of the early uploads are taken.
 type Log struct {
-	Options
-	ctx     context.Context // of the leadership
-	running sync.WaitGroup
-	waking  chan struct{}
-	steps   chan *steps
-	awaited chan struct{} // a token: a caller waits for steps that are yet to be proposed
-	looks   *looks
-	senders senders
-	early   earlyUploads
+	*stores
+	Senders *Senders
+	Early   *EarlyUploads
+	Checks  *WriteChecks
 
-	otherNames otherNames
+	journal    *journal
+	looks      *looks
+	otherNames *otherNames
 
+	waking        chan struct{}
 	sharedUploads singleflight.Group // by multipart upload: its parts wait for one upload of the bucket to begin
-	writeChecks   sync.Map           // of a *writeCheck by the id of its mount
-	copies        sync.Map           // the uploads of the copies that run, see stray.go
+	copies        sync.Map           // the uploads of the copies that run, see [Log.loggingCopies]
 	newLinks      sync.Map           // the paths that [Log.learnLink] works on
 
-	// Locks are taken in this order: mu, that of the early uploads, that of the metastore.
 	mu struct {
 		sync.Mutex
 		schedule
-		refusals  map[uint64]refusal  // of held records, for their callers
-		landed    map[int64]time.Time // files that doubted records have completed, likewise
-		firstUses map[int64]firstUse  // by mount, of stores that list late
-		changed   chan struct{}       // closed and replaced when a record has come further
+		refusals map[uint64]refusal  // of held records, for their callers
+		landed   map[int64]time.Time // files that doubted records have completed, likewise
+		changed  chan struct{}       // closed and replaced when a record has come further
 	}
 }
 
 // New makes the Log of a leadership, which ends with ctx.
 func New(ctx context.Context, o Options) *Log {
-	l := &Log{
-		Options: o, ctx: ctx, waking: make(chan struct{}, 1), steps: make(chan *steps), awaited: make(chan struct{}, 1), looks: newLooks(),
-	}
-	l.senders.mu.orders = map[uint64]*order{}
-	l.otherNames.edited = map[int64]map[string]bool{}
+	ss := newStores(ctx, o)
+	l := &Log{stores: ss, Senders: newSenders(ss), Checks: &WriteChecks{stores: ss}, looks: newLooks(), waking: make(chan struct{}, 1)}
 	l.mu.schedule = newSchedule()
 	l.mu.inherited = o.Store.LastRecord()
 	l.mu.refusals, l.mu.changed = map[uint64]refusal{}, make(chan struct{})
 	l.mu.landed = map[int64]time.Time{}
-	l.mu.firstUses = map[int64]firstUse{}
+	l.Early = &EarlyUploads{stores: ss, senders: l.Senders, inherited: l.mu.inherited, awaitPath: l.AwaitPath, reconsider: l.reconsider}
+	l.journal = newJournal(ss, l.looks)
+	l.otherNames = &otherNames{stores: ss, edited: map[int64]map[string]bool{}}
 	return l
 }
 
 // Run works until the leadership ends.
 func (l *Log) Run() {
 	defer l.running.Wait()
-	l.running.Go(l.proposeSteps)
+	l.running.Go(l.journal.proposeSteps)
 	l.running.Go(l.persistOldLinks)
 	l.running.Go(l.releaseAbandoned)
 	watch := l.Store.WatchLog()
@@ -186,68 +178,6 @@ func (l *Log) wake() {
 func (l *Log) changedLocked() {
 	close(l.mu.changed)
 	l.mu.changed = make(chan struct{})
-}
-
-// mountOf finds a mount as it is now; its ID is 0 if it is gone.
-func (l *Log) mountOf(id int64) metastore.Mount {
-	for _, m := range l.Store.Mounts() {
-		if m.ID == id {
-			return m
-		}
-	}
-	return metastore.Mount{}
-}
-
-// use calls do with the store of a mount. It fails with EROFS for a kind that can only be read.
-func (l *Log) use(m metastore.Mount, do func(store) error) error {
-	return l.Leader.UseSource(m, func(u ufs.UFS) error {
-		l.lagging(m.ID, u)
-		c, err := ufs.ChangerOf(u)
-		if err != nil {
-			return err
-		}
-		return do(store{c, u})
-	})
-}
-
-// store is an under file system that can be changed.
-type store struct {
-	ufs.Changer
-	plain ufs.UFS
-}
-
-// keeper returns the store as one that keeps attributes, or nil.
-func (s store) keeper() ufs.AttributeKeeper { return ufs.KeeperOf(s.plain) }
-
-// chowner returns the store as one that keeps owners, or nil.
-func (s store) chowner() ufs.Chowner {
-	if c, able := s.plain.(ufs.Chowner); able && c.KeepsOwners() {
-		return c
-	}
-	return nil
-}
-
-// Abilities says what the store of a mount can do; nothing if it cannot be opened.
-func (l *Log) Abilities(m metastore.Mount) (a metastore.Abilities) {
-	_ = l.use(m, func(s store) error { // the record will fail, and say why
-		if s.Copies() {
-			a |= metastore.CopiesToMove
-		}
-		if _, able := s.plain.(ufs.Attributer); able {
-			a |= metastore.KeepsAttributes
-		}
-		if s.chowner() != nil {
-			a |= metastore.KeepsOwners
-		}
-		if _, able := s.plain.(ufs.Linker); able {
-			a |= metastore.KeepsLinks
-		}
-		if s.keeper() != nil {
-			a |= metastore.KeepsMetadata | metastore.KeepsAttributes | metastore.KeepsLinks
-		}
-		return nil
-	})
-	return a
 }
 
 // verdict is what a failed try says about the next one.
@@ -317,17 +247,4 @@ func forCallers(r *metastore.Record, path string, err error) error {
 	default:
 		return errorf(path, errno, "%v", err)
 	}
-}
-
-// stopped is why nothing may be written to a mount; nil if it may.
-func stopped(m metastore.Mount) error {
-	switch {
-	case m.ID == 0:
-		return errorf("", syscall.ENOENT, "the under file system has been unmounted")
-	case m.Options[link.NoAccess] != "":
-		return errorf(m.Path, syscall.EIO, "%v", link.Allowed(secrets.MaskURI(m.UFS), m.Options))
-	case m.ReadOnly:
-		return errorf(m.Path, syscall.EROFS, "the mount %s is read-only", m.Path)
-	}
-	return nil
 }

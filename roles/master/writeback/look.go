@@ -14,8 +14,9 @@ import (
 // finished since: a file that was just removed would come back. So it is told which names those are. Names whose records are not over
 // need no such care: the metastore leaves them alone.
 type Look struct {
-	l     *Log
-	sight *sight
+	stores *stores
+	looks  *looks
+	sight  *sight
 }
 
 // Look begins a look at a directory, or at names in it. The caller resolves the directory afterwards, and calls End.
@@ -26,24 +27,24 @@ func (l *Log) Look(ctx context.Context, dir string) (*Look, error) {
 	if m := l.Store.MountAt(dir); m.ID != 0 && l.Store.LastRecord() > 0 {
 		_ = l.use(m, func(store) error { return nil }) // so that the store knows the recent keys; if it fails, so does the reading
 	}
-	return &Look{l: l, sight: l.looks.add(dir)}, nil
+	return &Look{stores: l.stores, looks: l.looks, sight: l.looks.add(dir)}, nil
 }
 
 // End ends the look.
-func (k *Look) End() { k.l.looks.remove(k.sight) }
+func (k *Look) End() { k.looks.remove(k.sight) }
 
 // Overtaken says whether any record at or below the directory has ended since the look began, or is about to.
-func (k *Look) Overtaken() bool { return k.l.looks.overtaken(k.sight) }
+func (k *Look) Overtaken() bool { return k.looks.overtaken(k.sight) }
 
 // Tell calls tell, which brings what was seen into the namespace, but for the paths that have settled. Meanwhile no record ends that
 // concerns another path of the look. ESTALE says that the look has to be repeated.
 func (k *Look) Tell(ctx context.Context, tell func(settled func(path string) bool) error) error {
-	end, err := k.l.looks.beginTell(ctx, k.sight)
+	end, err := k.looks.beginTell(ctx, k.sight)
 	if err != nil {
 		return err
 	}
 	defer end()
-	return tell(func(p string) bool { return k.l.looks.settled(k.sight, p) })
+	return tell(func(p string) bool { return k.looks.settled(k.sight, p) })
 }
 
 // looks orders the commits that end records against the commits of looks ([Look.Tell]), where their paths overlap.

@@ -14,7 +14,7 @@ import (
 
 // perform makes the requests for claimed tasks, which are of one lane, and leaves in each what came of it.
 func (t *try) perform(s store, tasks []*task) {
-	t.noteStore(t.mount.ID, s)
+	t.log.noteStore(t.mount.ID, s)
 	k := tasks[0]
 	if k.Doubted {
 		k.err = t.findOut(s, k)
@@ -119,11 +119,11 @@ func (t *try) tidy(s store, k *task) error {
 // progress is the Step of work on a directory: it goes on only while this master leads.
 func (t *try) progress(k *task) ufs.Step {
 	return func(done int) error {
-		t.mu.Lock()
-		if e := t.mu.entries[k.Seq]; e != nil {
+		t.log.mu.Lock()
+		if e := t.log.mu.entries[k.Seq]; e != nil {
 			e.done = done
 		}
-		t.mu.Unlock()
+		t.log.mu.Unlock()
 		return t.confirm(k)
 	}
 }
@@ -263,7 +263,7 @@ func (t *try) checkLinks(s store, k *task) error {
 	if known, _ := t.Store.FollowedLinkAt(now); known == now {
 		return nil
 	}
-	t.learnLink(t.mount, now)
+	t.log.learnLink(t.mount, now)
 	return errorf(paths[0], syscall.ESTALE, "%s is a symbolic link in the under file system, and the change of %s does not follow it", now, paths[0])
 }
 

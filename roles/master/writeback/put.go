@@ -41,7 +41,7 @@ func (t *try) put(s store, k *task) error {
 		k.noteDescribed(info)
 		t.followDenials(s, k, info)
 		if linker, able := s.plain.(ufs.HardLinker); able && info.Aliased && t.SyncPath != nil {
-			t.refreshOtherNames(t.mount, linker, info.Version)
+			t.log.otherNames.refresh(t.mount, linker, info.Version)
 		}
 	} else if k.Conditional && k.unsure && judge(k.Record, err) == conflict { // its caller must not take that for a defeat
 		at := t.pathOf(k.Record)
@@ -94,7 +94,7 @@ func (t *try) writeDraft(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 // sendBytes finds out the situation of a file, and takes the way that follows from it.
 func (t *try) sendBytes(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 	if k.HeldDamaged() {
-		return ufs.Info{}, t.errDamaged(k.Record)
+		return ufs.Info{}, t.log.Senders.errDamaged(k.Record)
 	}
 	content := t.Store.Content(k.File)
 	if held := k.HeldPut().Content; len(held) > 0 {
@@ -106,14 +106,14 @@ func (t *try) sendBytes(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 		t.keepCached(k.Record, content)
 		return t.putFile(s, k, d, content)
 	}
-	now.incomparable = !s.Copies() && t.buildsOnStored(k.Record)
-	compares := k.unsure && k.Length <= mostRelayed && !t.buildsOnStored(k.Record) // only its bytes tell the file of an earlier try
-	if (k.Park == metastore.Conflict || k.Patched != 0) && !compares {             // which may need bytes of what it replaces
+	now.incomparable = !s.Copies() && t.log.Senders.buildsOnStored(k.Record)
+	compares := k.unsure && k.Length <= mostRelayed && !t.log.Senders.buildsOnStored(k.Record) // only its bytes tell the file of an earlier try
+	if (k.Park == metastore.Conflict || k.Patched != 0) && !compares {                         // which may need bytes of what it replaces
 		if err := stillTaken(t.ctx, s, d); err != nil {
 			return ufs.Info{}, err
 		}
 	}
-	worker, err := t.chooseSender(k.Record)
+	worker, err := t.log.Senders.chooseSender(k.Record)
 	if err != nil {
 		return ufs.Info{}, err
 	}
@@ -122,7 +122,7 @@ func (t *try) sendBytes(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 	early, check := (*metastore.Record)(nil), uploads.PutCheck{End: func() {}}
 	if now.takesParts {
 		early, check = t.earlyOf(k), bucket.CheckPut(t.ctx, d)
-		now.early, now.partial, now.conditions = early != nil, t.needsObject(k.Record), check.Conditions
+		now.early, now.partial, now.conditions = early != nil, t.log.Senders.needsObject(k.Record), check.Conditions
 	}
 	defer check.End()
 	if now.way() == byWorker {
@@ -246,7 +246,7 @@ func stillTaken(ctx context.Context, s store, d ufs.Draft) error {
 func (t *try) uploadLost(k *task) error {
 	at := t.pathOf(k.Record)
 	if u := t.Store.RecordOf(k.File, metastore.Upload); u != nil && u.Early != 0 {
-		t.giveUpEarly(u.Seq)
+		t.log.Early.giveUp(u.Seq)
 		return judged{errorf(at, syscall.ENOSPC, "%s is larger than the cache, and the under file system has lost its upload", at), refused}
 	}
 	return errShort(at, 0, k.Length)
@@ -271,21 +271,11 @@ func (t *try) cancelUpload(k *task) bool {
 		return true
 	}
 	t.logCutShort(k)
-	if err := t.Log.cancelUpload(t.mount, k.Record, k.upload); err != nil {
+	if err := t.stores.cancelUpload(t.mount, k.Record, k.upload); err != nil {
 		return false
 	}
 	k.upload = ""
 	return true
-}
-
-// cancelUpload also works when the leadership has just ended: the upload is this cluster's alone.
-func (l *Log) cancelUpload(m metastore.Mount, r *metastore.Record, upload string) error {
-	if now := l.mountOf(m.ID); now.ID != 0 && stopped(now) != nil {
-		return stopped(now)
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), cancelLimit)
-	defer cancel()
-	return l.use(m, func(s store) error { return s.Cancel(ctx, draftOf(r), upload) })
 }
 
 // way is how the bytes of a file reach its store. The table in docs/internals/architecture.md describes them.

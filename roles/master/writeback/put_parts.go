@@ -29,10 +29,10 @@ type partList struct {
 func (t *try) putParts(s store, bucket uploads.Bucket, k *task, d ufs.Draft, worker int64, early *metastore.Record) (ufs.Info, error) {
 	var list partList
 	if early != nil {
-		u := t.early.of(t.Log.ctx, early.Seq)
+		u := t.log.Early.of(early.Seq)
 		defer u.giveUp()
 		list.upload = early.Upload
-		list.ordered, list.sealed = t.early.partsOf(u)
+		list.ordered, list.sealed = t.log.Early.partsOf(u)
 	} else if err := t.begin(s, k, d); err != nil {
 		return ufs.Info{}, err
 	} else {
@@ -137,28 +137,13 @@ const (
 	copiesLand = 30 * time.Second // the same for a part that a busy store copies, which nothing stops
 )
 
-// mayGetParts reports whether a part of an early upload may be on its way. A new leader cannot know.
-func (l *Log) mayGetParts(seq uint64) bool {
-	u := l.early.of(l.ctx, seq)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.early.mu.Lock()
-	defer l.early.mu.Unlock()
-	for _, p := range u.parts {
-		if p.inFlight() || p.receipt == "" {
-			return true
-		}
-	}
-	return seq <= l.mu.inherited
-}
-
 // abortAgain makes the second abort of an upload. Its record stays until then, so a new leader repeats it. Nothing waits for the third.
 func (t *try) abortAgain(s store, k *task) error {
 	retry.For(t.ctx, partsLand)
 	if t.ctx.Err() != nil {
 		return context.Cause(t.ctx)
 	}
-	l, d, upload := t.Log, draftOf(k.Record), k.upload
+	l, d, upload := t.log, draftOf(k.Record), k.upload
 	l.running.Go(func() {
 		retry.For(l.ctx, copiesLand)
 		if m := l.mountOf(t.mount.ID); l.ctx.Err() == nil && m.ID != 0 {
@@ -173,10 +158,10 @@ func (t *try) abort(s store, k *task) error {
 	if k.Token == strayToken {
 		return t.abortAgain(s, k)
 	}
-	twice := k.Early != 0 && (k.File != 0 || t.mayGetParts(k.Seq)) // after its patch, a put sends parts too
+	twice := k.Early != 0 && (k.File != 0 || t.log.Early.mayGetParts(k.Seq)) // after its patch, a put sends parts too
 	err := ufs.CancelUpload(t.ctx, s.plain, draftOf(k.Record), k.upload)
 	if k.Early != 0 {
-		t.freeStaged(k.Seq)
+		t.log.Early.freeStaged(k.Seq)
 	}
 	if err == nil && twice {
 		err = t.abortAgain(s, k)
@@ -188,16 +173,6 @@ func (t *try) abort(s store, k *task) error {
 type fileCopier interface {
 	CopyFile(ctx context.Context, from ufs.Object, d ufs.Draft, proceed func() error) (ufs.Info, error)
 	Link() *link.Link
-}
-
-// CanCopy reports whether the store of a mount can follow a [metastore.CopyStored], and is not known to be failing.
-func (l *Log) CanCopy(m metastore.Mount) bool {
-	return stopped(m) == nil && l.use(m, func(s store) error {
-		if copier, able := s.plain.(fileCopier); able {
-			return copier.Link().Status().Err
-		}
-		return syscall.ENOTSUP
-	}) == nil
 }
 
 // copyStored has the store make the file of a held put from another one.

@@ -149,7 +149,7 @@ func (l *Log) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clus
 		report.Changes = append(report.Changes, p.described())
 	}
 	if req.GetUnstored() {
-		report.Unstored, err = l.unstoredAt(ctx, req.GetPath(), req.GetMost() > 0)
+		report.Unstored, err = unstoredAt(ctx, l.Store, req.GetPath(), req.GetMost() > 0)
 	}
 	return report, err
 }
@@ -344,9 +344,9 @@ func triesOf(r *metastore.Record, failures int, err error) *clusterpb.Persistenc
 const mostUnstored = 1000
 
 // unstoredAt counts what only the namespace has at and below a path. With named it gives the first path, too.
-func (l *Log) unstoredAt(ctx context.Context, dir string, named bool) (*clusterpb.Unstored, error) {
+func unstoredAt(ctx context.Context, ns *metastore.Store, dir string, named bool) (*clusterpb.Unstored, error) {
 	found := &clusterpb.Unstored{}
-	err := l.Store.Unstored(ctx, func(n *metastore.Inode, path string) bool {
+	err := ns.Unstored(ctx, func(n *metastore.Inode, path string) bool {
 		switch {
 		case !metastore.PathWithin(path, dir):
 			return true
@@ -366,28 +366,28 @@ func (l *Log) unstoredAt(ctx context.Context, dir string, named bool) (*clusterp
 	if err != nil {
 		return nil, err
 	}
-	return found, l.countUnstoredFiles(ctx, dir, named, found)
+	return found, countUnstoredFiles(ctx, ns, dir, named, found)
 }
 
 // countUnstoredFiles adds the files that are not pending, although only the cache has them.
-func (l *Log) countUnstoredFiles(ctx context.Context, dir string, named bool, found *clusterpb.Unstored) error {
+func countUnstoredFiles(ctx context.Context, ns *metastore.Store, dir string, named bool, found *clusterpb.Unstored) error {
 	found.Sourceless, found.CacheOnly, found.Unclosed = &clusterpb.FileTotal{}, &clusterpb.FileTotal{}, &clusterpb.FileTotal{}
 	add := func(to *clusterpb.FileTotal, files, bytes int64, path string) {
 		if to.Files, to.Bytes = to.Files+files, to.Bytes+bytes; named && to.Example == "" {
 			to.Example = path
 		}
 	}
-	unclosed, err := l.withheldAt(ctx, dir)
+	unclosed, err := withheldAt(ctx, ns, dir)
 	if err != nil {
 		return err
 	}
 	for _, f := range unclosed {
 		add(found.Unclosed, 1, f.Length, f.Path)
 	}
-	return l.Store.CacheOnly(ctx, dir, func(d metastore.CacheOnlyDir) {
+	return ns.CacheOnly(ctx, dir, func(d metastore.CacheOnlyDir) {
 		switch {
 		case metastore.PathWithin(d.Example, frozen.Dir): // it can be made again
-		case l.Store.MountAt(d.Example).ID == 0:
+		case ns.MountAt(d.Example).ID == 0:
 			add(found.Sourceless, d.Files, d.Bytes, d.Example)
 		default:
 			add(found.CacheOnly, d.Files, d.Bytes, d.Example)

@@ -69,7 +69,7 @@ func (l *Log) resolve(ctx context.Context, seq uint64, keep clusterpb.ResolveReq
 	if step.Kind == metastore.Drop {
 		l.cancelUnnoted(m, r)
 	}
-	return l.advance(step)
+	return l.journal.advance(step)
 }
 
 // cancelUnnoted cancels what a claimed put may have begun without the log learning its handle. Only its token leads there, and that
@@ -88,10 +88,10 @@ func (l *Log) overrule(ctx context.Context, s store, r *metastore.Record, step *
 	impossible := func(why string) error {
 		return errorf(l.pathOf(r), syscall.EBUSY, "Cannot keep goosefs's version of %s: %s. Mend that, or use --keep store", l.pathOf(r), why)
 	}
-	if r.Park == metastore.BytesLost && (l.Leader.PutLost(r) || l.onlyDamaged(r)) || l.stillLost(r) {
+	if r.Park == metastore.BytesLost && (l.Leader.PutLost(r) || l.Senders.onlyDamaged(r)) || l.Senders.stillLost(r) {
 		return impossible("no worker has its bytes")
 	}
-	if r.Park == metastore.BytesLost && l.needsObject(r) {
+	if r.Park == metastore.BytesLost && l.Senders.needsObject(r) {
 		if _, err := s.plain.Stat(ctx, r.Name); ufs.Errno(err) == syscall.ENOENT {
 			return impossible("its unchanged bytes were in an object that another program has removed. Its new bytes can still be read")
 		}
@@ -187,13 +187,13 @@ func (l *Log) Unmount(ctx context.Context, c metastore.RemoveMount, discard bool
 			return nil, err
 		}
 	}
-	unclosed, err := l.withheldAt(ctx, c.Path)
+	unclosed, err := withheldAt(ctx, l.Store, c.Path)
 	if err != nil {
 		return nil, err
 	}
 	all := l.pendingAt(c.Path, 0)
 	for _, f := range unclosed {
-		all = append(all, l.pendingOf(f))
+		all = append(all, pendingOf(l.Store, f))
 	}
 	all = slices.DeleteFunc(all, func(p *pending) bool { return p.Mount != m.ID || m.Path != c.Path })
 	for _, p := range all {
@@ -236,7 +236,7 @@ func (l *Log) logStray(mount int64, name, upload string) uint64 {
 // logCutShort is called before the upload of a put is aborted. Parts of it may still be on their way.
 func (t *try) logCutShort(k *task) {
 	if k.upload != "" && k.Receipt == "" && !k.filled && t.Abilities(t.mount)&metastore.CopiesToMove != 0 {
-		t.logStray(t.mount.ID, k.Name, k.upload)
+		t.log.logStray(t.mount.ID, k.Name, k.upload)
 	}
 }
 
@@ -247,7 +247,7 @@ func (l *Log) loggingCopies(ctx context.Context, mount int64) context.Context {
 		seq := l.logStray(mount, name, upload)
 		return func(completed bool) {
 			if completed && seq != 0 {
-				_ = l.advance(metastore.Step{Seq: seq, Kind: metastore.Drop, Token: strayToken}) // or it is aborted in vain
+				_ = l.journal.advance(metastore.Step{Seq: seq, Kind: metastore.Drop, Token: strayToken}) // or it is aborted in vain
 			}
 			l.copies.Delete(upload)
 			l.reconsider(seq)
@@ -261,34 +261,6 @@ func (l *Log) reconsider(seq uint64) {
 	defer l.mu.Unlock()
 	l.mu.again = append(l.mu.again, seq)
 	l.wake()
-}
-
-// sweepLimit is how long the sweep of one mount may take.
-const sweepLimit = 10 * time.Minute
-
-// Sweep removes what writers that died have left in the stores, and nobody has written for so long. It is for what no record knows
-// of: the temporary files that earlier releases have left, and those of a leader that died before it could note them.
-func (l *Log) Sweep(age time.Duration) {
-	for _, m := range l.Store.Mounts() {
-		if stopped(m) != nil {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(l.ctx, sweepLimit)
-		swept := 0
-		err := l.Leader.UseSource(m, func(u ufs.UFS) (err error) {
-			if s, able := u.(ufs.Sweeper); able {
-				swept, err = s.Sweep(ctx, age)
-			}
-			return err
-		})
-		cancel()
-		switch {
-		case err != nil && l.ctx.Err() == nil:
-			l.Logger.Warn("cannot remove leftover temporary objects from an under file system", "mount", m.Path, "err", err)
-		case swept > 0:
-			l.Logger.Info("removed leftover temporary objects from an under file system", "mount", m.Path, "objects", swept)
-		}
-	}
 }
 
 // This file converts data that earlier releases have stored into records of the write-back log.

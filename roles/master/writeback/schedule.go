@@ -226,7 +226,7 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 	if r == nil {
 		if e := s.entries[seq]; e != nil && e.try == nil {
 			delete(s.entries, seq)
-			l.early.forget(seq)
+			l.Early.forget(seq)
 		}
 		return
 	}
@@ -303,7 +303,7 @@ func (l *Log) secureLocked(r *metastore.Record, e *entry) bool {
 // wanted says whether a record is to be tried once it is its turn.
 func (l *Log) wanted(r *metastore.Record) bool {
 	if r.Early != 0 {
-		return l.abandoned(r)
+		return l.Early.abandoned(r)
 	}
 	if r.Kind == metastore.Upload {
 		if _, running := l.copies.Load(r.Upload); running {
@@ -384,11 +384,11 @@ type growth struct {
 }
 
 // growthOf describes the version of a record.
-func (l *Log) growthOf(r *metastore.Record) growth {
+func growthOf(ns *metastore.Store, r *metastore.Record) growth {
 	if r.Kind != metastore.Put || !r.Over.Exists() || r.Renamed {
 		return growth{}
 	}
-	n, _, err := l.Store.Get(r.File)
+	n, _, err := ns.Get(r.File)
 	if err != nil || n.Edited == n.Revision {
 		return growth{}
 	}
@@ -397,7 +397,7 @@ func (l *Log) growthOf(r *metastore.Record) growth {
 
 // lastGrowthLocked is growthOf, with the time of the version before if that was a growth too.
 func (l *Log) lastGrowthLocked(r *metastore.Record) growth {
-	g := l.growthOf(r)
+	g := growthOf(l.Store, r)
 	if last, found := l.mu.grown[g.number]; found && g.edited <= last.revision {
 		return last
 	}
@@ -418,8 +418,8 @@ func (s *schedule) noteGrowth(g growth, open bool, now time.Time) {
 	}
 }
 
-func (l *Log) hasConflicts() bool {
-	return slices.ContainsFunc(l.Store.Mounts(), func(m metastore.Mount) bool { return l.Store.Parked(m.ID, metastore.Conflict) > 0 })
+func hasConflicts(ns *metastore.Store) bool {
+	return slices.ContainsFunc(ns.Mounts(), func(m metastore.Mount) bool { return ns.Parked(m.ID, metastore.Conflict) > 0 })
 }
 
 // blockedRemovals are the removals that wait for another record. A later write can let one pass a conflict, with no change of that record.
@@ -435,7 +435,7 @@ const reconsiderEvery = 2 * time.Second
 func (l *Log) reconsiderRemovalsLocked(now time.Time, changed bool) {
 	b := &l.mu.removals
 	b.outdated = b.outdated || changed
-	if len(b.seqs) == 0 || !b.outdated || now.Sub(b.examined) < reconsiderEvery || !l.hasConflicts() {
+	if len(b.seqs) == 0 || !b.outdated || now.Sub(b.examined) < reconsiderEvery || !hasConflicts(l.Store) {
 		return
 	}
 	b.outdated, b.examined = false, now

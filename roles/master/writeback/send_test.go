@@ -34,14 +34,13 @@ func TestWaitingOrdersShareWhatWorkersSay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const orders, rounds = 200, 30
 		workers := &busyWorkers{}
-		l := newStand(t, nil).Log
-		l = New(l.ctx, Options{Store: l.Store, Workers: workers, Every: time.Second}) // it does not run, so only orders ask
-		ctx, cancel := context.WithTimeout(t.Context(), rounds*l.Every)
+		s := newSenders(newStores(t.Context(), Options{Workers: workers, Every: time.Second}))
+		ctx, cancel := context.WithTimeout(t.Context(), rounds*s.Every)
 		defer cancel()
 		var all sync.WaitGroup
 		start := func(o *order, givenUp bool) {
 			all.Go(func() {
-				_, err := l.delegate(ctx, o, &clusterpb.UploadOrder{})
+				_, err := s.delegate(ctx, o, &clusterpb.UploadOrder{})
 				if errors.Is(err, context.DeadlineExceeded) == givenUp {
 					t.Errorf("the order for file %d on worker %d ends with: %v", o.file, o.worker, err)
 				}
@@ -51,7 +50,7 @@ func TestWaitingOrdersShareWhatWorkersSay(t *testing.T) {
 		start(&order{worker: 1, file: 2}, true)
 		for range orders {
 			start(&order{worker: 1, file: 1}, false)
-			time.Sleep(l.Every / orders)
+			time.Sleep(s.Every / orders)
 		}
 		all.Wait()
 		if written, uploaders := workers.written.Load(), workers.uploaders.Load(); max(written, uploaders) > 2*rounds {

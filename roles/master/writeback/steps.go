@@ -15,6 +15,18 @@ import (
 // shareWithin is how long a list waits for that. It outlasts the time for which a mount gathers changes.
 const shareWithin = 30 * time.Millisecond
 
+// journal brings the steps of all tries into the raft log, and tells the looks of those that end a record.
+type journal struct {
+	*stores
+	looks   *looks
+	steps   chan *steps
+	awaited chan struct{} // a token: a caller waits for steps that are yet to be proposed
+}
+
+func newJournal(ss *stores, ls *looks) *journal {
+	return &journal{stores: ss, looks: ls, steps: make(chan *steps), awaited: make(chan struct{}, 1)}
+}
+
 // steps are those of one try on their way to the log.
 type steps struct {
 	list    []metastore.Step
@@ -23,61 +35,61 @@ type steps struct {
 }
 
 // advance logs steps that a caller waits for.
-func (l *Log) advance(list ...metastore.Step) error {
-	return l.propose(&steps{list: list, awaited: true})
+func (j *journal) advance(list ...metastore.Step) error {
+	return j.propose(&steps{list: list, awaited: true})
 }
 
-func (l *Log) propose(s *steps) error {
+func (j *journal) propose(s *steps) error {
 	s.done = make(chan error, 1)
 	if s.awaited {
 		select {
-		case l.awaited <- struct{}{}:
+		case j.awaited <- struct{}{}:
 		default:
 		}
 	}
 	select {
-	case l.steps <- s:
+	case j.steps <- s:
 		return <-s.done
-	case <-l.ctx.Done():
+	case <-j.ctx.Done():
 		return ErrNotLeading
 	}
 }
 
 // pace returns the context in which some steps are proposed.
-func (l *Log) pace(batch []*steps) context.Context {
+func (j *journal) pace(batch []*steps) context.Context {
 	if !slices.ContainsFunc(batch, func(s *steps) bool { return s.awaited }) {
-		return raftlog.AllowPiggyback(l.ctx, shareWithin, l.awaited)
+		return raftlog.AllowPiggyback(j.ctx, shareWithin, j.awaited)
 	}
 	select {
-	case <-l.awaited:
+	case <-j.awaited:
 	default:
 	}
-	return l.ctx
+	return j.ctx
 }
 
 // mostSteps is how many steps wait for one command before no more are taken.
 const mostSteps = 1000
 
 // proposeSteps makes one command of all steps that wait.
-func (l *Log) proposeSteps() {
+func (j *journal) proposeSteps() {
 	for {
 		var batch []*steps
 		select {
-		case s := <-l.steps:
+		case s := <-j.steps:
 			batch = append(batch, s)
-		case <-l.ctx.Done():
+		case <-j.ctx.Done():
 			return
 		}
 		list := slices.Clone(batch[0].list)
 		for more := true; more && len(list) < mostSteps; {
 			select {
-			case s := <-l.steps:
+			case s := <-j.steps:
 				batch, list = append(batch, s), append(list, s.list...)
 			default:
 				more = false
 			}
 		}
-		err := l.commit(l.pace(batch), list)
+		err := j.commit(j.pace(batch), list)
 		for _, s := range batch {
 			s.done <- err
 		}
@@ -85,31 +97,31 @@ func (l *Log) proposeSteps() {
 }
 
 // commit logs steps. Looks at the store hear of those that end a record before the namespace does.
-func (l *Log) commit(ctx context.Context, list []metastore.Step) error {
-	recent, err := l.takeRecentKeys()
+func (j *journal) commit(ctx context.Context, list []metastore.Step) error {
+	recent, err := j.takeRecentKeys()
 	if err != nil {
 		return err
 	}
-	ended, sent := l.outcomesOf(list)
-	c := metastore.Advance{Header: l.Leader.Header(), Steps: list, Recent: recent}
+	ended, sent := j.outcomesOf(list)
+	c := metastore.Advance{Header: j.Leader.Header(), Steps: list, Recent: recent}
 	if len(ended) == 0 {
-		_, err := l.Leader.ProposeReserved(ctx, c)
+		_, err := j.Leader.ProposeReserved(ctx, c)
 		return err
 	}
-	if err := l.proposeEnds(ctx, c, ended); err != nil {
+	if err := j.proposeEnds(ctx, c, ended); err != nil {
 		return err
 	}
-	sent = slices.DeleteFunc(sent, l.Store.Cached)
+	sent = slices.DeleteFunc(sent, j.Store.Cached)
 	if len(sent) > 0 {
-		l.Workers.MarkPersistedOnHolders(sent)
+		j.Workers.MarkPersistedOnHolders(sent)
 	}
 	return nil
 }
 
 // outcomesOf returns what steps may mean to looks, and the files that the store has got from workers.
-func (l *Log) outcomesOf(list []metastore.Step) (ended []outcome, sent []int64) {
+func (j *journal) outcomesOf(list []metastore.Step) (ended []outcome, sent []int64) {
 	for _, s := range list {
-		r, _ := l.Store.Record(s.Seq)
+		r, _ := j.Store.Record(s.Seq)
 		if r == nil || s.Kind == metastore.Claim || s.Kind == metastore.Overtake || s.Kind == metastore.Note || s.Kind == metastore.Abandon {
 			continue
 		}
@@ -117,10 +129,10 @@ func (l *Log) outcomesOf(list []metastore.Step) (ended []outcome, sent []int64) 
 			continue
 		}
 		ended = append(ended, outcome{
-			seq: s.Seq, paths: l.Store.PathsOf(r), moves: r.Dir && r.Kind != metastore.Attributes && s.Kind != metastore.Stall,
+			seq: s.Seq, paths: j.Store.PathsOf(r), moves: r.Dir && r.Kind != metastore.Attributes && s.Kind != metastore.Stall,
 			rereads: s.Stale || s.Kind != metastore.Settle || r.Kind == metastore.Move && r.Unchecked,
 		})
-		if s.Kind == metastore.Settle && r.Bytes() > 0 && l.Store.Content(r.File) == nil {
+		if s.Kind == metastore.Settle && r.Bytes() > 0 && j.Store.Content(r.File) == nil {
 			sent = append(sent, r.File)
 		}
 	}
@@ -128,16 +140,16 @@ func (l *Log) outcomesOf(list []metastore.Step) (ended []outcome, sent []int64) 
 }
 
 // proposeEnds proposes a command that ends records.
-func (l *Log) proposeEnds(ctx context.Context, c metastore.Advance, ended []outcome) error {
-	f, err := l.looks.announce(l.ctx, ended)
+func (j *journal) proposeEnds(ctx context.Context, c metastore.Advance, ended []outcome) error {
+	f, err := j.looks.announce(j.ctx, ended)
 	if err != nil {
 		return ErrNotLeading
 	}
-	result, err := l.Leader.ProposeReserved(ctx, c)
+	result, err := j.Leader.ProposeReserved(ctx, c)
 	if err == nil {
 		ended = narrowed(ended, result.Touched)
 	}
-	l.looks.finish(f, ended)
+	j.looks.finish(f, ended)
 	return err
 }
 

@@ -4,16 +4,15 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"maps"
-	"path"
+	"errors"
+	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
-	"time"
 
-	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/ufs"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // A file that is written through has its upload from the start, and a worker fills it while the client writes. CompleteFile is then
@@ -131,227 +130,169 @@ func (l *Log) CopyVersion(ctx context.Context, from ufs.Object, target metastore
 	return info, err
 }
 
-// editCheckLimit is how long a writer waits to hear whether a store would refuse its edit. One that is slower refuses it later.
-const editCheckLimit = time.Second
+// Parts of a multipart upload that the cache has no room for go through a worker to the store, where nothing of them is visible
+// ([metastore.BeginPart]). The completion is then a held put: it sends the parts that are cached, joins all, and completes the upload.
 
-// editRefusal asks a store whether it would refuse an edit of the stored file at a path. possible says that it refuses some edits.
-func (l *Log) editRefusal(ctx context.Context, m metastore.Mount, path string) (refusal error, possible bool) {
-	_ = l.use(m, func(s store) error { // one that cannot be opened has refused nothing
-		checker, able := s.plain.(ufs.EditChecker)
-		possible = able && checker.RefusesEdits()
-		return nil
+// Whole is the number of a part that is all of its object. It may be longer than a bucket allows a part to be.
+const Whole = 0
+
+// partsAtOnce is how many cached parts of one upload are sent at the same time.
+const partsAtOnce = 4
+
+// BeginPart has the store take the part that is written under an id, and returns its handle.
+func (l *Log) BeginPart(ctx context.Context, u metastore.Multipart, file int64, number int) (handle string, err error) {
+	m := l.Store.MountAt(u.Path)
+	if err := stopped(m); err != nil {
+		return "", err
+	}
+	err = l.use(m, func(s store) (err error) {
+		handle, err = l.beginPart(ctx, s, u, file, number)
+		return err
 	})
-	if !possible || stopped(m) != nil {
-		return nil, false
-	}
-	if r, _ := l.Store.Resolve(path); r.Inode == nil || r.Inode.Dir || r.Inode.Persistence != metastore.Persisted || r.Pending {
-		return nil, true
-	}
-	ctx, cancel := context.WithTimeout(ctx, editCheckLimit)
-	defer cancel()
-	answer := make(chan error, 1)
-	go func() { // no context ends a call to a folder that hangs
-		answer <- l.use(m, func(s store) error { return s.plain.(ufs.EditChecker).CheckEdit(ctx, nameIn(m, path)) })
-	}()
-	select {
-	case err := <-answer:
-		if ufs.Refused(err) {
-			refusal = ufs.WithoutPath(err)
+	return handle, err
+}
+
+func (l *Log) beginPart(ctx context.Context, s store, u metastore.Multipart, file int64, number int) (string, error) {
+	part := ufs.Part{Number: number, Token: l.Cluster + "-" + rand.Text()}
+	if _, takes := s.plain.(ufs.PartTaker); takes && number == Whole {
+		return l.beginInBucket(ctx, s, u, file)
+	} else if takes {
+		shared, err, _ := l.sharedUploads.Do(strconv.FormatInt(u.ID, 16), func() (any, error) {
+			if r := l.Store.PartRecord(u.ID, u.ID); r != nil {
+				return r.Upload, nil
+			}
+			return l.beginInBucket(l.ctx, s, u, u.ID) // not the caller's context: others wait for it
+		})
+		if err != nil {
+			return "", err
 		}
-	case <-ctx.Done():
+		part.Upload = shared.(string)
 	}
-	return refusal, true
+	_, err := l.Leader.ProposeReserved(ctx, metastore.BeginPart{Header: l.Leader.Header(), Path: u.Path, Multipart: u.ID, File: file, Token: part.Token, Upload: part.Handle()})
+	return part.Handle(), err
 }
 
-// isEdit reports whether a command gives other bytes to a file that may exist.
-func isEdit(c Command) bool {
-	switch c := c.(type) {
-	case metastore.PatchFile:
-		return !c.Same
-	case metastore.PublishFile:
-		return c.Replaces != 0
-	case metastore.PutObject:
-		return !c.Dir && !c.IfAbsent
+// beginInBucket begins the bucket's own upload, and logs it under an id.
+func (l *Log) beginInBucket(ctx context.Context, s store, u metastore.Multipart, file int64) (string, error) {
+	m := l.Store.MountAt(u.Path)
+	draft := &metastore.Record{Name: nameIn(m, u.Path), Token: l.Cluster + "-" + rand.Text(), Length: -1}
+	d := draftOf(draft)
+	d.Headers = headersOf(u.Description)
+	l.awaitRemovals(ctx, m, draft.Name)
+	upload, err := s.Begin(ctx, d)
+	if err != nil {
+		return "", forCallers(draft, u.Path, err)
 	}
-	return false
+	_, err = l.Leader.ProposeReserved(l.ctx, metastore.BeginPart{Header: l.Leader.Header(), Path: u.Path, Multipart: u.ID, File: file, Token: draft.Token, Upload: upload})
+	if errors.As(err, new(*metastore.Error)) { // after any other error the log may have it
+		_ = l.cancelUpload(m, draft, upload) // it has no byte
+	}
+	return upload, err
 }
 
-// How long the result of a check is believed.
-const (
-	acceptedFor = 10 * time.Second
-	refusedFor  = time.Second // in the same directory
-)
-
-// mostAccepted bounds the directories that a [writeCheck] remembers.
-const mostAccepted = 1024
-
-// writeCheck keeps writers from piling up changes that a store will never take. It asks the store before a change is acknowledged:
-//
-//   - about each file that is made or written, while a change of the mount is parked as refused. One acceptance holds for the whole mount.
-//   - about each change, while the mount is doubted: from the start of [Log.CheckWrites] until the store accepts a write at the mount's top.
-//     An acceptance holds for its directory and those below.
-//
-// So writes work again as soon as the keys do, and in other directories if only some are denied.
-type writeCheck struct {
-	doubted atomic.Bool
-	turn    chan struct{} // full during a check: many writers share one. It guards the rest
-
-	options  map[string]string    // of the mount, when the following was found
-	proved   bool                 // the store has accepted a write at the top
-	accepted map[string]time.Time // until when, by directory
-	refusal  struct {
-		dir   string
-		until time.Time
-		err   error
+// join gives the store the file of a held put. If a part is gone, that is ENODATA.
+func (t *try) join(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	if err := s.Cancel(t.ctx, d, k.upload); err != nil { // that of an earlier leader
+		return ufs.Info{}, err
 	}
+	k.upload = ""
+	if err := stillTaken(t.ctx, s, d); err != nil {
+		return ufs.Info{}, err
+	}
+	parts, err := t.storeParts(s, k)
+	var upload, receipt string
+	if err == nil {
+		upload, receipt, err = t.assemble(s, k, d, parts)
+	}
+	if err != nil {
+		return ufs.Info{}, t.explainGone(k, err, syscall.ESTALE)
+	}
+	if err := t.note(k, receipt); err != nil {
+		return ufs.Info{}, err
+	}
+	if err := t.confirm(k); err != nil {
+		return ufs.Info{}, err
+	}
+	info, err := s.Complete(t.ctx, d, upload, receipt)
+	return info, t.explainGone(k, err, syscall.ENOENT)
 }
 
-func (l *Log) writeCheckOf(m metastore.Mount) *writeCheck {
-	entry, found := l.writeChecks.Load(m.ID)
-	if !found {
-		entry, _ = l.writeChecks.LoadOrStore(m.ID, &writeCheck{turn: make(chan struct{}, 1), accepted: map[string]time.Time{}})
+// explainGone words ENOENT, and one more errno, as the loss of a part.
+func (t *try) explainGone(k *task, err error, also syscall.Errno) error {
+	if errno := ufs.Errno(err); errno != syscall.ENOENT && errno != also || ufs.Retryable(err) {
+		return err
 	}
-	return entry.(*writeCheck)
+	at := t.pathOf(k.Record)
+	return judged{errorf(at, syscall.ENODATA, "The under file system cannot make %s of its parts: upload it again (%v)", at, err), refused}
 }
 
-// begin waits for the turn. What is known of other keys is forgotten.
-func (c *writeCheck) begin(ctx context.Context, m metastore.Mount) (end func(), err error) {
-	select {
-	case c.turn <- struct{}{}:
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	if !maps.Equal(c.options, m.Options) {
-		c.options, c.proved, c.refusal.until = m.Options, false, time.Time{}
-		clear(c.accepted)
-	}
-	return func() { <-c.turn }, nil
-}
-
-func (c *writeCheck) accepts(dir string, now time.Time) bool {
-	for !now.Before(c.accepted[dir]) {
-		if dir == path.Dir(dir) {
-			return false
-		}
-		dir = path.Dir(dir)
-	}
-	return true
-}
-
-// ask returns the store's refusal of a file. The caller has the turn.
-func (l *Log) ask(ctx context.Context, c *writeCheck, m metastore.Mount, file string) (refusal error) {
-	dir := path.Dir(file)
-	if c.accepts(dir, time.Now()) {
-		return nil
-	}
-	if c.refusal.dir == dir && time.Now().Before(c.refusal.until) {
-		return c.refusal.err
-	}
-	_ = l.use(m, func(s store) error { // one that cannot be opened has refused nothing
-		refusal = ufs.CheckWritable(ctx, s.plain, nameIn(m, file))
-		return nil
-	})
-	if refusal != nil {
-		c.refusal.dir, c.refusal.until, c.refusal.err = dir, time.Now().Add(refusedFor), ufs.WithoutPath(refusal)
-		return c.refusal.err
-	}
-	if dir == m.Path {
-		c.proved = true
-		c.doubted.Store(false)
-	}
-	if !c.doubted.Load() {
-		if l.Store.Parked(m.ID, metastore.Refused) == 0 { // a change that is refused later outdates this
-			return nil
-		}
-		dir = m.Path
-	}
-	if len(c.accepted) >= mostAccepted {
-		clear(c.accepted)
-	}
-	c.accepted[dir] = time.Now().Add(acceptedFor)
-	return nil
-}
-
-// checkWrite returns EACCES if the store of a mount is known to refuse a change.
-func (l *Log) checkWrite(ctx context.Context, m metastore.Mount, change Change) error {
-	if !change.Repeated && isEdit(change.Command(change.Header)) {
-		if refusal, _ := l.editRefusal(ctx, m, change.Path); refusal != nil {
-			return errorf(change.Path, syscall.EACCES, "cannot change %s in the under file system: %v", change.Path, refusal)
-		}
-	}
-	parked, doubted := l.Store.Parked(m.ID, metastore.Refused) > 0, l.writeCheckOf(m).doubted.Load()
-	if !parked && !doubted || change.Repeated {
-		return nil
-	}
-	file, writes := change.Path, change.Adds
-	switch change.Command(change.Header).(type) {
-	case metastore.PublishFile:
-		writes = true
-	case metastore.CreateDirectory, metastore.SetAttribute: // keys may be limited to this very directory
-		if r, _ := l.Store.Resolve(file); r.Inode == nil || r.Inode.Dir {
-			file = path.Join(file, ufs.WriteCheckName)
-		}
-	}
-	if !doubted && (!writes || change.Wait) { // a caller that waits gets the store's own answer
-		return nil
-	}
-	refusal, err := l.refusalOf(ctx, m, file)
-	if refusal != nil {
-		return errorf(change.Path, syscall.EACCES, "cannot write %s: the under file system refuses writes: %v", change.Path, refusal)
-	}
-	return err
-}
-
-// refusalOf asks the store about a file. One that is pending is never refused: the store may be about to get its truncation, or an empty file,
-// and must then get the bytes that followed.
-func (l *Log) refusalOf(ctx context.Context, m metastore.Mount, file string) (refusal, err error) {
-	if r, _ := l.Store.Resolve(file); stopped(m) != nil || r.Inode != nil && !r.Inode.Dir && r.Inode.Persistence != metastore.Persisted {
-		return nil, nil
-	}
-	c := l.writeCheckOf(m)
-	end, err := c.begin(ctx, m)
+// storeParts has workers send the parts of a put that only they have. It returns the records of all parts, each with its receipt.
+func (t *try) storeParts(s store, k *task) ([]*metastore.Record, error) {
+	parts, err := t.Store.PartsJoinedBy(k.Record)
 	if err != nil {
 		return nil, err
 	}
-	defer end()
-	return l.ask(ctx, c, m, file), nil
+	u, err := t.Store.Multipart(t.pathOf(k.Record), k.Multipart)
+	if err != nil {
+		return nil, err
+	}
+	records := make([]*metastore.Record, len(parts))
+	group, ctx := errgroup.WithContext(t.ctx)
+	group.SetLimit(partsAtOnce)
+	for i, p := range parts {
+		if records[i] = t.Store.PartRecord(u.ID, p.ID); records[i] == nil || records[i].Receipt == "" {
+			group.Go(func() (err error) {
+				records[i], err = t.storePart(ctx, s, k, u, p)
+				return err
+			})
+		}
+	}
+	return records, group.Wait()
 }
 
-// CheckFile tells whether a write of a file would be refused, and whether that of any file in its mount may be.
-func (l *Log) CheckFile(ctx context.Context, file string) (refusals []*clusterpb.WriteRefusal, doubted bool, err error) {
-	m := l.Store.MountAt(file)
-	refusal, doubted := l.editRefusal(ctx, m, file)
-	if refusal == nil && (l.Store.Parked(m.ID, metastore.Refused) > 0 || l.writeCheckOf(m).doubted.Load()) {
-		refusal, err = l.refusalOf(ctx, m, file)
-		doubted = true
+func (t *try) storePart(ctx context.Context, s store, k *task, u metastore.Multipart, p metastore.UploadedPart) (*metastore.Record, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
 	}
-	if refusal != nil {
-		refusals = append(refusals, &clusterpb.WriteRefusal{Mount: m.Path, Reason: refusal.Error()})
+	r := &metastore.Record{Seq: k.Seq, Mount: k.Mount, Kind: metastore.Put, Name: k.Name, File: p.ID, Length: p.Length, BlockSize: p.BlockSize}
+	worker, err := t.log.Senders.chooseSender(r)
+	if err != nil {
+		return nil, err
 	}
-	return refusals, doubted, err
+	if r.Upload, err = t.log.beginPart(ctx, s, u, p.ID, int(p.Number)); err != nil {
+		return nil, err
+	}
+	sent, err := t.send(&task{Record: r, upload: r.Upload}, worker)
+	if err != nil {
+		return nil, err
+	}
+	r.Receipt = sent.GetReceipt()
+	_, err = t.Leader.ProposeReserved(ctx, metastore.BeginUpload{Header: t.Leader.Header(), File: p.ID, Upload: r.Upload, Receipt: r.Receipt, Length: p.Length})
+	return r, err
 }
 
-// CheckWrites returns those of the writable mounts at and below a path whose stores refuse a write at their top. A store that has accepted
-// one is asked again only with other options, or while it refuses a change.
-func (l *Log) CheckWrites(ctx context.Context, at string) (refusals []*clusterpb.WriteRefusal, err error) {
-	for _, m := range l.Store.Mounts() {
-		if stopped(m) != nil || !metastore.PathWithin(m.Path, at) && m.ID != l.Store.MountAt(at).ID {
-			continue
-		}
-		c := l.writeCheckOf(m)
-		end, err := c.begin(ctx, m)
-		if err != nil {
-			return nil, err
-		}
-		if !c.proved || l.Store.Parked(m.ID, metastore.Refused) > 0 {
-			c.proved = false
-			c.doubted.Store(true)
-			delete(c.accepted, m.Path)
-			if refusal := l.ask(ctx, c, m, path.Join(m.Path, ufs.WriteCheckName)); refusal != nil {
-				refusals = append(refusals, &clusterpb.WriteRefusal{Mount: m.Path, Reason: refusal.Error()})
-			}
-		}
-		end()
+// assemble returns a filled upload that consists of some parts. Unless the store has taken them into its own, a worker copies them into a
+// new one, which is the task's.
+func (t *try) assemble(s store, k *task, d ufs.Draft, parts []*metastore.Record) (upload, receipt string, err error) {
+	var receipts []string
+	for _, p := range parts {
+		receipts = append(receipts, p.Receipt)
 	}
-	return refusals, nil
+	if taker, takes := s.plain.(ufs.PartTaker); takes {
+		first, isPart := ufs.ParsePart(parts[0].Upload)
+		if !isPart && len(parts) == 1 { // it is [Whole]
+			return parts[0].Upload, parts[0].Receipt, nil
+		}
+		receipt, err = taker.JoinParts(d.Name, first.Upload, receipts)
+		return first.Upload, receipt, err
+	}
+	worker, err := t.log.Senders.chooseSender(&metastore.Record{Seq: k.Seq, Mount: k.Mount, Name: k.Name}) // which needs no cached byte
+	if err != nil {
+		return "", "", err
+	}
+	if err := t.begin(s, k, d); err != nil {
+		return "", "", err
+	}
+	sent, err := t.send(&task{Record: k.Record, upload: k.upload, parts: receipts}, worker)
+	return k.upload, sent.GetReceipt(), err
 }

@@ -15,7 +15,8 @@ import (
 
 // try is one attempt at a record, or at several removals.
 type try struct {
-	*Log
+	*stores
+	log    *Log
 	mount  metastore.Mount
 	tasks  []*task
 	ctx    context.Context
@@ -182,12 +183,12 @@ func parking(k *task) metastore.Step {
 
 // refuse drops a held record that failed, or has it doubted, and keeps the reason for its caller.
 func (t *try) refuse(k *task) metastore.Step {
-	if t.Log.ctx.Err() != nil {
+	if t.stores.ctx.Err() != nil {
 		return metastore.Step{} // the next leader goes on with it
 	}
-	t.mu.Lock()
-	t.mu.refusals[k.Seq] = refusal{err: k.err, at: time.Now()}
-	t.mu.Unlock()
+	t.log.mu.Lock()
+	t.log.mu.refusals[k.Seq] = refusal{err: k.err, at: time.Now()}
+	t.log.mu.Unlock()
 	partly := k.Kind == metastore.RemoveTree && (k.asked || k.unsure)
 	unknown := k.verdict != conflict && k.unsure || k.asked && (k.verdict == passing || k.verdict == later && !partly)
 	return metastore.Step{Kind: metastore.Drop, Stale: k.verdict == conflict || partly, Unsure: unknown}
@@ -198,7 +199,7 @@ func (t *try) advance(list ...metastore.Step) error {
 	if len(list) == 0 {
 		return nil
 	}
-	return t.Log.propose(&steps{list: list, awaited: t.awaited})
+	return t.log.journal.propose(&steps{list: list, awaited: t.awaited})
 }
 
 // confirmedFor is how long the word of a quorum holds. It is far less than an election takes.
@@ -301,11 +302,11 @@ func wantGone(ctx context.Context, u ufs.UFS, name string) error {
 // concludeDoubt decides what the log is told of a doubted task. A store that refuses to tell will not do so later.
 func (t *try) concludeDoubt(k *task) metastore.Step {
 	path := t.pathOf(k.Record)
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	t.log.mu.Lock()
+	defer t.log.mu.Unlock()
 	if k.err == nil {
-		if delete(t.mu.refusals, k.Seq); k.Kind == metastore.Put {
-			t.mu.landed[k.File] = time.Now()
+		if delete(t.log.mu.refusals, k.Seq); k.Kind == metastore.Put {
+			t.log.mu.landed[k.File] = time.Now()
 		}
 		k.settled.Kind = metastore.Settle
 		return k.settled
@@ -314,11 +315,11 @@ func (t *try) concludeDoubt(k *task) metastore.Step {
 	if t.ctx.Err() != nil || k.verdict == later || k.verdict == passing && (ufs.Retryable(k.err) || ufs.Errno(k.err) != syscall.ENOENT) {
 		return metastore.Step{}
 	}
-	why := refusal{err: t.mu.refusals[k.Seq].err, at: time.Now()}
+	why := refusal{err: t.log.mu.refusals[k.Seq].err, at: time.Now()}
 	if why.err == nil { // another leader had the reason
 		why.err = errorf(path, syscall.EIO, "the under file system has failed to change %s; nothing has changed", path)
 	}
-	t.mu.refusals[k.Seq], k.err = why, nil
+	t.log.mu.refusals[k.Seq], k.err = why, nil
 	return metastore.Step{Kind: metastore.Drop, Stale: k.Kind == metastore.RemoveTree || k.Kind == metastore.Put || k.Kind == metastore.Mkdir}
 }
 
@@ -385,11 +386,11 @@ func (o *outage) extend(now time.Time) time.Duration {
 
 // patienceFor decides how long a try waits for the store. A held record gets one try, so that waits out an outage. Any other fails
 // soon, which shows the cause in reports, and the log repeats it. So does a copy, whose caller has another way.
-func (l *Log) patienceFor(records []*metastore.Record) link.Patience {
+func patienceFor(records []*metastore.Record, outageWait time.Duration) link.Patience {
 	if !slices.ContainsFunc(records, func(r *metastore.Record) bool { return r.Held != "" && !r.Doubted && !r.IsCopy() }) {
 		return link.Patience{}
 	}
-	return link.Patience{Deadline: l.OutageWait, BriefChanges: records[0].Kind != metastore.Put && records[0].Kind != metastore.Mkdir}
+	return link.Patience{Deadline: outageWait, BriefChanges: records[0].Kind != metastore.Put && records[0].Kind != metastore.Mkdir}
 }
 
 // A store that hangs may carry a request out after its sender has given up. Many stores check no version when they delete, so a late

@@ -23,13 +23,6 @@ type Writers interface {
 // abandonedAfter is how long a withheld file may be without a writer. The next process of a mount registers again meanwhile.
 const abandonedAfter = 3 * time.Second
 
-func (l *Log) writerOf(number int64) (possible, present bool) {
-	if l.Writers == nil {
-		return false, false
-	}
-	return l.Writers.WriterOf(number)
-}
-
 // SetWithholding changes the state of a file if it is withheld. Its put is ordered among the changes of the client.
 func (l *Log) SetWithholding(ctx context.Context, n *metastore.Inode, to metastore.Withholding, client string) error {
 	if !n.Withheld || to == metastore.WithheldClosing && l.Store.RecordOf(n.ID, metastore.Put) != nil {
@@ -68,7 +61,7 @@ func (l *Log) releaseAbandoned() {
 
 // releaseForRoom stores the largest withheld file, unless pending ones are about to make room.
 func (l *Log) releaseForRoom(ctx context.Context) error {
-	files, err := l.withheldAt(ctx, "/")
+	files, err := withheldAt(ctx, l.Store, "/")
 	if err != nil || len(files) == 0 {
 		return err
 	}
@@ -83,27 +76,27 @@ func (l *Log) releaseForRoom(ctx context.Context) error {
 }
 
 // withheldAt lists the withheld files at and below a path that have no record.
-func (l *Log) withheldAt(ctx context.Context, path string) ([]metastore.File, error) {
-	files, err := l.Store.Withheld(ctx)
+func withheldAt(ctx context.Context, ns *metastore.Store, path string) ([]metastore.File, error) {
+	files, err := ns.Withheld(ctx)
 	return slices.DeleteFunc(files, func(f metastore.File) bool {
-		return !metastore.PathWithin(f.Path, path) || l.Store.RecordOf(f.ID, metastore.Put) != nil
+		return !metastore.PathWithin(f.Path, path) || ns.RecordOf(f.ID, metastore.Put) != nil
 	}), err
 }
 
 // orphansAt lists those of them whose writers are silent or gone. They count as pending: either the writer returns, or they are stored.
 func (l *Log) orphansAt(ctx context.Context, path string) (orphans []*pending, err error) {
-	files, err := l.withheldAt(ctx, path)
+	files, err := withheldAt(ctx, l.Store, path)
 	for _, f := range files {
 		if _, present := l.writerOf(f.FileNumber()); !present {
-			orphans = append(orphans, l.pendingOf(f))
+			orphans = append(orphans, pendingOf(l.Store, f))
 		}
 	}
 	return orphans, err
 }
 
 // pendingOf describes a withheld file as a put without a number.
-func (l *Log) pendingOf(f metastore.File) *pending {
-	return &pending{Record: &metastore.Record{Kind: metastore.Put, Mount: l.Store.MountAt(f.Path).ID, File: f.ID, Length: f.Length}, paths: []string{f.Path}}
+func pendingOf(ns *metastore.Store, f metastore.File) *pending {
+	return &pending{Record: &metastore.Record{Kind: metastore.Put, Mount: ns.MountAt(f.Path).ID, File: f.ID, Length: f.Length}, paths: []string{f.Path}}
 }
 
 // Delay has the put of a file wait so long. It is called before the put is logged. Another leader does not know of it.

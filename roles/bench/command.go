@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"slices"
@@ -83,7 +84,7 @@ func runCommand(ctx context.Context, c *cli.Context, o Options) error {
 	if len(report.Points) > 0 {
 		write := report.writeTable
 		if c.Bool("json") {
-			write = report.writeJSON
+			write = func(w io.Writer) error { return writeJSON(w, report) }
 		}
 		if failed := write(c.App.Writer); failed != nil && err == nil {
 			err = failed

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os/signal"
 	"path/filepath"
 	"slices"
@@ -100,7 +101,7 @@ func runFiles(ctx context.Context, c *cli.Context, o FilesOptions) error {
 	if len(report.Lines) > 0 || err == errNothing {
 		write := report.writeTable
 		if c.Bool("json") {
-			write = report.writeJSON
+			write = func(w io.Writer) error { return writeJSON(w, report) }
 		}
 		err = errors.Join(err, write(c.App.Writer))
 	}

@@ -138,7 +138,7 @@ left out: create, unlink: /mnt/goosefs: read-only file system
 func TestFilesJSON(t *testing.T) {
 	var text strings.Builder
 	want := filesSample()
-	if err := want.writeJSON(&text); err != nil {
+	if err := writeJSON(&text, want); err != nil {
 		t.Fatal(err)
 	}
 	var got FilesReport

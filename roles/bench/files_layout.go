@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"goosefs/internal/host"
+	"goosefs/roles/cmdline"
 
 	"golang.org/x/sys/unix"
 )
@@ -57,7 +58,7 @@ func (l FilesLayout) file(root string, i int64) string {
 func (l FilesLayout) bytes() int64 { return l.Size + l.Files*l.FileSize }
 
 func (l FilesLayout) String() string {
-	return fmt.Sprintf("a file of %s and %s files of %s", bytesText(l.Size), commas(l.Files), bytesText(l.FileSize))
+	return fmt.Sprintf("a file of %s and %s files of %s", bytesText(l.Size), cmdline.Commas(l.Files), bytesText(l.FileSize))
 }
 
 // readLayout finds what was laid in root: fs.ErrNotExist if nothing was.

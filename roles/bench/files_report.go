@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -9,6 +8,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"goosefs/roles/cmdline"
 )
 
 // FilesReport is what a measurement of folders found.
@@ -109,7 +110,7 @@ func micros(d time.Duration) float64 { return float64(d) / float64(time.Microsec
 func figure(v float64) string {
 	switch {
 	case v >= 100:
-		return commas(int64(v + 0.5))
+		return cmdline.Commas(int64(v + 0.5))
 	case v >= 10:
 		return strconv.FormatFloat(v, 'f', 1, 64)
 	}
@@ -133,12 +134,6 @@ func (l FilesLine) summary() string {
 		text += ", ratio " + figure(l.Ratio.Median)
 	}
 	return text
-}
-
-func (r *FilesReport) writeJSON(w io.Writer) error {
-	e := json.NewEncoder(w)
-	e.SetIndent("", "  ")
-	return e.Encode(r)
 }
 
 // writeTable writes the report for people.

@@ -19,6 +19,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
+	"goosefs/roles/cmdline"
 )
 
 // Options of a run.
@@ -113,7 +114,7 @@ func (r *run) greet(ctx context.Context, report *Report) error {
 		return err
 	}
 	report.Masters = len(c.Masters)
-	r.progress.say("%d masters serve, %s leads; %s files are there", len(c.Masters), c.Leader, commas(c.Files))
+	r.progress.say("%d masters serve, %s leads; %s files are there", len(c.Masters), c.Leader, cmdline.Commas(c.Files))
 	return nil
 }
 
@@ -145,7 +146,7 @@ func (r *run) point(ctx context.Context, l layout, p *Point) error {
 	}
 	if created > 0 {
 		p.Fill = &fill
-		r.progress.say("filled: %s of %s files in %.0f s, %s/s", commas(created), commas(p.Files), fill.Seconds, commas(int64(fill.PerSecond)))
+		r.progress.say("filled: %s of %s files in %.0f s, %s/s", cmdline.Commas(created), cmdline.Commas(p.Files), fill.Seconds, cmdline.Commas(int64(fill.PerSecond)))
 	}
 	if r.masters != nil {
 		if p.Costs, err = r.masters.costs(); err != nil {
@@ -160,7 +161,7 @@ func (r *run) point(ctx context.Context, l layout, p *Point) error {
 			return err
 		}
 		for _, f := range phases {
-			r.progress.say("%-10s %3d clients %10s/s   p50 %.2f ms   p99 %.2f ms", f.Operation, f.Clients, commas(int64(f.PerSecond)), f.P50, f.P99)
+			r.progress.say("%-10s %3d clients %10s/s   p50 %.2f ms   p99 %.2f ms", f.Operation, f.Clients, cmdline.Commas(int64(f.PerSecond)), f.P50, f.P99)
 		}
 	}
 	if r.options.Wide > 0 {
@@ -252,7 +253,7 @@ func (r *run) list(ctx context.Context) (Listing, error) {
 			return listing, fmt.Errorf("%s has %d entries, ls printed %d", dir, r.options.Wide, lines.n)
 		}
 	}
-	r.progress.say("fs ls of %s entries: %.2f s", commas(listing.Entries), median(listing.Seconds))
+	r.progress.say("fs ls of %s entries: %.2f s", cmdline.Commas(listing.Entries), median(listing.Seconds))
 	return listing, nil
 }
 

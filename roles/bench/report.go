@@ -11,6 +11,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"goosefs/roles/cmdline"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -77,10 +79,10 @@ type Cost struct {
 	Metastore int64  `json:"metastoreBytes"`    // on disk
 }
 
-func (r *Report) writeJSON(w io.Writer) error {
+func writeJSON(w io.Writer, report any) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
-	return e.Encode(r)
+	return e.Encode(report)
 }
 
 // writeTable writes the report for people.
@@ -91,7 +93,7 @@ func (r *Report) writeTable(w io.Writer) error {
 	}
 	fmt.Fprintf(w, "goosefs %s, %d masters %s, clients on %d processors, %s\n", r.Version, r.Masters, where, r.CPUs, r.Time.Format(time.DateTime))
 	for _, p := range r.Points {
-		fmt.Fprintf(w, "\n%s files in %s directories\n", commas(p.Files), commas(p.Directories))
+		fmt.Fprintf(w, "\n%s files in %s directories\n", cmdline.Commas(p.Files), cmdline.Commas(p.Directories))
 		if err := p.write(w); err != nil {
 			return err
 		}
@@ -109,9 +111,9 @@ func (p *Point) write(w io.Writer) error {
 	for _, f := range phases {
 		names := ""
 		if f.Names > 0 {
-			names = commas(int64(float64(f.Names) / f.Seconds))
+			names = cmdline.Commas(int64(float64(f.Names) / f.Seconds))
 		}
-		fmt.Fprintf(t, "%s\t%d\t%s\t%.2f\t%.2f\t%.1f\t%s\t%.2f\t%.2f\t%d\t\n", f.Operation, f.Clients, commas(int64(f.PerSecond)),
+		fmt.Fprintf(t, "%s\t%d\t%s\t%.2f\t%.2f\t%.1f\t%s\t%.2f\t%.2f\t%d\t\n", f.Operation, f.Clients, cmdline.Commas(int64(f.PerSecond)),
 			f.P50, f.P99, f.Max, names, f.MasterBusySeconds/f.Seconds, f.ClientBusySeconds/f.Seconds, f.Failures)
 	}
 	if err := t.Flush(); err != nil {
@@ -133,7 +135,7 @@ func (p *Point) write(w io.Writer) error {
 		return err
 	}
 	if len(p.Listing.Seconds) > 0 {
-		fmt.Fprintf(w, "\nfs ls of %s entries: %.2f s (median of %d)\n", commas(p.Listing.Entries), median(p.Listing.Seconds), len(p.Listing.Seconds))
+		fmt.Fprintf(w, "\nfs ls of %s entries: %.2f s (median of %d)\n", cmdline.Commas(p.Listing.Entries), median(p.Listing.Seconds), len(p.Listing.Seconds))
 	}
 	if p.SnapshotSeconds > 0 {
 		fmt.Fprintf(w, "snapshot: %.2f s, %s\n", p.SnapshotSeconds, mega(p.SnapshotBytes))
@@ -143,7 +145,7 @@ func (p *Point) write(w io.Writer) error {
 	}
 	if c := p.CatchUp; c != nil {
 		fmt.Fprintf(w, "a follower with an empty disk caught up in %.1f s: creates by %d clients, p99 %.2f ms before and %.2f ms meanwhile, %s/s and %s/s\n",
-			c.Seconds, c.Before.Clients, c.Before.P99, c.During.P99, commas(int64(c.Before.PerSecond)), commas(int64(c.During.PerSecond)))
+			c.Seconds, c.Before.Clients, c.Before.P99, c.During.P99, cmdline.Commas(int64(c.Before.PerSecond)), cmdline.Commas(int64(c.During.PerSecond)))
 	}
 	if p.RestartSeconds > 0 {
 		fmt.Fprintf(w, "all masters killed and started: served after %.2f s\n", p.RestartSeconds)
@@ -152,15 +154,6 @@ func (p *Point) write(w io.Writer) error {
 }
 
 func mega(bytes int64) string { return strconv.FormatInt(bytes>>20, 10) + " MiB" }
-
-// commas writes 1234567 as 1,234,567.
-func commas(n int64) string {
-	text := strconv.FormatInt(n, 10)
-	for i := len(text) - 3; i > 0 && text[i-1] != '-'; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
 
 // histogram counts durations in buckets that are at most 1/32 wide of what they hold. The zero value is empty.
 type histogram struct {
@@ -272,9 +265,9 @@ func (p *progress) watch(what string, done *atomic.Int64, total int64) (stop fun
 func line(what string, done, first, total int64, passed time.Duration) string {
 	perSecond := float64(done-first) / max(passed.Seconds(), 1e-3)
 	if total == 0 {
-		return fmt.Sprintf("%s: %s, %s/s", what, commas(done), commas(int64(perSecond)))
+		return fmt.Sprintf("%s: %s, %s/s", what, cmdline.Commas(done), cmdline.Commas(int64(perSecond)))
 	}
-	text := fmt.Sprintf("%s: %s of %s, %s/s", what, commas(done), commas(total), commas(int64(perSecond)))
+	text := fmt.Sprintf("%s: %s of %s, %s/s", what, cmdline.Commas(done), cmdline.Commas(total), cmdline.Commas(int64(perSecond)))
 	if perSecond >= 1 {
 		left := time.Duration(float64(total-done) / perSecond * float64(time.Second))
 		text += fmt.Sprintf(", %s left", left.Round(time.Second))

@@ -61,7 +61,7 @@ all masters killed and started: served after 2.35 s
 func TestJSON(t *testing.T) {
 	var text strings.Builder
 	want := sample()
-	if err := want.writeJSON(&text); err != nil {
+	if err := writeJSON(&text, want); err != nil {
 		t.Fatal(err)
 	}
 	var got Report
@@ -82,11 +82,6 @@ func TestLine(t *testing.T) {
 	} {
 		if got != want {
 			t.Errorf("%q, want %q", got, want)
-		}
-	}
-	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", -1234567: "-1,234,567"} {
-		if got := commas(n); got != want {
-			t.Errorf("%d is %s", n, got)
 		}
 	}
 }

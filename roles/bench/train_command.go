@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/internal/conf"
+	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
@@ -114,7 +114,7 @@ func runTrain(ctx context.Context, app *cli.App, o trainOptions, version string)
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(app.Writer, "%s has %s files for %s, %s\n", o.dir, commas(int64(files)), o.model.title, bytesText(bytes))
+		_, err = fmt.Fprintf(app.Writer, "%s has %s files for %s, %s\n", o.dir, cmdline.Commas(int64(files)), o.model.title, bytesText(bytes))
 		return err
 	}
 	report, err := train(ctx, o, p)
@@ -123,7 +123,7 @@ func runTrain(ctx context.Context, app *cli.App, o trainOptions, version string)
 	}
 	report.Version = version
 	if o.json {
-		return report.writeJSON(app.Writer)
+		return writeJSON(app.Writer, report)
 	}
 	return report.writeTable(app.Writer, o.model)
 }
@@ -213,18 +213,12 @@ func (r *trainReport) verdict() string {
 	return "keeps " + count + " busy"
 }
 
-func (r *trainReport) writeJSON(w io.Writer) error {
-	e := json.NewEncoder(w)
-	e.SetIndent("", "  ")
-	return e.Encode(r)
-}
-
 func (r *trainReport) writeTable(w io.Writer, m model) error {
 	var b strings.Builder
 	first := r.FirstEpoch
 	fmt.Fprintf(&b, "goosefs %s, %d processors, %s\n", r.Version, r.CPUs, r.Time.Format(time.DateTime))
 	fmt.Fprintf(&b, "%s: an accelerator takes %s files/s, and counts as busy from %.0f %% utilization\n", m.title, figure(m.demand()), 100*m.pass)
-	fmt.Fprintf(&b, "%s (%s): %s files, %s, listed in %s s\n", r.Folder.Path, r.Folder.FileSystem, commas(int64(first.Files)), bytesText(first.Bytes), figure(r.ListSeconds))
+	fmt.Fprintf(&b, "%s (%s): %s files, %s, listed in %s s\n", r.Folder.Path, r.Folder.FileSystem, cmdline.Commas(int64(first.Files)), bytesText(first.Bytes), figure(r.ListSeconds))
 	fmt.Fprintf(&b, "first epoch, without compute time: %s s, %s files/s, %s MB/s\n\n",
 		figure(first.Seconds), figure(float64(first.Files)/first.Seconds), figure(float64(first.Bytes)/1e6/first.Seconds))
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)

@@ -2,7 +2,7 @@
 //
 // A page is a file with a function that asks the cluster, and a template of the same name. The function calls through [visit.fs], in
 // the visitor's place, so the masters check each call as they would a command. What the console asks as the master itself has no names
-// of the namespace in it, or passes names.go.
+// of the namespace in it, or is checked by [visit.maySee] or [hasPath].
 //
 // assets/console.js asks for the open page again and again, and changes what differs.
 package console

@@ -4,9 +4,9 @@
 // (users.go), so masters and workers apply their own rules. What must be atomic, such as a conditional write, is one call of the masters'
 // service Objects.
 //
-// route.go finds the operation of a request, and each operation has a file of its name. Bytes come in through body.go, which returns
+// request.go finds the operation of a request, and the operations have files of their names. Bytes come in through body.go, which returns
 // io.EOF only when all that the client has promised of them holds; until then they have no name. They go out through get_object.go,
-// by sendfile.go where a worker on this host lends them.
+// by sendfile (conn.go) where a worker on this host lends them.
 //
 // # Other writers of the source
 //
@@ -129,7 +129,7 @@ type Proxy struct {
 	answered atomic.Int64 // when the latest request ended, as the time since started
 	counts   struct {
 		took                   meter.ByName // by operation
-		failed                 sync.Map     // *atomic.Int64 by s3err.Code
+		failed                 sync.Map     // *atomic.Int64 by s3api.Code
 		received, sent, direct atomic.Int64 // bytes of objects; the last are those of sent that went by sendfile
 	}
 

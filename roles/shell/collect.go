@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -44,13 +45,13 @@ func collectInfoVerb() verb {
 			}
 			one := parts[part]
 			if one == nil && part != "all" {
-				return usagef("invalid part %q; one of all, %s", part, strings.Join(sortedNames(parts), ", "))
+				return usagef("invalid part %q; one of all, %s", part, strings.Join(slices.Sorted(maps.Keys(parts)), ", "))
 			}
 			return collectInto(ctx, s, "goosefs-info", dir, func(a *archive) error {
 				if one != nil {
 					return one(ctx, s, a)
 				}
-				for _, name := range sortedNames(parts) {
+				for _, name := range slices.Sorted(maps.Keys(parts)) {
 					if err := parts[name](ctx, s, a); err != nil {
 						return err
 					}
@@ -249,7 +250,7 @@ func addOutputs(ctx context.Context, s *session, a *archive, folder string, comm
 	if _, err := s.cluster(); err != nil {
 		return a.add(folder+"/error.txt", err.Error()+"\n")
 	}
-	for _, name := range sortedNames(commands) {
+	for _, name := range slices.Sorted(maps.Keys(commands)) {
 		var text bytes.Buffer
 		part := *s
 		part.out, part.errOut, part.toPerson, part.watched, part.reported = bufio.NewWriter(&text), &text, false, false, nil

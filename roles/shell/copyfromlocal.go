@@ -34,17 +34,14 @@ func copyFromLocalVerb() verb {
 	}
 }
 
-// mostThreads is how many files a command copies at a time at most.
-const mostThreads = 256
-
 func runCopyFromLocal(ctx context.Context, s *session) error {
 	w, err := s.writing()
 	if err != nil {
 		return err
 	}
-	threads := s.flags.Int("thread")
-	if threads < 1 || threads > mostThreads {
-		return usagef("--thread: %d is not between 1 and %d", threads, mostThreads)
+	threads, err := s.threads("--thread")
+	if err != nil {
+		return err
 	}
 	c, err := s.cluster()
 	if err != nil {

@@ -64,16 +64,7 @@ func runCopyToLocal(ctx context.Context, s *session) error {
 			return faultf("copy", target, syscall.ENOENT, "There is no local folder %s: make it first", above)
 		}
 	}
-	for _, source := range sources {
-		err := copyTree(ctx, s, c, source, target, into, buffer)
-		if stops(err) {
-			return err
-		}
-		if err != nil {
-			s.report(err)
-		}
-	}
-	return s.result()
+	return s.forAll(sources, func(source string) error { return copyTree(ctx, s, c, source, target, into, buffer) })
 }
 
 // copyTree copies what is at source to the local path target or, if into says so, to its name in there.
@@ -116,13 +107,6 @@ func copyTree(ctx context.Context, s *session, c cluster, source, target string,
 	}
 	s.reportAll(failures)
 	return err
-}
-
-// reportAll reports each of several failures.
-func (s *session) reportAll(failures []error) {
-	for _, err := range failures {
-		s.report(err)
-	}
 }
 
 // localCopy is a file or directory and where its copy goes.

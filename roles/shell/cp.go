@@ -44,9 +44,8 @@ func runCp(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	threads := s.flags.Int("thread")
-	if threads < 1 || threads > mostThreads {
-		return usagef("--thread: %d is not between 1 and %d", threads, mostThreads)
+	if _, err := s.threads("--thread"); err != nil {
+		return err
 	}
 	switch from, to := strings.HasPrefix(s.arg(0), "file:"), strings.HasPrefix(s.arg(1), "file:"); {
 	case from && to:
@@ -69,14 +68,7 @@ func runCp(ctx context.Context, s *session) error {
 	} else if info, err := c.Stat(ctx, dst, client.StatOptions{}); len(sources) > 1 && (err != nil || !info.Dir) {
 		return faultf("copy", dst, syscall.ENOTDIR, "%s must be a directory to hold %d copies", dst, len(sources))
 	}
-	for _, source := range sources {
-		if err := copyWithin(ctx, s, c, source, w); stops(err) {
-			return err
-		} else if err != nil {
-			s.report(err)
-		}
-	}
-	return s.result()
+	return s.forAll(sources, func(source string) error { return copyWithin(ctx, s, c, source, w) })
 }
 
 // copyWithin copies what is at source to the second argument.

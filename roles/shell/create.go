@@ -38,19 +38,13 @@ func mkdirVerb() verb {
 
 // eachNew is each for paths that need not exist: a star in them is a star.
 func eachNew(s *session, do func(path string) error) error {
-	for _, arg := range s.flags.Args().Slice() {
+	return s.forAll(s.flags.Args().Slice(), func(arg string) error {
 		path, err := cleanPath(arg)
-		if err == nil {
-			err = do(path)
-		}
-		if stops(err) {
+		if err != nil {
 			return err
 		}
-		if err != nil {
-			s.report(err)
-		}
-	}
-	return s.result()
+		return do(path)
+	})
 }
 
 func touchVerb() verb {

@@ -52,18 +52,13 @@ func copyAsJobs(ctx context.Context, s *session, move bool) error {
 	if err != nil {
 		return err
 	}
-	for _, src := range sources {
+	return s.forAll(sources, func(src string) error {
 		to := dst
 		if len(sources) > 1 {
 			to = join(dst, path.Base(src))
 		}
-		if err := copyAsJob(ctx, s, c, src, to, o); stops(err) {
-			return err
-		} else if err != nil {
-			s.report(err)
-		}
-	}
-	return s.result()
+		return copyAsJob(ctx, s, c, src, to, o)
+	})
 }
 
 // copyOptions reads the flags.

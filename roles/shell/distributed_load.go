@@ -91,15 +91,6 @@ func (s *session) bandwidth() (int64, error) {
 	return n, nil
 }
 
-// number reads a flag that is not below least.
-func (s *session) number(name string, least int) (int, error) {
-	n := s.flags.Int(name)
-	if n < least || n > 1<<20 {
-		return n, usagef("--%s: %d is not between %d and %d", name, n, least, 1<<20)
-	}
-	return n, nil
-}
-
 func runDistributedLoad(ctx context.Context, s *session) error {
 	o, err := loadOptions(s)
 	if err != nil {
@@ -122,12 +113,8 @@ func loadEach(ctx context.Context, s *session, paths []string, o client.LoadOpti
 	if len(paths) == 1 {
 		return distributedLoad(ctx, s, paths[0], o)
 	}
-	for _, path := range paths {
-		if err := distributedLoad(ctx, s, path, o); stops(err) {
-			return err
-		} else if err != nil {
-			s.report(err)
-		}
+	if err := s.forAll(paths, func(path string) error { return distributedLoad(ctx, s, path, o) }); err != nil {
+		return err
 	}
 	return jobsLoaded(ctx, s, paths, o)
 }

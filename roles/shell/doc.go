@@ -3,8 +3,9 @@
 //
 // # Add a command
 //
-//  1. Write a file named after the command, such as du.go. It has a function that returns a [verb]: name, arguments,
-//     help, flags, and the function run, which gets a [session] and returns an error.
+//  1. Write a function that returns a [verb], in the file of the command's family: name, arguments, help, flags, and the
+//     function run, which gets a [session] and returns an error. The steps of the command are functions below it; only
+//     what several families need is a method of the session. rm.go is a short example.
 //  2. Add that function to the list of its group in commands.go (goosefs ns: namespace.go).
 //  3. If the command needs a new call to the cluster, add it to the interface [cluster] in cluster.go, and to the fake
 //     cluster of the tests in fake_test.go.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -112,7 +113,7 @@ func printUsage(s *session, path string, u usage) error {
 	if !s.flags.Bool("g") {
 		return err
 	}
-	names := sortedNames(u.workers)
+	names := slices.Sorted(maps.Keys(u.workers))
 	slices.SortStableFunc(names, func(a, b string) int { return int(min(1, max(-1, u.workers[b]-u.workers[a]))) })
 	for _, host := range names {
 		err = printDu(s, "", cell(u.workers[host]), "", host, "")

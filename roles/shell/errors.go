@@ -89,10 +89,7 @@ func interrupted(err error) bool {
 	return errors.Is(err, context.Canceled) || errors.Is(err, syscall.ECANCELED)
 }
 
-func isNotExist(err error) bool {
-	var errno syscall.Errno
-	return errors.As(err, &errno) && errno == syscall.ENOENT
-}
+func isNotExist(err error) bool { return errnoOf(err) == syscall.ENOENT }
 
 // safe is the text of an error for a terminal: one line, or one for each of several that were joined.
 func safe(err error) string {
@@ -112,8 +109,7 @@ func safe(err error) string {
 
 // errnoOf is the errno in err, EIO if there is none.
 func errnoOf(err error) syscall.Errno {
-	var errno syscall.Errno
-	if errors.As(err, &errno) {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		return errno
 	}
 	return syscall.EIO

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"syscall"
@@ -41,7 +42,7 @@ func (f *fakeCluster) CreateNamespace(_ context.Context, name, ufs string, o cli
 // givenText is what the masters are told of properties.
 func givenText(properties map[string]string, secrets []string) string {
 	var given []string
-	for _, name := range sortedNames(properties) {
+	for _, name := range slices.Sorted(maps.Keys(properties)) {
 		given = append(given, name+"="+properties[name])
 	}
 	return fmt.Sprintf("%s, secret: %s", strings.Join(given, " "), strings.Join(secrets, " "))

@@ -155,7 +155,7 @@ func fluidNumbers(lines []string, n int) error {
 
 // TestFluid runs what docs/internals/fluid-controller.md lists, and reads it as Fluid does.
 func TestFluid(t *testing.T) {
-	page, err := os.ReadFile("../docs/internals/fluid-controller.md")
+	page, err := os.ReadFile("../../docs/internals/fluid-controller.md")
 	if err != nil {
 		t.Fatal(err)
 	}

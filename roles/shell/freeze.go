@@ -271,8 +271,6 @@ func listStates(ctx context.Context, s *session, c cluster) error {
 	return s.printColumns(table, []int{12, 10, 22, 0})
 }
 
-// FORMERLY Package freeze makes the image of a tree, and installs it in a cluster as a frozen state.
-
 // frozenEntryOf returns the entry of a path in a tree. It belongs to root, and has no ACL.
 func frozenEntryOf(tree string, i client.Info) frozen.Entry {
 	e := frozen.Entry{
@@ -288,7 +286,7 @@ func frozenEntryOf(tree string, i client.Info) frozen.Entry {
 	return e
 }
 
-// frozenImage is an EROFS image in a temporary file.
+// frozenImage is the EROFS image of a tree, in a temporary file, until it is installed in a cluster as a frozen state.
 type frozenImage struct {
 	List frozen.List
 	Sum  string // equal for images that show the same

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,8 +38,8 @@ func lsVerb() verb {
 				toggle("p", "list pinned files only"),
 				toggle("R", "list subdirectories, too"),
 				toggle("h", "print human-readable sizes"),
-				&cli.StringFlag{Name: "sort", Usage: "order by " + strings.Join(sortedNames(lsOrders()), ", ")},
-				&cli.StringFlag{Name: "timestamp", Usage: "show " + strings.Join(sortedNames(lsTimes()), ", "), Value: "lastModificationTime"},
+				&cli.StringFlag{Name: "sort", Usage: "order by " + strings.Join(slices.Sorted(maps.Keys(lsOrders())), ", ")},
+				&cli.StringFlag{Name: "timestamp", Usage: "show " + strings.Join(slices.Sorted(maps.Keys(lsTimes())), ", "), Value: "lastModificationTime"},
 				toggle("r", "reverse the order"),
 				jsonFlag(),
 			}
@@ -216,18 +217,9 @@ func choose[T any](s *session, name string, options map[string]T) (chosen T, err
 	}
 	chosen, ok := options[value]
 	if !ok {
-		return chosen, usagef("invalid %s option %q; one of %s", name, value, strings.Join(sortedNames(options), ", "))
+		return chosen, usagef("invalid %s option %q; one of %s", name, value, strings.Join(slices.Sorted(maps.Keys(options)), ", "))
 	}
 	return chosen, nil
-}
-
-func sortedNames[T any](m map[string]T) []string {
-	var names []string
-	for name := range m {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
 }
 
 // modeText is drwxr-xr-x, and a + behind it where the access control list says more.

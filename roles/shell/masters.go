@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/retry"
 	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
@@ -325,10 +326,8 @@ func awaitRecovery(ctx context.Context, c cluster, begun client.Recovery) error 
 		if time.Now().After(deadline) {
 			return faultf("recover", begun.Survivor, syscall.ETIMEDOUT, "%s does not lead yet: see its log. It goes on with the recovery whenever it starts", begun.Survivor)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 200*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

@@ -129,7 +129,7 @@ func printMounts(s *session, mounts []client.MountPoint) {
 // propertiesText is {k=v, l=w}, with secrets masked.
 func propertiesText(properties map[string]string) string {
 	var pairs []string
-	for _, name := range sortedNames(properties) {
+	for _, name := range slices.Sorted(maps.Keys(properties)) {
 		value := properties[name]
 		if conf.IsSecret(name) {
 			value = "******"

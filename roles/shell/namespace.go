@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"goosefs/internal/client"
 	"goosefs/internal/secrets"
@@ -106,7 +106,7 @@ func mountProperties(s *session) (all map[string]string, secrets []string) {
 	for name, value := range hidden {
 		all[name] = value
 	}
-	return all, sortedNames(hidden)
+	return all, slices.Sorted(maps.Keys(hidden))
 }
 
 // namespaceName takes a namespace's path for its name.
@@ -293,8 +293,8 @@ func nsListVerb(name string) verb {
 		flags: func() []cli.Flag {
 			return []cli.Flag{
 				jsonFlag(),
-				&cli.StringFlag{Name: "sort", Usage: "order by " + strings.Join(sortedNames(nsOrders()), ", "), Value: "name"},
-				&cli.StringFlag{Name: "timestamp", Usage: "show " + strings.Join(sortedNames(nsTimes()), ", "), Value: "creationTime"},
+				&cli.StringFlag{Name: "sort", Usage: "order by " + strings.Join(slices.Sorted(maps.Keys(nsOrders())), ", "), Value: "name"},
+				&cli.StringFlag{Name: "timestamp", Usage: "show " + strings.Join(slices.Sorted(maps.Keys(nsTimes())), ", "), Value: "creationTime"},
 				toggle("r", "reverse the order"),
 			}
 		},
@@ -373,24 +373,4 @@ func ttlMillis(n client.Namespace) int64 {
 		return -1
 	}
 	return n.TTL.Milliseconds()
-}
-
-// printColumns prints lines of cells in columns of these widths, or wider ones where a cell and two spaces do not fit.
-func (s *session) printColumns(table [][]string, widths []int) error {
-	widths = slices.Clone(widths)
-	for _, line := range table {
-		for i, cell := range line[:len(line)-1] {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell)+2)
-		}
-	}
-	for _, line := range table {
-		var text strings.Builder
-		for i, cell := range line {
-			fmt.Fprintf(&text, "%-*s", widths[i], cell)
-		}
-		if err := s.printf("%s\n", text.String()); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -2,12 +2,15 @@ package shell
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"goosefs/roles/cmdline"
 
@@ -248,4 +251,24 @@ func (m *meter) stop(ok bool) {
 	}
 	close(m.quit)
 	m.ended.Wait()
+}
+
+// printColumns prints lines of cells in columns of these widths, or wider ones where a cell and two spaces do not fit.
+func (s *session) printColumns(table [][]string, widths []int) error {
+	widths = slices.Clone(widths)
+	for _, line := range table {
+		for i, cell := range line[:len(line)-1] {
+			widths[i] = max(widths[i], utf8.RuneCountInString(cell)+2)
+		}
+	}
+	for _, line := range table {
+		var text strings.Builder
+		for i, cell := range line {
+			fmt.Fprintf(&text, "%-*s", widths[i], cell)
+		}
+		if err := s.printf("%s\n", text.String()); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -40,11 +40,11 @@ func persistVerb() verb {
 }
 
 func runPersist(ctx context.Context, s *session) error {
-	at, timeout := s.flags.Int("p"), s.flags.Int64("t")
-	if at < 1 || at > mostThreads {
-		return usagef("-p: %d is not between 1 and %d", at, mostThreads)
+	at, err := s.threads("-p")
+	if err != nil {
+		return err
 	}
-	wait := s.flags.Int64("w")
+	wait, timeout := s.flags.Int64("w"), s.flags.Int64("t")
 	if wait < 0 || wait > time.Duration(1<<62).Milliseconds() {
 		return usagef("-w: %d is not a valid time in ms", wait)
 	}
@@ -82,12 +82,8 @@ func runPersist(ctx context.Context, s *session) error {
 			return persistOne(ctx, c, i.Path, time.Duration(wait)*time.Millisecond, time.Duration(timeout)*time.Millisecond)
 		},
 		func(i client.Info, err error) error {
-			if stops(err) {
-				return err
-			}
 			if err != nil {
-				s.report(err)
-				return nil
+				return s.survive(err)
 			}
 			done++
 			return s.sayf("(%d/%d) Successfully persisted file: %s\n", done, max(done, total.files), s.name(i.Path))

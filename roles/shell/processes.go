@@ -183,9 +183,9 @@ func metricsClearVerb() verb {
 }
 
 func runMetricsClear(ctx context.Context, s *session) error {
-	threads := s.flags.Int("parallelism")
-	if threads < 1 || threads > mostThreads {
-		return usagef("--parallelism: %d is not between 1 and %d", threads, mostThreads)
+	threads, err := s.threads("--parallelism")
+	if err != nil {
+		return err
 	}
 	c, err := s.cluster()
 	if err != nil {
@@ -223,12 +223,8 @@ func runMetricsClear(ctx context.Context, s *session) error {
 			return c.ClearWorkerMetrics(ctx, doctor.AddressOf(w))
 		},
 		func(w client.Worker, err error) error {
-			if stops(err) {
-				return err
-			}
 			if err != nil {
-				s.report(err)
-				return nil
+				return s.survive(err)
 			}
 			return s.sayf("Successfully cleared metrics of worker %s.\n", w.Host)
 		})

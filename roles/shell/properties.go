@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -300,7 +302,7 @@ func pathConfRemoveVerb() verb {
 				remove = nil
 				for _, one := range settings.List() {
 					if one.GetPath() == path {
-						remove = sortedNames(one.GetProperties())
+						remove = slices.Sorted(maps.Keys(one.GetProperties()))
 					}
 				}
 			}
@@ -377,7 +379,7 @@ func pathConfShowVerb() verb {
 			if s.wantsJSON() {
 				return s.json(map[string]any{"path": path, "properties": properties})
 			}
-			for _, key := range sortedNames(properties) {
+			for _, key := range slices.Sorted(maps.Keys(properties)) {
 				s.printf("%s=%s\n", key, s.name(properties[key]))
 			}
 			return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/retry"
 	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
@@ -209,9 +210,7 @@ func awaitVote(ctx context.Context, c cluster, addr string) error {
 		case time.Since(heard) > learnerGone:
 			return faultf("quorum", addr, syscall.EHOSTUNREACH, "%s was added, but has stopped answering and cannot vote. See its log; it gets its vote when it is back", addr)
 		}
-		select {
-		case <-time.After(votePause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, votePause) {
 			return faultf("quorum", addr, syscall.EINTR, "interrupted; %s has no vote yet, and goes on copying the journal", addr)
 		}
 	}

@@ -16,16 +16,14 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// FORMERLY Package redact takes secrets out of configuration files, logs and reports before they leave the host.
-
 // redacted stands for a secret value.
 const redacted = "******"
 
 // leastLearned is how long a value must be to be looked for in other files: shorter ones are words that occur everywhere.
 const leastLearned = 8
 
-// redactor takes secrets out of texts. What it finds to be secret in one it also finds in those that follow, whatever stands
-// beside it there.
+// A redactor takes secrets out of configuration files, logs and reports before they leave the host. What it finds to be secret in
+// one text it also finds in those that follow, whatever stands beside it there.
 type redactor struct {
 	isSecret func(name string) bool // of a property, an option or a field
 	known    map[string]bool        // answers of isSecret

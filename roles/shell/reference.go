@@ -10,8 +10,6 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// FORMERLY Package reference makes manual pages and completion for shells of the program's own commands.
-
 // ReferenceCommands are `goosefs man` and `goosefs completion`, which describe the whole program that they are part of.
 func ReferenceCommands() []*cli.Command {
 	return []*cli.Command{{

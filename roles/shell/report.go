@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -51,7 +52,7 @@ func runReport(ctx context.Context, s *session) error {
 	report, ok := kinds[kind]
 	if !ok {
 		text := "report " + cmdline.OneLine(kind) + " is an unknown report."
-		if near := conf.Nearest(kind, sortedNames(kinds)); near != "" {
+		if near := conf.Nearest(kind, slices.Sorted(maps.Keys(kinds))); near != "" {
 			text += " Did you mean " + near + "?"
 		}
 		return usagef("%s", text)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
@@ -118,6 +119,27 @@ func (s *session) report(err error) {
 	s.reported = err
 }
 
+// survive reports a failure, if err is one, and returns it only if it [stops] the command.
+func (s *session) survive(err error) error {
+	if stops(err) {
+		return err
+	}
+	if err != nil {
+		s.report(err)
+	}
+	return nil
+}
+
+// forAll runs do on each of some paths, goes on after failures, and returns the command's result.
+func (s *session) forAll(paths []string, do func(path string) error) error {
+	for _, path := range paths {
+		if err := s.survive(do(path)); err != nil {
+			return err
+		}
+	}
+	return s.result()
+}
+
 // result is what a command returns that reported failures.
 func (s *session) result() error {
 	if s.reported == nil {
@@ -141,19 +163,44 @@ func (s *session) each(ctx context.Context, first int, do func(path string) erro
 	for _, arg := range s.flags.Args().Slice()[first:] {
 		paths, err := expand(ctx, c, arg)
 		if err != nil {
-			if stops(err) {
+			if err := s.survive(err); err != nil {
 				return err
 			}
-			s.report(err)
 			continue
 		}
 		for _, path := range paths {
-			if err := do(path); stops(err) {
+			if err := s.survive(do(path)); err != nil {
 				return err
-			} else if err != nil {
-				s.report(err)
 			}
 		}
 	}
 	return s.result()
+}
+
+// mostThreads is how many files a command copies at a time at most.
+const mostThreads = 256
+
+// threads reads a flag, written with its dashes, that says how many things to do at a time.
+func (s *session) threads(flag string) (int, error) {
+	n := s.flags.Int(strings.TrimLeft(flag, "-"))
+	if n < 1 || n > mostThreads {
+		return 0, usagef("%s: %d is not between 1 and %d", flag, n, mostThreads)
+	}
+	return n, nil
+}
+
+// number reads a flag that is not below least.
+func (s *session) number(name string, least int) (int, error) {
+	n := s.flags.Int(name)
+	if n < least || n > 1<<20 {
+		return n, usagef("--%s: %d is not between %d and %d", name, n, least, 1<<20)
+	}
+	return n, nil
+}
+
+// reportAll reports each of several failures.
+func (s *session) reportAll(failures []error) {
+	for _, err := range failures {
+		s.report(err)
+	}
 }

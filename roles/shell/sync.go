@@ -87,9 +87,9 @@ func checkConsistencyVerb() verb {
 }
 
 func runCheckConsistency(ctx context.Context, s *session) error {
-	threads := s.flags.Int("t")
-	if threads < 1 || threads > mostThreads {
-		return usagef("-t: %d is not between 1 and %d", threads, mostThreads)
+	threads, err := s.threads("-t")
+	if err != nil {
+		return err
 	}
 	c, err := s.cluster()
 	if err != nil {
@@ -139,11 +139,8 @@ func repairPaths(ctx context.Context, s *session, c cluster, at string, wrong []
 		func(ctx context.Context, p string) error { return lookAgain(ctx, c, p) },
 		func(p string, err error) error {
 			switch {
-			case stops(err):
-				return err
 			case err != nil:
-				s.report(err)
-				return nil
+				return s.survive(err)
 			case s.wantsJSON():
 				return s.json(map[string]any{"path": p, "repaired": true})
 			}

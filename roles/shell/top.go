@@ -14,6 +14,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/client/activity"
 	"goosefs/internal/proc"
+	"goosefs/internal/retry"
 	"goosefs/internal/secrets"
 	"goosefs/roles/cmdline"
 	"goosefs/roles/doctor"
@@ -80,9 +81,7 @@ func runTop(ctx context.Context, s *session) error {
 		if err := s.out.Flush(); err != nil {
 			return err
 		}
-		select {
-		case <-time.After(every):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, every) {
 			return nil // this is how it ends
 		}
 	}

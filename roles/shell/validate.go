@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -294,8 +295,8 @@ func runTestsVerb(name string) verb {
 			return []cli.Flag{
 				&cli.StringFlag{Name: "directory", Usage: "where to write", Value: "/"},
 				&cli.StringFlag{Name: "operation", Usage: "one of " + strings.Join(testOperations(), ", ")},
-				&cli.StringFlag{Name: "readType", Usage: "one of " + strings.Join(sortedNames(testReads()), ", ")},
-				&cli.StringFlag{Name: "writeType", Usage: "one of " + strings.Join(sortedNames(testWrites()), ", ")},
+				&cli.StringFlag{Name: "readType", Usage: "one of " + strings.Join(slices.Sorted(maps.Keys(testReads())), ", ")},
+				&cli.StringFlag{Name: "writeType", Usage: "one of " + strings.Join(slices.Sorted(maps.Keys(testWrites())), ", ")},
 			}
 		},
 		run: runRunTests,
@@ -378,7 +379,7 @@ func chosenOf[T any](s *session, flag string, all map[string]T) ([]string, error
 	if one := s.flags.String(flag); one != "" {
 		return []string{one}, nil
 	}
-	return sortedNames(all), nil
+	return slices.Sorted(maps.Keys(all)), nil
 }
 
 // testFile writes a file, reads it, and compares. The file that an earlier test left is replaced.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/retry"
 	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
@@ -98,9 +99,7 @@ func runDecommission(ctx context.Context, s *session) error {
 		if len(left) == 0 {
 			return nil
 		}
-		select {
-		case <-time.After(decommissionPause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, decommissionPause) {
 			return faultf("decommission", left[0], syscall.EINTR, "interrupted; the workers go on leaving")
 		}
 	}

@@ -13,8 +13,6 @@ import (
 	"github.com/minio/crc64nvme"
 )
 
-// FORMERLY Package checksum has the checksums that S3 clients send with an object, and makes that of an object from those of its parts.
-
 // Algorithm is a kind of checksum, by its name in S3.
 type Algorithm string
 

@@ -1,4 +1,8 @@
-// Package s3api has the errors of S3: a code that clients act on, its HTTP status, and a message for people.
+// Package s3api has the parts of the S3 protocol that need no cluster.
+//
+// An [Error] has a code that clients act on, its HTTP status, and a message for people. A [Claim] verifies a request that is signed
+// with AWS Signature Version 4, in a header or in a presigned URL, and its [Signature] decodes a body that comes in chunks. An
+// [Algorithm] computes a checksum that clients send with an object, and makes that of an object from those of its parts.
 package s3api
 
 import (

@@ -18,9 +18,6 @@ import (
 	"time"
 )
 
-// FORMERLY Package sigv4 verifies requests that are signed with AWS Signature Version 4, in a header or in a presigned URL, and decodes bodies that
-// come in chunks. Its errors are those of package s3err.
-
 const (
 	algorithm  = "AWS4-HMAC-SHA256"
 	timeLayout = "20060102T150405Z"

@@ -167,7 +167,7 @@ const file_cluster_access_proto_rawDesc = "" +
 	"\alimited\x18\a \x01(\bR\alimited\"\x10\n" +
 	"\x0eCheckFileReply2_\n" +
 	"\x06Access\x12U\n" +
-	"\tCheckFile\x12$.goosefs.cluster.v1.CheckFileRequest\x1a\".goosefs.cluster.v1.CheckFileReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\tCheckFile\x12$.goosefs.cluster.v1.CheckFileRequest\x1a\".goosefs.cluster.v1.CheckFileReplyB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_access_proto_rawDescOnce sync.Once

@@ -376,7 +376,7 @@ const file_cluster_certificates_proto_rawDesc = "" +
 	"\x04Join\x12(.goosefs.cluster.v1.JoinWithTokenRequest\x1a$.goosefs.cluster.v1.CertificateFiles\x12Z\n" +
 	"\x05Renew\x12+.goosefs.cluster.v1.RenewCertificateRequest\x1a$.goosefs.cluster.v1.CertificateFiles\x12`\n" +
 	"\x06Revoke\x12-.goosefs.cluster.v1.RevokeCertificatesRequest\x1a'.goosefs.cluster.v1.RevokedCertificates\x12^\n" +
-	"\vListRevoked\x12&.goosefs.cluster.v1.ListRevokedRequest\x1a'.goosefs.cluster.v1.RevokedCertificatesB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\vListRevoked\x12&.goosefs.cluster.v1.ListRevokedRequest\x1a'.goosefs.cluster.v1.RevokedCertificatesB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_certificates_proto_rawDescOnce sync.Once

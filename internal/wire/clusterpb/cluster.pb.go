@@ -7730,7 +7730,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"SendBackup\x12!.goosefs.cluster.v1.BackupRequest\x1a\x1e.goosefs.cluster.v1.BackupPart0\x01\x12S\n" +
 	"\tLostFiles\x12$.goosefs.cluster.v1.LostFilesRequest\x1a .goosefs.cluster.v1.LostFileList\x12^\n" +
 	"\fDecommission\x12'.goosefs.cluster.v1.DecommissionRequest\x1a%.goosefs.cluster.v1.DecommissionReply\x12O\n" +
-	"\aRecover\x12\".goosefs.cluster.v1.RecoverRequest\x1a .goosefs.cluster.v1.RecoveryPlanB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\aRecover\x12\".goosefs.cluster.v1.RecoverRequest\x1a .goosefs.cluster.v1.RecoveryPlanB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_cluster_proto_rawDescOnce sync.Once

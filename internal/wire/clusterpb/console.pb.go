@@ -548,7 +548,7 @@ const file_cluster_console_proto_rawDesc = "" +
 	"\aConsole\x12Q\n" +
 	"\x05Login\x12'.goosefs.cluster.v1.ConsoleLoginRequest\x1a\x1f.goosefs.cluster.v1.ConsoleLink\x12O\n" +
 	"\bListPage\x12#.goosefs.cluster.v1.ListPageRequest\x1a\x1e.goosefs.cluster.v1.ListedPage\x12X\n" +
-	"\fListSessions\x12'.goosefs.cluster.v1.ListSessionsRequest\x1a\x1f.goosefs.cluster.v1.SessionListB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\fListSessions\x12'.goosefs.cluster.v1.ListSessionsRequest\x1a\x1f.goosefs.cluster.v1.SessionListB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_console_proto_rawDescOnce sync.Once

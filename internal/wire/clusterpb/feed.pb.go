@@ -346,7 +346,7 @@ const file_cluster_feed_proto_rawDesc = "" +
 	"\n" +
 	"ATTRIBUTES\x10\x052X\n" +
 	"\x04Feed\x12P\n" +
-	"\fWatchChanges\x12\x1f.goosefs.cluster.v1.FeedRequest\x1a\x1d.goosefs.cluster.v1.FeedBatch0\x01B\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\fWatchChanges\x12\x1f.goosefs.cluster.v1.FeedRequest\x1a\x1d.goosefs.cluster.v1.FeedBatch0\x01B!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_feed_proto_rawDescOnce sync.Once

@@ -1918,7 +1918,7 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x04Link\x12\x1f.goosefs.cluster.v1.LinkRequest\x1a\x1d.goosefs.cluster.v1.FoundFile\x12K\n" +
 	"\x06Layout\x12!.goosefs.cluster.v1.LayoutRequest\x1a\x1e.goosefs.cluster.v1.FileLayout\x12R\n" +
 	"\n" +
-	"CopyStored\x12%.goosefs.cluster.v1.CopyStoredRequest\x1a\x1d.goosefs.cluster.v1.FoundFileB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"CopyStored\x12%.goosefs.cluster.v1.CopyStoredRequest\x1a\x1d.goosefs.cluster.v1.FoundFileB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_files_proto_rawDescOnce sync.Once

@@ -615,7 +615,7 @@ const file_cluster_health_proto_rawDesc = "" +
 	"\vCheckSource\x12\x1f.goosefs.cluster.v1.SourceCheck\x1a\x1f.goosefs.cluster.v1.SourceState2\xac\x01\n" +
 	"\x06Health\x12R\n" +
 	"\vCheckHealth\x12!.goosefs.cluster.v1.HealthRequest\x1a .goosefs.cluster.v1.HealthReport\x12N\n" +
-	"\vReportProxy\x12\x1f.goosefs.cluster.v1.ProxyReport\x1a\x1e.goosefs.cluster.v1.ProxyReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\vReportProxy\x12\x1f.goosefs.cluster.v1.ProxyReport\x1a\x1e.goosefs.cluster.v1.ProxyReplyB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_health_proto_rawDescOnce sync.Once

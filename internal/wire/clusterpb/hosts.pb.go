@@ -292,7 +292,7 @@ const file_cluster_hosts_proto_rawDesc = "" +
 	"\bIdentify\x12\x1e.goosefs.cluster.v1.Connection\x1a\x1f.goosefs.cluster.v1.SocketOwner2\xaf\x01\n" +
 	"\aMeeting\x12O\n" +
 	"\x03Ask\x12\".goosefs.cluster.v1.MeetingRequest\x1a$.goosefs.cluster.v1.CertificateFiles\x12S\n" +
-	"\aConfirm\x12\".goosefs.cluster.v1.MeetingRequest\x1a$.goosefs.cluster.v1.MeetingConfirmedB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\aConfirm\x12\".goosefs.cluster.v1.MeetingRequest\x1a$.goosefs.cluster.v1.MeetingConfirmedB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_hosts_proto_rawDescOnce sync.Once

@@ -491,7 +491,7 @@ const file_cluster_locks_proto_rawDesc = "" +
 	"\arevoked\x18\x02 \x01(\bR\arevoked2\xaf\x01\n" +
 	"\x05Locks\x12O\n" +
 	"\aSetLock\x12\".goosefs.cluster.v1.SetLockRequest\x1a .goosefs.cluster.v1.SetLockReply\x12U\n" +
-	"\tKeepLocks\x12$.goosefs.cluster.v1.KeepLocksRequest\x1a\".goosefs.cluster.v1.KeepLocksReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\tKeepLocks\x12$.goosefs.cluster.v1.KeepLocksRequest\x1a\".goosefs.cluster.v1.KeepLocksReplyB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_locks_proto_rawDescOnce sync.Once

@@ -114,7 +114,7 @@ const file_cluster_membership_proto_rawDesc = "" +
 	"\vRejoinReply2Z\n" +
 	"\n" +
 	"Membership\x12L\n" +
-	"\x06Rejoin\x12!.goosefs.cluster.v1.RejoinRequest\x1a\x1f.goosefs.cluster.v1.RejoinReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\x06Rejoin\x12!.goosefs.cluster.v1.RejoinRequest\x1a\x1f.goosefs.cluster.v1.RejoinReplyB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_membership_proto_rawDescOnce sync.Once

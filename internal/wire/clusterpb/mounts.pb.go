@@ -456,7 +456,7 @@ const file_cluster_mounts_proto_rawDesc = "" +
 	"\x05errno\x18\x02 \x01(\rR\x05errno\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\bR\x04done\"#\n" +
 	"\vMountMemory\x12\x14\n" +
-	"\x05point\x18\x01 \x01(\tR\x05pointB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\x05point\x18\x01 \x01(\tR\x05pointB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_mounts_proto_rawDescOnce sync.Once

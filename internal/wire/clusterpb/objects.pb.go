@@ -2140,7 +2140,7 @@ const file_cluster_objects_proto_rawDesc = "" +
 	"\x0eIssueAccessKey\x12).goosefs.cluster.v1.IssueAccessKeyRequest\x1a .goosefs.cluster.v1.ObjectsReply\x12^\n" +
 	"\x0eListAccessKeys\x12).goosefs.cluster.v1.ListAccessKeysRequest\x1a!.goosefs.cluster.v1.AccessKeyList\x12Y\n" +
 	"\x0fRevokeAccessKey\x12$.goosefs.cluster.v1.AccessKeyRequest\x1a .goosefs.cluster.v1.ObjectsReply\x12T\n" +
-	"\rFindAccessKey\x12$.goosefs.cluster.v1.AccessKeyRequest\x1a\x1d.goosefs.cluster.v1.AccessKeyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\rFindAccessKey\x12$.goosefs.cluster.v1.AccessKeyRequest\x1a\x1d.goosefs.cluster.v1.AccessKeyB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_objects_proto_rawDescOnce sync.Once

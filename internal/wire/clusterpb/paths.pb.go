@@ -511,7 +511,7 @@ const file_cluster_paths_proto_rawDesc = "" +
 	"\x05Paths\x12]\n" +
 	"\x0eChangeSettings\x12).goosefs.cluster.v1.ChangeSettingsRequest\x1a .goosefs.cluster.v1.PathSettings\x12]\n" +
 	"\fListSettings\x12'.goosefs.cluster.v1.ListSettingsRequest\x1a$.goosefs.cluster.v1.PathSettingsList\x12O\n" +
-	"\bGetQuota\x12#.goosefs.cluster.v1.GetQuotaRequest\x1a\x1e.goosefs.cluster.v1.QuotaUsageB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\bGetQuota\x12#.goosefs.cluster.v1.GetQuotaRequest\x1a\x1e.goosefs.cluster.v1.QuotaUsageB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_paths_proto_rawDescOnce sync.Once

@@ -252,7 +252,7 @@ const file_cluster_peers_proto_rawDesc = "" +
 	"\x05Peers\x12M\n" +
 	"\n" +
 	"ChoosePeer\x12\x1f.goosefs.cluster.v1.PeerRequest\x1a\x1e.goosefs.cluster.v1.PeerChoice\x12U\n" +
-	"\tTakeBlock\x12$.goosefs.cluster.v1.TakeBlockRequest\x1a\".goosefs.cluster.v1.TakeBlockReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\tTakeBlock\x12$.goosefs.cluster.v1.TakeBlockRequest\x1a\".goosefs.cluster.v1.TakeBlockReplyB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_peers_proto_rawDescOnce sync.Once

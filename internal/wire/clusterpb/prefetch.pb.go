@@ -472,7 +472,7 @@ const file_cluster_prefetch_proto_rawDesc = "" +
 	"\vFileSources\x12L\n" +
 	"\vFindSources\x12\x1b.goosefs.cluster.v1.FileIDs\x1a .goosefs.cluster.v1.FoundSources2L\n" +
 	"\x05Hints\x12C\n" +
-	"\x04Hint\x12\x1c.goosefs.cluster.v1.ReadHint\x1a\x1d.goosefs.cluster.v1.HintReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\x04Hint\x12\x1c.goosefs.cluster.v1.ReadHint\x1a\x1d.goosefs.cluster.v1.HintReplyB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_prefetch_proto_rawDescOnce sync.Once

@@ -543,7 +543,7 @@ const file_cluster_process_proto_rawDesc = "" +
 	"\vSetLogLevel\x12&.goosefs.cluster.v1.SetLogLevelRequest\x1a$.goosefs.cluster.v1.SetLogLevelReply\x12P\n" +
 	"\bHotFiles\x12#.goosefs.cluster.v1.HotFilesRequest\x1a\x1f.goosefs.cluster.v1.HotFileList\x12U\n" +
 	"\n" +
-	"CheckPorts\x12%.goosefs.cluster.v1.CheckPortsRequest\x1a .goosefs.cluster.v1.CheckedPortsB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"CheckPorts\x12%.goosefs.cluster.v1.CheckPortsRequest\x1a .goosefs.cluster.v1.CheckedPortsB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_process_proto_rawDescOnce sync.Once

@@ -678,7 +678,7 @@ const file_cluster_queues_proto_rawDesc = "" +
 	"\x05group\x18\a \x01(\tR\x05groupB\a\n" +
 	"\x05_mode2R\n" +
 	"\x06Queues\x12H\n" +
-	"\x06Submit\x12\x1e.goosefs.cluster.v1.ChangeList\x1a\x1e.goosefs.cluster.v1.QueueStateB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\x06Submit\x12\x1e.goosefs.cluster.v1.ChangeList\x1a\x1e.goosefs.cluster.v1.QueueStateB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_queues_proto_rawDescOnce sync.Once

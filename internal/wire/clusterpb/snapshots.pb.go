@@ -691,7 +691,7 @@ const file_cluster_snapshots_proto_rawDesc = "" +
 	"\x0eVerifySnapshot\x12 .goosefs.cluster.v1.SnapshotName\x1a$.goosefs.cluster.v1.VerifiedSnapshot\x12W\n" +
 	"\vRestoreFile\x12&.goosefs.cluster.v1.RestoreFileRequest\x1a .goosefs.cluster.v1.RestoredFile2i\n" +
 	"\x0eSnapshotChecks\x12W\n" +
-	"\vFindOmitted\x12&.goosefs.cluster.v1.FindOmittedRequest\x1a .goosefs.cluster.v1.OmittedFilesB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\vFindOmitted\x12&.goosefs.cluster.v1.FindOmittedRequest\x1a .goosefs.cluster.v1.OmittedFilesB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_snapshots_proto_rawDescOnce sync.Once

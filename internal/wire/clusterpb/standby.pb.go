@@ -326,7 +326,7 @@ const file_cluster_standby_proto_rawDesc = "" +
 	"\x12ForwardEventsReply2\xb7\x01\n" +
 	"\aStandby\x12I\n" +
 	"\x05Vouch\x12 .goosefs.cluster.v1.VouchRequest\x1a\x1e.goosefs.cluster.v1.VouchReply\x12a\n" +
-	"\rForwardEvents\x12(.goosefs.cluster.v1.ForwardEventsRequest\x1a&.goosefs.cluster.v1.ForwardEventsReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\rForwardEvents\x12(.goosefs.cluster.v1.ForwardEventsRequest\x1a&.goosefs.cluster.v1.ForwardEventsReplyB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_standby_proto_rawDescOnce sync.Once

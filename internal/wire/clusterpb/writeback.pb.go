@@ -1192,7 +1192,7 @@ const file_cluster_writeback_proto_rawDesc = "" +
 	"\aBacklog\x12\".goosefs.cluster.v1.BacklogRequest\x1a!.goosefs.cluster.v1.BacklogReport\x12O\n" +
 	"\aResolve\x12\".goosefs.cluster.v1.ResolveRequest\x1a .goosefs.cluster.v1.ResolveReply\x12^\n" +
 	"\fDiscardMount\x12'.goosefs.cluster.v1.DiscardMountRequest\x1a%.goosefs.cluster.v1.DiscardMountReply\x12[\n" +
-	"\vCheckWrites\x12&.goosefs.cluster.v1.CheckWritesRequest\x1a$.goosefs.cluster.v1.CheckWritesReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\vCheckWrites\x12&.goosefs.cluster.v1.CheckWritesRequest\x1a$.goosefs.cluster.v1.CheckWritesReplyB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_writeback_proto_rawDescOnce sync.Once

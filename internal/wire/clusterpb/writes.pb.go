@@ -440,7 +440,7 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\x0ePublishContent\x12\".goosefs.cluster.v1.PublishRequest\x1a!.goosefs.cluster.v1.PublishedFile\x12\x80\x01\n" +
 	"\rMakeDirectory\x129.com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest\x1a4.com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse\x12t\n" +
 	"\n" +
-	"RenameFile\x120.com.qcloud.cos.goosefs.grpc.file.RenamePRequest\x1a4.com.qcloud.cos.goosefs.grpc.file.GetStatusPResponseB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"RenameFile\x120.com.qcloud.cos.goosefs.grpc.file.RenamePRequest\x1a4.com.qcloud.cos.goosefs.grpc.file.GetStatusPResponseB!Z\x1fgoosefs/internal/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_writes_proto_rawDescOnce sync.Once

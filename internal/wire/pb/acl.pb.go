@@ -450,7 +450,7 @@ const file_proto_shared_acl_proto_rawDesc = "" +
 	"\fOWNING_GROUP\x10\x02\x12\x0f\n" +
 	"\vNAMED_GROUP\x10\x03\x12\b\n" +
 	"\x04MASK\x10\x04\x12\t\n" +
-	"\x05OTHER\x10\x05B\x11Z\x0fgoosefs/wire/pb"
+	"\x05OTHER\x10\x05B\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_proto_shared_acl_proto_rawDescOnce sync.Once

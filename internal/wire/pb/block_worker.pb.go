@@ -2210,7 +2210,7 @@ const file_grpc_block_worker_proto_rawDesc = "" +
 	"\x12AvoidBlockDeadLock\x12<.com.qcloud.cos.goosefs.grpc.block.AvoidBlockDeadLockRequest\x1a=.com.qcloud.cos.goosefs.grpc.block.AvoidBlockDeadLockResponse\x12v\n" +
 	"\tSyncCache\x123.com.qcloud.cos.goosefs.grpc.block.SyncCacheRequest\x1a4.com.qcloud.cos.goosefs.grpc.block.SyncCacheResponse\x12|\n" +
 	"\vCheckBlocks\x125.com.qcloud.cos.goosefs.grpc.block.CheckBlocksRequest\x1a6.com.qcloud.cos.goosefs.grpc.block.CheckBlocksResponse\x12\x81\x01\n" +
-	"\fMigrateBlock\x126.com.qcloud.cos.goosefs.grpc.block.MigrateBlockRequest\x1a7.com.qcloud.cos.goosefs.grpc.block.MigrateBlockResponse(\x01B\x11Z\x0fgoosefs/wire/pb"
+	"\fMigrateBlock\x126.com.qcloud.cos.goosefs.grpc.block.MigrateBlockRequest\x1a7.com.qcloud.cos.goosefs.grpc.block.MigrateBlockResponse(\x01B\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_grpc_block_worker_proto_rawDescOnce sync.Once

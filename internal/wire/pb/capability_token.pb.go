@@ -174,7 +174,7 @@ const file_proto_security_capability_token_proto_rawDesc = "" +
 	"accessMode\x12\x12\n" +
 	"\x04user\x18\x03 \x02(\tR\x04user\x12\x14\n" +
 	"\x05keyId\x18\x04 \x01(\x03R\x05keyId\x12*\n" +
-	"\x10expirationTimeMs\x18\x05 \x02(\x03R\x10expirationTimeMsB\x11Z\x0fgoosefs/wire/pb"
+	"\x10expirationTimeMs\x18\x05 \x02(\x03R\x10expirationTimeMsB\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_proto_security_capability_token_proto_rawDescOnce sync.Once

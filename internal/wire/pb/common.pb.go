@@ -1491,7 +1491,7 @@ const file_grpc_common_proto_rawDesc = "" +
 	"\x11ChecksumTypeProto\x12\x11\n" +
 	"\rCHECKSUM_NULL\x10\x00\x12\x12\n" +
 	"\x0eCHECKSUM_CRC32\x10\x01\x12\x13\n" +
-	"\x0fCHECKSUM_CRC32C\x10\x02B\x11Z\x0fgoosefs/wire/pb"
+	"\x0fCHECKSUM_CRC32C\x10\x02B\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_grpc_common_proto_rawDescOnce sync.Once

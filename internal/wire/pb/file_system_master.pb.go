@@ -9053,7 +9053,7 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\x1aFileSystemMasterJobService\x12|\n" +
 	"\vGetFileInfo\x125.com.qcloud.cos.goosefs.grpc.file.GetFileInfoPRequest\x1a6.com.qcloud.cos.goosefs.grpc.file.GetFileInfoPResponse\x12y\n" +
 	"\n" +
-	"GetUfsInfo\x124.com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPRequest\x1a5.com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPResponseB\x11Z\x0fgoosefs/wire/pb"
+	"GetUfsInfo\x124.com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPRequest\x1a5.com.qcloud.cos.goosefs.grpc.file.GetUfsInfoPResponseB\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_grpc_file_system_master_proto_rawDescOnce sync.Once

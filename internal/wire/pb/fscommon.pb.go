@@ -88,7 +88,7 @@ const file_grpc_fscommon_proto_rawDesc = "" +
 	"\x13LoadDescendantPType\x12\b\n" +
 	"\x04NONE\x10\x00\x12\a\n" +
 	"\x03ONE\x10\x01\x12\a\n" +
-	"\x03ALL\x10\x02B\x11Z\x0fgoosefs/wire/pb"
+	"\x03ALL\x10\x02B\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_grpc_fscommon_proto_rawDescOnce sync.Once

@@ -98,7 +98,7 @@ const file_proto_shared_location_proto_rawDesc = "" +
 	"\ablockId\x18\x01 \x01(\x03R\ablockId\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
 	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x1b\n" +
-	"\tworker_id\x18\x04 \x03(\x03R\bworkerIdB\x11Z\x0fgoosefs/wire/pb"
+	"\tworker_id\x18\x04 \x03(\x03R\bworkerIdB\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_proto_shared_location_proto_rawDescOnce sync.Once

@@ -440,7 +440,7 @@ const file_grpc_metric_master_proto_rawDesc = "" +
 	"\fClearMetrics\x128.com.qcloud.cos.goosefs.grpc.metric.ClearMetricsPRequest\x1a9.com.qcloud.cos.goosefs.grpc.metric.ClearMetricsPResponse\x12\x8f\x01\n" +
 	"\x10MetricsHeartbeat\x12<.com.qcloud.cos.goosefs.grpc.metric.MetricsHeartbeatPRequest\x1a=.com.qcloud.cos.goosefs.grpc.metric.MetricsHeartbeatPResponse\x12}\n" +
 	"\n" +
-	"GetMetrics\x126.com.qcloud.cos.goosefs.grpc.metric.GetMetricsPOptions\x1a7.com.qcloud.cos.goosefs.grpc.metric.GetMetricsPResponseB\x11Z\x0fgoosefs/wire/pb"
+	"GetMetrics\x126.com.qcloud.cos.goosefs.grpc.metric.GetMetricsPOptions\x1a7.com.qcloud.cos.goosefs.grpc.metric.GetMetricsPResponseB\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_grpc_metric_master_proto_rawDescOnce sync.Once

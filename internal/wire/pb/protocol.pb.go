@@ -363,7 +363,7 @@ const file_proto_dataserver_protocol_proto_rawDesc = "" +
 	"\x03acl\x18\x06 \x01(\v26.com.qcloud.cos.goosefs.proto.shared.AccessControlListR\x03acl\"j\n" +
 	"\bResponse\x12D\n" +
 	"\x06status\x18\x01 \x01(\x0e2,.com.qcloud.cos.goosefs.proto.status.PStatusR\x06status\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessageB\x11Z\x0fgoosefs/wire/pb"
+	"\amessage\x18\x02 \x01(\tR\amessageB\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_proto_dataserver_protocol_proto_rawDescOnce sync.Once

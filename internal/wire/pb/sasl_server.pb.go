@@ -248,7 +248,7 @@ const file_grpc_sasl_sasl_server_proto_rawDesc = "" +
 	"\x10DELEGATION_TOKEN\x10\x04\x12\x14\n" +
 	"\x10CAPABILITY_TOKEN\x10\x052\x8d\x01\n" +
 	"\x19SaslAuthenticationService\x12p\n" +
-	"\fauthenticate\x12-.com.qcloud.cos.goosefs.grpc.sasl.SaslMessage\x1a-.com.qcloud.cos.goosefs.grpc.sasl.SaslMessage(\x010\x01B\x11Z\x0fgoosefs/wire/pb"
+	"\fauthenticate\x12-.com.qcloud.cos.goosefs.grpc.sasl.SaslMessage\x1a-.com.qcloud.cos.goosefs.grpc.sasl.SaslMessage(\x010\x01B\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_grpc_sasl_sasl_server_proto_rawDescOnce sync.Once

@@ -145,7 +145,7 @@ const file_proto_dataserver_status_proto_rawDesc = "" +
 	"\rUNIMPLEMENTED\x10\f\x12\f\n" +
 	"\bINTERNAL\x10\r\x12\x0f\n" +
 	"\vUNAVAILABLE\x10\x0e\x12\r\n" +
-	"\tDATA_LOSS\x10\x0fB\x11Z\x0fgoosefs/wire/pb"
+	"\tDATA_LOSS\x10\x0fB\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_proto_dataserver_status_proto_rawDescOnce sync.Once

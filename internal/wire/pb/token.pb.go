@@ -258,7 +258,7 @@ const file_proto_security_token_proto_rawDesc = "" +
 	"\x06key_id\x18\x01 \x02(\x03R\x05keyId\x12'\n" +
 	"\x0fexpiration_time\x18\x02 \x02(\x03R\x0eexpirationTime\x12\x1f\n" +
 	"\vencoded_key\x18\x03 \x02(\fR\n" +
-	"encodedKeyB\x11Z\x0fgoosefs/wire/pb"
+	"encodedKeyB\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_proto_security_token_proto_rawDescOnce sync.Once

@@ -256,7 +256,7 @@ const file_grpc_version_proto_rawDesc = "" +
 	"\x16CONFIG_MANAGER_SERVICE\x10\x11\x12\x1d\n" +
 	"\x19JOB_WORKER_CLIENT_SERVICE\x10\x122\xb4\x01\n" +
 	"\x1bServiceVersionClientService\x12\x94\x01\n" +
-	"\x11getServiceVersion\x12>.com.qcloud.cos.goosefs.grpc.version.GetServiceVersionPRequest\x1a?.com.qcloud.cos.goosefs.grpc.version.GetServiceVersionPResponseB\x11Z\x0fgoosefs/wire/pb"
+	"\x11getServiceVersion\x12>.com.qcloud.cos.goosefs.grpc.version.GetServiceVersionPRequest\x1a?.com.qcloud.cos.goosefs.grpc.version.GetServiceVersionPResponseB\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_grpc_version_proto_rawDescOnce sync.Once

@@ -3194,7 +3194,7 @@ const file_grpc_worker_manager_master_proto_rawDesc = "" +
 	"\x0eBlockHeartbeat\x129.com.qcloud.cos.goosefs.grpc.block.BlockHeartbeatPRequest\x1a:.com.qcloud.cos.goosefs.grpc.block.BlockHeartbeatPResponse\x12~\n" +
 	"\vGetWorkerId\x126.com.qcloud.cos.goosefs.grpc.block.GetWorkerIdPRequest\x1a7.com.qcloud.cos.goosefs.grpc.block.GetWorkerIdPResponse\x12\x87\x01\n" +
 	"\x0eRegisterWorker\x129.com.qcloud.cos.goosefs.grpc.block.RegisterWorkerPRequest\x1a:.com.qcloud.cos.goosefs.grpc.block.RegisterWorkerPResponse\x12\x87\x01\n" +
-	"\x0eBlockApplyRate\x129.com.qcloud.cos.goosefs.grpc.block.BlockApplyRatePRequest\x1a:.com.qcloud.cos.goosefs.grpc.block.BlockApplyRatePResponseB\x11Z\x0fgoosefs/wire/pb"
+	"\x0eBlockApplyRate\x129.com.qcloud.cos.goosefs.grpc.block.BlockApplyRatePRequest\x1a:.com.qcloud.cos.goosefs.grpc.block.BlockApplyRatePResponseB\x1aZ\x18goosefs/internal/wire/pb"
 
 var (
 	file_grpc_worker_manager_master_proto_rawDescOnce sync.Once

@@ -233,7 +233,7 @@ const file_kubelet_registration_proto_rawDesc = "" +
 	"\x1aRegistrationStatusResponse2\xce\x01\n" +
 	"\fRegistration\x12J\n" +
 	"\aGetInfo\x12\x1f.pluginregistration.InfoRequest\x1a\x1e.pluginregistration.PluginInfo\x12r\n" +
-	"\x18NotifyRegistrationStatus\x12&.pluginregistration.RegistrationStatus\x1a..pluginregistration.RegistrationStatusResponseB\x18Z\x16goosefs/wire/kubeletpbb\x06proto3"
+	"\x18NotifyRegistrationStatus\x12&.pluginregistration.RegistrationStatus\x1a..pluginregistration.RegistrationStatusResponseB\x1dZ\x1bgoosefs/roles/csi/kubeletpbb\x06proto3"
 
 var (
 	file_kubelet_registration_proto_rawDescOnce sync.Once

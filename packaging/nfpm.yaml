@@ -1,4 +1,4 @@
-# The packages for Debian and Red Hat. tools/packages stages the files and sets the variables.
+# The packages for Debian and Red Hat. packaging/build-packages stages the files and sets the variables.
 name: goosefs
 arch: ${ARCH}
 platform: linux

@@ -1,4 +1,4 @@
-// Package test runs the operator on a real Kubernetes: make test-kubernetes.
+// Package test runs the operator on a real Kubernetes: make test STEPS=test-kubernetes.
 package test
 
 import (

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 func installed(t *testing.T) node {
 	t.Helper()
 	if *image == "" {
-		t.Skip("make test-kubernetes runs this")
+		t.Skip("make test STEPS=test-kubernetes runs this")
 	}
 	n := node{t: t, folder: *running}
 	t.Cleanup(func() {

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-var earlier = flag.String("earlier", "", "the tree of a release, in which tools/image earlier has run")
+var earlier = flag.String("earlier", "", "the tree of a release, in which its image has been built")
 
 // The operator of a release runs the seed, and a runtime with a single master and a tier in memory. It is upgraded while pods read both. They
 // meet no error, keep their mounts, and the source sends no file again. Runtimes without TLS get certificates meanwhile. In the end all are closed.
 func TestUpgrade(t *testing.T) {
 	if *earlier == "" {
-		t.Skip("make kubernetes-upgrade runs this")
+		t.Skip("the script kubernetes/test/upgrade runs this")
 	}
 	n := node{t: t, folder: *running}
 	n.installFrom(*earlier+"/kubernetes", *earlier+"/dist/goosefs-image-earlier.tar", "earlier")

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The Hadoop file system. tools/jar builds it, and make test-hadoop tests it. -->
+<!-- The Hadoop file system. packaging/build-jar builds it, and make test STEPS=test-hadoop tests it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>goosefs</groupId>
@@ -95,7 +95,7 @@
           <embedSourcesInClassOutputs>false</embedSourcesInClassOutputs>
           <ignoreProjectDependencies>true</ignoreProjectDependencies>
           <sourceDirectories>
-            <sourceDirectory>${project.basedir}/../../wire/proto</sourceDirectory>
+            <sourceDirectory>${project.basedir}/../../internal/wire/proto</sourceDirectory>
             <sourceDirectory>${project.basedir}/src/main/proto</sourceDirectory>
           </sourceDirectories>
           <includes>

@@ -45,7 +45,7 @@ func Start(t testing.TB) *Server {
 	}
 	script := filepath.Join(top, "bin/azurite/node_modules/.bin/azurite-blob")
 	if _, err = os.Stat(script); err != nil {
-		program.Need(t, fmt.Errorf("no Azurite: run make prepare: %w", err))
+		program.Need(t, fmt.Errorf("no Azurite: run test/tools/prepare: %w", err))
 	}
 	s := &Server{Address: host.ReservedAddress(t), Key: base64.StdEncoding.EncodeToString([]byte("the key of the team"))}
 	host, port, _ := strings.Cut(s.Address, ":")

@@ -12,10 +12,12 @@
 //
 // Without flags a short share of the faults is told. For more:
 //
-//	make chaos DURATION=1h               all kinds of fault in turn, and a table of the results
-//	make write-chaos DURATION=15m        programs write through a mount, to a folder and a bucket, under kills, pauses and power cuts
-//	make half-dead                       reads and doctor under hung and slow disks, stopped processes and one-way partitions
-//	make failover KILLS=100              how long until the masters answer again when the leader was killed
+// The long runs need root. Each takes the flags -timeout 0 -v:
+//
+//	go test ./test/chaos -run 'Chaos$' -for 1h                      all kinds of fault in turn, and a table of the results
+//	go test ./test/chaos -run 'Writes$' -writes 15m                 programs write through a mount, under kills, pauses and power cuts
+//	go test ./test/chaos -run 'HalfDead|Epochs' -half-dead .        reads and doctor under hung disks, stopped processes and partitions
+//	go test ./test/chaos -run Failover -kills 100 -docs $PWD/docs   how long until the masters answer again when the leader was killed
 //	go test ./test/chaos -args -faults 'pause.*' -for 5m -seed 42 -keep /tmp/red
 //
 // A history's seed decides which operations are asked and what is done to whom, and when; the moments themselves are the

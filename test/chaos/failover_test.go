@@ -23,7 +23,7 @@ const (
 // TestFailover kills the leader again and again, under load, and takes the time until somebody is answered again.
 func TestFailover(t *testing.T) {
 	if said.kills == 0 {
-		t.Skip("it takes a while: make failover")
+		t.Skip("only with -kills: see go doc")
 	}
 	p := executable(t)
 	dir, err := os.MkdirTemp("", "goosefs-failover-")

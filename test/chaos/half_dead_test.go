@@ -279,7 +279,7 @@ func writeFile(ctx context.Context, fs *client.FS, path string, data []byte) err
 // TestEpochs compares epochs beside a worker that is stopped, or has a hundredth of its bandwidth, with epochs on two healthy workers.
 func TestEpochs(t *testing.T) {
 	if said.halfDead == "" {
-		t.Skip("it measures: make half-dead")
+		t.Skip("only with -half-dead: see go doc")
 	}
 	need.Installed(t, "tc")
 	const files, size, epochs, most = 96, 1 << 20, 9, 1.3

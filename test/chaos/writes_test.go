@@ -28,7 +28,7 @@ const (
 // and no worker keeps a block. For half of the time, some files are larger than the cache and the mount's folder.
 func TestWrites(t *testing.T) {
 	if said.writes == 0 {
-		t.Skip("it takes minutes: make write-chaos")
+		t.Skip("only with -writes: see go doc")
 	}
 	seed := said.seed
 	if seed == 0 {

@@ -55,7 +55,7 @@ func TestRust(t *testing.T) {
 	run(t, c.rust(t))
 }
 
-// rust returns the command that runs the tests of rust's folder, as tools/clients has built them: all that are not ignored, or as args say.
+// rust returns the command that runs the tests of rust's folder, as test/tools/clients has built them: all that are not ignored, or as args say.
 func (c *cluster) rust(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), installed(t, "rust/cluster"), append([]string{"--quiet"}, args...)...)

@@ -23,13 +23,13 @@ func executable(t testing.TB) string {
 	return program.Path(t, "whole clusters")
 }
 
-// installed is what tools/clients has made below bin/clients, or the test ends for want of it.
+// installed is what test/tools/clients has made below bin/clients, or the test ends for want of it.
 func installed(t testing.TB, name string) string {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join("..", "..", "bin", "clients", name))
 	program.Need(t, err)
 	if _, err := os.Stat(path); err != nil {
-		program.Need(t, errors.Join(err, errors.New("tools/clients installs it; make test-clients calls it")))
+		program.Need(t, errors.Join(err, errors.New("test/tools/clients installs it; make test STEPS=test-clients calls it")))
 	}
 	return path
 }

@@ -20,7 +20,7 @@ import (
 func TestS3(t *testing.T) {
 	executable(t)
 	python := filepath.Join(installed(t, "s3"), "bin", "python")
-	rclone, err := exec.LookPath("../../bin/stores/bin/rclone") // of tools/prepare
+	rclone, err := exec.LookPath("../../bin/stores/bin/rclone") // of test/tools/prepare
 	program.Need(t, err)
 	rclone, err = filepath.Abs(rclone)
 	must(t, err)

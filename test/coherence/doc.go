@@ -15,6 +15,6 @@
 //
 // The order of goroutines at one instant does not follow from the seed, so a seed that fails may need a few runs:
 //
-//	make coherence SEEDS=2000
+//	go test ./test/coherence -timeout 0 -run Seeds -seeds 2000
 //	go test ./test/coherence -run Seeds -first 17 -seeds 1 -count 10
 package coherence

@@ -166,7 +166,7 @@ func TestDriverWaitsForTheQueue(t *testing.T) {
 func needDriver(t *testing.T) {
 	t.Helper()
 	if os.Getenv("GOOSEFS_TEST_DRIVER") == "" {
-		t.Skip("make test-kubernetes runs this")
+		t.Skip("make test STEPS=test-kubernetes runs this")
 	}
 	need.Mount(t)
 	need.Root(t)

@@ -20,7 +20,7 @@ func TestOneLineSharesAttributesWithRclone(t *testing.T) {
 	rclone, err := filepath.Abs("../../bin/stores/bin/rclone")
 	must(t, err)
 	if _, err := os.Stat(rclone); err != nil {
-		program.Need(t, fmt.Errorf("no rclone: run make prepare: %w", err))
+		program.Need(t, fmt.Errorf("no rclone: run test/tools/prepare: %w", err))
 	}
 	t.Parallel()
 	t.Run("S3", func(t *testing.T) {

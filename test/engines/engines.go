@@ -1,5 +1,5 @@
-// Package engines runs the Java programs of test/clients/java with the jar of client/hadoop. tools/jar builds that, and
-// `tools/hadoop engines` downloads Hadoop and Spark.
+// Package engines runs the Java programs of test/clients/java with the jar of packaging/hadoop. packaging/build-jar builds that, and
+// `test/tools/hadoop engines` downloads Hadoop and Spark.
 package engines
 
 import (
@@ -32,7 +32,7 @@ func (e Engine) Command(t testing.TB, class string, args ...string) *exec.Cmd {
 	jar, libraries := filepath.Join(root, "bin", "goosefs-hadoop.jar"), filepath.Join(root, "bin", "engines", string(e))
 	for _, path := range []string{jar, libraries} {
 		if _, err := os.Stat(path); err != nil {
-			program.Need(t, errors.Join(err, errors.New("make test-hadoop provides it")))
+			program.Need(t, errors.Join(err, errors.New("make test STEPS=test-hadoop provides it")))
 		}
 	}
 	work, sources := t.TempDir(), filepath.Join(root, "test", "clients", "java")

@@ -58,7 +58,7 @@ wait
 func bootWithPackage(t *testing.T, more map[string]string, hosts ...string) *site {
 	t.Helper()
 	if *packages == "" {
-		t.Skip("it boots four hosts: make systemd")
+		t.Skip("it boots four hosts: make test STEPS=systemd")
 	}
 	t.Parallel()
 	files := t.TempDir()

@@ -55,7 +55,7 @@ func programUnderTest(t *testing.T) string {
 func bootWithProgram(t *testing.T, hosts ...string) *site {
 	t.Helper()
 	if *packages == "" && *binary == "" {
-		t.Skip("it boots several hosts: make systemd")
+		t.Skip("it boots several hosts: make test STEPS=systemd")
 	}
 	t.Parallel()
 	files, goosefs := t.TempDir(), programUnderTest(t)

@@ -1,4 +1,3 @@
-// Package mount tests mounts on a whole cluster in one process: real masters, real workers, a real mount.
 package mount
 
 import (

@@ -20,8 +20,10 @@
 //
 // The order of goroutines at one instant does not follow from the seed, so a seed that fails may need a few runs:
 //
-//	make queue SEEDS=1000
+//	go test ./test/queue -timeout 0 -run Seeds -seeds 1000
 //	go test ./test/queue -run Seeds -first 17 -seeds 1 -count 10
 //
-// The patches in testdata/mutants are mistakes that the simulation has to notice: make mutants.
+// The patches in testdata/mutants are mistakes that the simulation has to notice:
+//
+//	go test ./test/queue -timeout 0 -v -run Mutants -mutants
 package queue

@@ -21,7 +21,7 @@ func TestMutantsApply(t *testing.T) {
 // TestMutants shows that the simulation notices mistakes in recalls, and in how lists are applied.
 func TestMutants(t *testing.T) {
 	if !*mutants {
-		t.Skip("it takes minutes: make mutants")
+		t.Skip("only with -mutants: see go doc")
 	}
 	for _, m := range mutant.All(t) {
 		t.Run(m.Name(), func(t *testing.T) {

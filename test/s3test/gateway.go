@@ -40,7 +40,7 @@ type Gateway struct {
 // is to be tested. versioned makes versions possible.
 func Start(t testing.TB, versioned bool) *Gateway {
 	t.Helper()
-	program := find(t, "versitygw", "make prepare")
+	program := find(t, "versitygw", "test/tools/prepare")
 	dir := t.TempDir()
 	root, versions := filepath.Join(dir, "root"), filepath.Join(dir, "versions")
 	if err := errors.Join(os.Mkdir(root, 0o755), os.Mkdir(versions, 0o755)); err != nil {
@@ -60,7 +60,7 @@ func Start(t testing.TB, versioned bool) *Gateway {
 // StartNotifying is [Start] for a server that posts its events to a URL, which must be served already.
 func StartNotifying(t testing.TB, webhook string) *Gateway {
 	t.Helper()
-	program, g := find(t, "versitygw", "make prepare"), newGateway(t)
+	program, g := find(t, "versitygw", "test/tools/prepare"), newGateway(t)
 	server := exec.Command(program, "--port", g.Endpoint, "--quiet", "--event-webhook-url", webhook, "posix", t.TempDir())
 	server.Env = append(os.Environ(), "ROOT_ACCESS_KEY="+g.Key, "ROOT_SECRET_KEY="+g.Secret)
 	g.serve(t, server)
@@ -70,7 +70,7 @@ func StartNotifying(t testing.TB, webhook string) *Gateway {
 // StartMoto starts moto, which keeps buckets in memory, knows versions, and takes any key. It needs some seconds.
 func StartMoto(t testing.TB) *Gateway {
 	t.Helper()
-	program := find(t, "clients/moto/bin/moto_server", "make clients")
+	program := find(t, "clients/moto/bin/moto_server", "test/tools/clients")
 	g := newGateway(t)
 	host, port, _ := net.SplitHostPort(g.Endpoint)
 	server := exec.Command(program, "-H", host, "-p", port)
@@ -82,7 +82,7 @@ func StartMoto(t testing.TB) *Gateway {
 // StartSeaweedFS starts SeaweedFS. It stores the first bytes only some ten seconds later.
 func StartSeaweedFS(t testing.TB) *Gateway {
 	t.Helper()
-	program, dir := find(t, "stores/bin/weed", "make prepare"), t.TempDir()
+	program, dir := find(t, "stores/bin/weed", "test/tools/prepare"), t.TempDir()
 	args := []string{
 		"server", "-dir=.", "-ip=127.0.0.1", "-master.peers=none", "-master.telemetry=false", "-master.volumeSizeLimitMB=256",
 		"-volume.max=16", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0",
@@ -103,7 +103,7 @@ func StartSeaweedFS(t testing.TB) *Gateway {
 // StartRclone starts rclone serve s3. The folders in root are its buckets.
 func StartRclone(t testing.TB, root string) *Gateway {
 	t.Helper()
-	program, g := find(t, "stores/bin/rclone", "make prepare"), newGateway(t)
+	program, g := find(t, "stores/bin/rclone", "test/tools/prepare"), newGateway(t)
 	g.serve(t, exec.Command(program, "serve", "s3", "--config", os.DevNull, "--addr", g.Endpoint, "--auth-key", g.Key+","+g.Secret, root))
 	return g
 }
@@ -233,7 +233,7 @@ func Hands(owner *minio.Client, bucket, prefix string) ufstest.Fixture {
 func StartOn(t testing.TB, root, endpoint, key, secret string) *Gateway {
 	t.Helper()
 	g := &Gateway{Endpoint: endpoint, Key: key, Secret: secret}
-	server := exec.Command(find(t, "versitygw", "make prepare"), "--port", endpoint, "--quiet", "posix", root)
+	server := exec.Command(find(t, "versitygw", "test/tools/prepare"), "--port", endpoint, "--quiet", "posix", root)
 	server.Env = append(os.Environ(), "ROOT_ACCESS_KEY="+key, "ROOT_SECRET_KEY="+secret)
 	g.serve(t, server)
 	return g

@@ -34,4 +34,7 @@
 //	go test ./test/sim                       a share of a minute
 //	go test ./test/sim -run Seeds -seeds N   N seeds, on all processors
 //	go test ./test/sim -run Seeds -seed S -v one seed, with its plan and everything that happened
+//	go test ./test/sim -run Mutants -mutants shows that mistakes are noticed
+//
+// Long runs need -timeout 0.
 package sim

@@ -27,7 +27,7 @@ func TestMutantsApply(t *testing.T) {
 // without -mutants only two are tried, others each day.
 func TestMutants(t *testing.T) {
 	if *seed != 0 || *shard || testing.Short() {
-		t.Skip("make sim runs it")
+		t.Skip("make test STEPS=sim runs it")
 	}
 	tried := mutant.All(t)
 	if !*allMutants {

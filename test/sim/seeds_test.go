@@ -31,7 +31,7 @@ func TestSeeds(t *testing.T) {
 		t.Skip("one seed is TestOne's")
 	}
 	if testing.Short() {
-		t.Skip("make sim runs it")
+		t.Skip("make test STEPS=sim runs it")
 	}
 	began, from, n, limit := time.Now(), *first, *seeds, *lasts
 	if from == 0 {

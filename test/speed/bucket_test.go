@@ -19,12 +19,12 @@ import (
 	"goosefs/test/s3test"
 )
 
-// TestBucket is `make bench-listing`: a master lists one directory of a bucket for the first time, again, and a tree of as many
+// TestBucket has a master list one directory of a bucket for the first time, again, and a tree of as many
 // objects in directories of ten. It prints the time of each, the requests, and by how much the master's memory grew.
 func TestBucket(t *testing.T) {
 	s := said(t)
 	if s.program == "" || s.objects == 0 {
-		t.Skip("make bench-listing runs it")
+		t.Skip("only with -program: see go doc")
 	}
 	bucket := s3test.List(t, s3test.Generated{Count: s.objects, Key: func(i int) string { return fmt.Sprintf("dir/part-%08d.parquet", i) }})
 	tree := s3test.List(t, s3test.Generated{Count: s.objects, Key: func(i int) string { return fmt.Sprintf("dir/%06d/part-%d.parquet", i/10, i%10) }})
@@ -49,12 +49,12 @@ func TestBucket(t *testing.T) {
 	}
 }
 
-// TestMillion is `make bench-listing`, too: a master lists a directory of so many names for the first time, of each kind of source
+// TestMillion has a master list a directory of so many names for the first time, of each kind of source
 // that can be made up.
 func TestMillion(t *testing.T) {
 	s := said(t)
 	if s.program == "" || s.objects == 0 {
-		t.Skip("make bench-listing runs it")
+		t.Skip("only with -program: see go doc")
 	}
 	name := func(i int) string { return fmt.Sprintf("part-%08d.parquet", i) }
 	for _, kind := range []struct {

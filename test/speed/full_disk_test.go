@@ -20,12 +20,12 @@ import (
 	"goosefs/test/s3test"
 )
 
-// TestFullDisk is `make bench-full-disk`: what many cached small files cost in memory, and in the start of their worker. The bucket
+// TestFullDisk measures what many cached small files cost in memory, and in the start of their worker. The bucket
 // only lists, so each read that succeeds is a hit.
 func TestFullDisk(t *testing.T) {
 	s := said(t)
 	if s.program == "" || s.objects == 0 {
-		t.Skip("make bench-full-disk runs it")
+		t.Skip("only with -program: see go doc")
 	}
 	bucket := s3test.List(t, images{s3test.Generated{Count: s.objects, Key: func(i int) string { return fmt.Sprintf("%05d/%08d.jpg", i/1000, i) }}})
 	d := &fullDisk{t: t, port: port(t), pages: port(t)}

@@ -144,7 +144,7 @@ func TestListing(t *testing.T) {
 	s.report(t, "listing", captioned(mediansOf(rounds), all))
 }
 
-// TestHugeFolder is the part of `make bench-long` that reads folders of one and ten million names through a new mount, from a near bucket.
+// TestHugeFolder is the part of `make bench` that reads folders of one and ten million names through a new mount, from a near bucket.
 func TestHugeFolder(t *testing.T) {
 	s := said(t)
 	if s.program == "" {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestMemory is the part of `make bench-long` about the memory of a mount: many names are listed with their attributes, while files are open.
+// TestMemory is the part of `make bench` about the memory of a mount: many names are listed with their attributes, while files are open.
 func TestMemory(t *testing.T) {
 	s := said(t)
 	if s.program == "" {

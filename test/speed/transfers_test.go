@@ -26,11 +26,11 @@ const (
 	rangeLength  = 16 << 20
 )
 
-// TestTransfers is `make bench-transfers`: an S3 server on this host is read and written by minio-go, and through goosefs.
+// TestTransfers reads and writes an S3 server on this host by minio-go, and through goosefs.
 func TestTransfers(t *testing.T) {
 	s := said(t)
 	if s.program == "" {
-		t.Skip("make bench-transfers runs it")
+		t.Skip("only with -program: see go doc")
 	}
 	size, rounds := int64(1<<30), 5
 	if s.quick {

@@ -33,10 +33,11 @@ provide() (
 # checksum PATH... prints a key for files, and for the files below folders.
 checksum() { find "$@" -name target -prune -o -type f -print | LC_ALL=C sort | xargs sha256sum | sha256sum; }
 
-# go_tool NAME PACKAGE makes bin/NAME the program that the module tools/NAME pins.
+# go_tool MODULE PACKAGE builds the program that the module in the folder MODULE pins, and links it into bin under that folder's name.
 go_tool() (
-	build() { mkdir "$3" && "${GO:-go}" build -C "tools/$1" -ldflags '-s -w' -o "$3/$1" "$2"; }
-	folder=$(GOOS= GOARCH= cached "$1" "$(checksum "tools/$1") $("${GO:-go}" version)" build "$1" "$2") && link "$folder/$1" "bin/$1"
+	name=${1##*/}
+	build() { mkdir "$3" && "${GO:-go}" build -C "$1" -ldflags '-s -w' -o "$3/$name" "$2"; }
+	folder=$(GOOS= GOARCH= cached "$name" "$(checksum "$1") $("${GO:-go}" version)" build "$1" "$2") && link "$folder/$name" "bin/$name"
 )
 
 # conda_create PACKAGE... FOLDER installs packages of conda-forge.

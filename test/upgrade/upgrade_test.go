@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 func programs(t *testing.T) (old, now string) {
 	t.Helper()
 	if *released == "" {
-		t.Skip("it takes minutes: make upgrade")
+		t.Skip("it takes minutes: make test STEPS=upgrade")
 	}
 	old, now = filepath.Join(builds, "goosefs"), program.Path(t, "a cluster")
 	if _, err := os.Stat(old); err == nil {

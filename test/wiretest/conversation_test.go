@@ -37,7 +37,7 @@ import (
 //	N end CODE "TEXT"     the call ends; CODE is gRPC's number
 //	N left                the client leaves the call
 //
-// Lines that begin with # are for people. make record writes the files anew, by the Python clients that tools/clients installs;
+// Lines that begin with # are for people. TestRecord writes the files anew, by the Python clients that test/tools/clients installs;
 // go test ./roles/wiretest -run Record/simple -record FOLDER, with the folder where those are, only one of them.
 
 // event is a line of a conversation.

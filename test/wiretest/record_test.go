@@ -25,7 +25,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-var record = flag.String("record", "", "the folder that tools/clients has filled: conversations are recorded anew")
+var record = flag.String("record", "", "the folder that test/tools/clients has filled: conversations are recorded anew")
 
 // TestRecord listens where clients look for a master and a worker, and writes down what passes between them and a cluster.
 func TestRecord(t *testing.T) {

@@ -54,11 +54,13 @@
 //
 // # Running it
 //
-//	go test ./test/writeback                  a share
-//	make writeback SEEDS=5000                 so many seeds, a fifth as many of TestUploads, and a tenth of TestStreams
-//	go test ./test/writeback -seed S -v       one seed, with all that happened; -log adds what the processes log
-//	make writeback-profiles SEEDS=500         so many for each profile
-//	make mutants                              shows that the mistakes in testdata/mutants are noticed
+//	go test ./test/writeback                                        a share
+//	go test ./test/writeback -seed S -v                             one seed, with all that happened; -log adds what the processes log
+//	go test ./test/writeback -timeout 0 -run 'Seeds$' -seeds 5000   so many seeds, from -first on
+//	go test ./test/writeback -timeout 0 -run Uploads -seeds 1000    with early uploads and interrupted workers
+//	go test ./test/writeback -timeout 0 -run Streams -seeds 500     with files that fit nowhere; needs root
+//	go test ./test/writeback -timeout 0 -run Profiles -seeds 500    so many for each vendor's store
+//	go test ./test/writeback -timeout 0 -run Mutants -mutants       shows that the mistakes in testdata/mutants are noticed
 //
 // The order in which goroutines run at one instant does not follow from the seed. So a seed may need -count to fail again.
 package writeback

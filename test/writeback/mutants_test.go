@@ -21,7 +21,7 @@ func TestMutantsApply(t *testing.T) {
 // TestMutants shows that the model notices mistakes in order and conditions.
 func TestMutants(t *testing.T) {
 	if !*mutants {
-		t.Skip("it takes minutes: make mutants")
+		t.Skip("only with -mutants: see go doc")
 	}
 	for _, m := range mutant.All(t) {
 		t.Run(m.Name(), func(t *testing.T) {

@@ -24,7 +24,7 @@ var program = flag.String("program", "", "goosefs; empty: nothing is tested")
 // TestSanity has goosefs csi pass the suite of kubernetes-csi, in what concerns nodes: the operator makes volumes, and no driver.
 func TestSanity(t *testing.T) {
 	if *program == "" {
-		t.Skip("make test-kubernetes runs this")
+		t.Skip("make test STEPS=test-kubernetes runs this")
 	}
 	folder := t.TempDir()
 	in := func(name string) string { return filepath.Join(folder, name) }

@@ -2,7 +2,7 @@
 
     python3 test/clients/python/throughput.py PROGRAM [--sizes MiB,...] [--turns N,...] [--dir DIR]
 
-starts `PROGRAM local` over a folder below DIR, on free ports, and prints a Markdown table. The clients are those that tools/clients
+starts `PROGRAM local` over a folder below DIR, on free ports, and prints a Markdown table. The clients are those that test/tools/clients
 has installed below bin/clients. Each measurement is of a process of its own, so that nothing is in the client's caches; it begins
 when the client is connected, and ends when the file is closed. Right behind it the same is done in a plain folder of the same disk.
 Bytes go by pieces of 1 MiB, and each that was read is compared with what it should be, which is in memory. The processor time is of
@@ -286,7 +286,7 @@ def main():
         parser.error(f"--sizes {args.sizes} --turns {args.turns}: write as many turns as sizes, each 1 or more")
     for venv in (NEW, OLD):
         if not (CLIENTS / venv).exists():
-            parser.error(f"{CLIENTS / venv} is not there; tools/clients installs it")
+            parser.error(f"{CLIENTS / venv} is not there; test/tools/clients installs it")
     with tempfile.TemporaryDirectory(prefix="goosefs-throughput-", dir=args.dir) as name:
         home = pathlib.Path(name)
         lines = []

@@ -1,4 +1,4 @@
-// Suite runs targets of the Makefile as the stages of one test run. It prints a line for each package as it ends, and at last each failure
+// Suite runs targets of make as the stages of one test run. It prints a line for each package as it ends, and at last each failure
 // in full, the time of each stage, the tests that were skipped, and the counts.
 //
 //	suite [-strict] [-skips FILE] [-lacks PROGRAM] [-limit DURATION] [-results FOLDER] [-after STEP] [-left TEXT] [-packages N]

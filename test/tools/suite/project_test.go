@@ -11,11 +11,13 @@ import (
 	"testing"
 )
 
-// These tests are of the project's own table, Makefile and scripts.
+// These tests are of the project's own table, stages and scripts.
+
+const stagesFile = "test/tools/stages.mk"
 
 // projectTable makes the project the current folder.
 func projectTable(t *testing.T) table {
-	t.Chdir("../..")
+	t.Chdir("../../..")
 	t.Setenv("MAKEFLAGS", "")
 	t.Setenv("STEPS", "")
 	text, err := os.ReadFile("test/inputs.txt")
@@ -36,7 +38,7 @@ func output(t *testing.T, name string, args ...string) string {
 
 func makeVariables(t *testing.T, text string) []string {
 	t.Helper()
-	return strings.FieldsFunc(output(t, "make", "--silent", "--eval", "print: ; @echo "+text, "print"), func(c rune) bool { return strings.ContainsRune(" ,+\n", c) })
+	return strings.FieldsFunc(output(t, "make", "-f", stagesFile, "--silent", "--eval", "print: ; @echo "+text, "print"), func(c rune) bool { return strings.ContainsRune(" ,+\n", c) })
 }
 
 func TestEachFileBelongsToAStage(t *testing.T) {
@@ -99,7 +101,7 @@ func TestAStageDependsOnWhatItsTestsImport(t *testing.T) {
 	listSources(t, "kubernetes", sources)
 	tested := map[string][]string{"test-kubernetes": {"kubernetes/test"}}
 	for _, stage := range strings.Fields("short-mounts short-rest race race-mounts sim upgrade test-clients test-hadoop systemd old-kernels") {
-		for _, word := range strings.Fields(output(t, "make", "--dry-run", stage)) {
+		for _, word := range strings.Fields(output(t, "make", "-f", stagesFile, "--dry-run", stage)) {
 			if _, ok := sources[path.Clean(word)]; ok && word[0] == '.' {
 				tested[stage] = append(tested[stage], path.Clean(word))
 			}
@@ -142,7 +144,7 @@ func TestAStageDependsOnWhatItsTestsImport(t *testing.T) {
 }
 
 func TestASubmissionStopsAtTheGate(t *testing.T) {
-	script, err := filepath.Abs("../../.ci/run")
+	script, err := filepath.Abs("../../../.ci/run")
 	must(t, err)
 	t.Chdir(t.TempDir())
 	writeFiles(t, map[string]string{
@@ -170,7 +172,7 @@ func TestAStageKeepsItsMountsToItself(t *testing.T) {
 	}
 	t.Setenv("MAKEFLAGS", "")
 	dir := t.TempDir()
-	writeFiles(t, map[string]string{dir + "/Makefile": "mount: ; mkdir point && mount -n -t tmpfs none point && touch point/file\n"})
+	writeFiles(t, map[string]string{dir + "/" + stagesFile: "mount: ; mkdir point && mount -n -t tmpfs none point && touch point/file\n"})
 	output(t, "../stage", "-C", dir)
 	if names, err := os.ReadDir(dir + "/point"); err != nil || len(names) > 0 {
 		exec.Command("umount", dir+"/point").Run()

@@ -70,7 +70,7 @@ func expectRun(t *testing.T, when, stages string) outcome {
 	o := recorded(t, t.Context(), true, "one,two")
 	var ran []string
 	for line := range strings.Lines(o.during) {
-		if stage, ok := strings.CutPrefix(strings.TrimSpace(line), "== make "); ok {
+		if stage, ok := strings.CutPrefix(strings.TrimSpace(line), "== stage "); ok {
 			ran = append(ran, stage)
 		}
 	}
@@ -127,8 +127,8 @@ func TestClonesShareTheRecord(t *testing.T) {
 	recorded(t, t.Context(), false, "one+two", "install")
 	checkout(t)
 	expectRun(t, "in another clone", "")
-	want(t, recorded(t, t.Context(), true, "install").during, "== make install")
-	want(t, recorded(t, t.Context(), false, "one").during, "== make one")
+	want(t, recorded(t, t.Context(), true, "install").during, "== stage install")
+	want(t, recorded(t, t.Context(), false, "one").during, "== stage one")
 	shell(t, "git init -q a/nested")
 	want(t, expectRun(t, "with a repository among its inputs", "one").during, "a/nested/ is another git repository")
 	must(t, os.RemoveAll(".git"))
@@ -178,7 +178,7 @@ while :; do sleep 0.01; done`})
 	if stages := r.run(ctx, nil, []string{"one,two,cluster"}); stages[0].failed() || !stages[1].failed() || !stages[2].failed() {
 		t.Errorf("%+v, %+v, %+v", stages[0], stages[1], stages[2])
 	}
-	want(t, recorded(t, t.Context(), true, "cluster").during, "== make cluster")
+	want(t, recorded(t, t.Context(), true, "cluster").during, "== stage cluster")
 	expectRun(t, "afterwards", "two")
 }
 

@@ -27,8 +27,8 @@ func report(w io.Writer, stages []*stage, expected []expectation, o reportOption
 	}
 	for _, s := range stages {
 		if s.failed() {
-			faults = append(faults, "make "+s.name)
-			fmt.Fprintf(w, "\n== failures of make %s\n%s%s", s.name, strings.Join(s.other, ""), strings.Join(s.failures, ""))
+			faults = append(faults, "stage "+s.name)
+			fmt.Fprintf(w, "\n== failures of stage %s\n%s%s", s.name, strings.Join(s.other, ""), strings.Join(s.failures, ""))
 			if s.err != nil {
 				fmt.Fprintln(w, s.err)
 			}

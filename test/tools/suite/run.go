@@ -119,7 +119,7 @@ func (r *runner) checkInputs(s *stage) {
 
 // execute runs a stage, and writes its log to file.
 func (r *runner) execute(ctx context.Context, s *stage, file io.Writer) error {
-	r.print("== make " + s.name + "\n")
+	r.print("== stage " + s.name + "\n")
 	log := bufio.NewWriter(file)
 	from, to := io.Pipe()
 	go func() {

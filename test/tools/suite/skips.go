@@ -10,7 +10,7 @@ import (
 
 // An expectation is a line of the file of expected skips: "WHERE | MESSAGE | REASON".
 type expectation struct {
-	where   *regexp.Regexp // "PACKAGE TEST", or "make STAGE" for a whole stage
+	where   *regexp.Regexp // "PACKAGE TEST", or "stage NAME" for a whole stage
 	message *regexp.Regexp
 	reason  string
 }
@@ -36,7 +36,7 @@ type skip struct {
 	reason  string // why it is expected, if it is
 }
 
-var target = regexp.MustCompile(`\bmake ([a-z][a-z-]*)`)
+var target = regexp.MustCompile(`\bmake (?:test STEPS=)?([a-z][a-z-]*)`)
 
 // skipsOf lists the skips of a run. A test that one stage skips and another runs is none. A test whose message points to a target is
 // expected to skip only if that target did not run.
@@ -46,7 +46,7 @@ func skipsOf(stages []*stage, expected []expectation) (skips []skip) {
 		maps.Copy(ran, s.ran)
 		stageRan[s.name] = s.lacks == ""
 		if s.lacks != "" {
-			messages[test{"make", s.name}] = []string{s.lacks}
+			messages[test{"stage", s.name}] = []string{s.lacks}
 		}
 		for t, said := range s.skipped {
 			messages[t] = append(messages[t], said...)

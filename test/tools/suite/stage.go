@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A stage is one target of the Makefile, and what came of it.
+// A stage is one target of stages.mk, and what came of it.
 type stage struct {
 	name  string
 	lacks string // what the machine lacks, if the stage did not run

@@ -97,7 +97,7 @@ func TestSkips(t *testing.T) {
 	o := run(t, t.Context(), "unit", "cluster")
 	want(t, o.end, "== skipped: 2 expected, 2 not expected\n",
 		"benchmarks:\n    m/good TestSpeed: make bench runs it\n", "long runs:\n    m/good TestLong: make long runs it\n",
-		"NOT EXPECTED:\n    m/good TestServer/nginx: there is no nginx\n    make cluster: it needs root\n")
+		"NOT EXPECTED:\n    m/good TestServer/nginx: there is no nginx\n    stage cluster: it needs root\n")
 	want(t, o.during, "1/9 ok  \tm/good")
 	if !o.passed || strings.Contains(o.during+o.end, "chatter") || strings.Contains(o.during+o.end, "m/none") {
 		t.Errorf("%+v", o)
@@ -122,7 +122,7 @@ func TestFailuresAreShownAtTheEnd(t *testing.T) {
 	o := run(t, t.Context(), "lint", "bad", "long")
 	want(t, o.end, "a finding", "--- FAIL: TestFails", "first", "second", "did not end: m/dies TestDies", "last words", "panic: boom", "undefined: missing")
 	want(t, o.during, "--- FAIL: TestFails", "FAIL\tm/bad", "ok  \tm/good")
-	if o.passed || !strings.HasSuffix(o.end, "\nFAIL: make lint\nFAIL: make bad\n3 tests and 0 subtests\n1 passed, 2 failed, 0 skipped\n") {
+	if o.passed || !strings.HasSuffix(o.end, "\nFAIL: stage lint\nFAIL: stage bad\n3 tests and 0 subtests\n1 passed, 2 failed, 0 skipped\n") {
 		t.Error(o.end)
 	}
 	var later strings.Builder
@@ -130,8 +130,8 @@ func TestFailuresAreShownAtTheEnd(t *testing.T) {
 	if report(&later, []*stage{saved.load("long"), saved.load("bad"), saved.load("never")}, nil, reportOptions{}) {
 		t.Error("a later run passes over the failures of an earlier one")
 	}
-	want(t, later.String(), "--- FAIL: TestFails", "panic: boom", "stage never has not run", "\nFAIL: make bad\nFAIL: make never\n")
-	if strings.Contains(later.String(), "FAIL: make long") {
+	want(t, later.String(), "--- FAIL: TestFails", "panic: boom", "stage never has not run", "\nFAIL: stage bad\nFAIL: stage never\n")
+	if strings.Contains(later.String(), "FAIL: stage long") {
 		t.Error(later.String())
 	}
 }

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What tools/hadoop downloads for the tests in this folder: Hadoop's client and its contract tests, of the last line for Java 8.
+<!-- What test/tools/hadoop downloads for the tests in this folder: Hadoop's client and its contract tests, of the last line for Java 8.
      The tests with Spark cover the latest line. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>

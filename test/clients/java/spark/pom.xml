@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What tools/hadoop downloads for the programs in this folder: Spark SQL, which brings Hadoop 3.5. -->
+<!-- What test/tools/hadoop downloads for the programs in this folder: Spark SQL, which brings Hadoop 3.5. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>goosefs</groupId>

@@ -191,8 +191,6 @@ func (t Type) split(text string) []string {
 	return SplitList(text)
 }
 
-// FORMERLY Package instant reads the times in the past that users type.
-
 // ParseInstant reads a span before now, such as "2h ago" or "1 day 3 hours ago", a date and time of ISO 8601, or seconds since 1970 after an @.
 // A time without a zone is in that of now. It refuses the future, and dates whose order of day and month is a guess.
 func ParseInstant(text string, now time.Time) (time.Time, error) {

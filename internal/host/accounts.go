@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// FORMERLY Package accounts knows the users and groups of this host, those of LDAP and SSSD too.
+// The functions in this file know the users and groups of this host, those of LDAP and SSSD too.
 //
 // A static program reads /etc/passwd and /etc/group only. What is not in there is asked
 // of getent and id, which belong to every Linux system and go by /etc/nsswitch.conf. That

@@ -1,3 +1,5 @@
+// Package host asks and uses the machine that the process runs on: its users and groups (accounts.go), its file systems (files.go), the
+// abilities of its kernel (kernel.go) and its TCP ports (ports.go). It knows nothing of a cluster.
 package host
 
 import (
@@ -36,8 +38,6 @@ func WriteFile(path string, data []byte, perm fs.FileMode) error {
 	}
 	return f.CloseAtomicallyReplace()
 }
-
-// FORMERLY Package diskspace tells how much room a file system has.
 
 // UnlimitedSpace is the room on a file system that names no limit.
 const UnlimitedSpace = 1 << 60
@@ -78,11 +78,10 @@ func InMemory(path string) bool {
 	return unix.Statfs(path, &s) == nil && (s.Type == unix.TMPFS_MAGIC || s.Type == unix.RAMFS_MAGIC)
 }
 
-// FORMERLY Package glob finds files by a pattern below a folder whose own path is no pattern. filepath.Glob takes both as one, so it
-// misses the files of a folder such as /tmp/job[3], and finds those of /tmp/job3.
-
 // FindIn returns the sorted paths below dir that match pattern, which has the syntax of [filepath.Match] and is never made of a user's
 // text. A dir that does not exist has no matches. It is an error if dir cannot be read; folders below it are then passed over.
+//
+// filepath.Glob takes folder and pattern as one, so it misses the files of a folder such as /tmp/job[3], and finds those of /tmp/job3.
 func FindIn(dir, pattern string) (paths []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {

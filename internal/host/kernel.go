@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FORMERLY Package kernel finds out what this host's Linux can do. It tries each ability, and never reads the version: vendors backport features,
+// To find out what this host's Linux can do, each ability is tried, and the version is never read: vendors backport features,
 // and filters of system calls hide them. Everything works from Linux 4.18 on; docs/reference/limits.md says what the later abilities are worth.
 
 // The names of the abilities.

@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// FORMERLY Package ports reserves TCP ports for servers that must be told their port before they start.
+// A server that must be told its TCP port before it starts gets a reserved one.
 //
 // A port that is found free and then released can go to any other process. A reservation instead keeps a socket bound to the port, on
 // every IPv4 address, with SO_REUSEADDR and without listening. Linux then assigns the port neither to a bind to port 0 nor to an outgoing

@@ -84,7 +84,7 @@ func (doc Document) errorf(format string, args ...any) error {
 	return &Error{File: doc.File, Line: doc.Line, Reason: fmt.Sprintf(format, args...)}
 }
 
-// FORMERLY Package properties says what a Dataset and a GooseFSRuntime mean in GooseFS's properties, wherever the processes run.
+// The functions below say what a Dataset and a GooseFSRuntime mean in GooseFS's properties, wherever the processes run.
 
 // RootProperties are the properties of the masters that make a mount of the dataset the root, if one has the path /. rest are the
 // mounts that remain to be made when the masters serve. Without a root, the properties are nil.

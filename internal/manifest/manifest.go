@@ -33,7 +33,9 @@
 // A Secret of Kubernetes among the documents gives the values that encryptOptions refer to.
 //
 // [ReadPaths] finds the documents in files, folders and standard input, and [Bind]
-// joins the Dataset and the Runtime of the same name.
+// joins the Dataset and the Runtime of the same name. [RootProperties] and [TierProperties]
+// translate them into properties. [ParseBucketVolume] reads the other way to ask for
+// a dataset: a PersistentVolume that names a bucket.
 package manifest
 
 import (

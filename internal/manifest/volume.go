@@ -18,12 +18,10 @@ import (
 	"goosefs/ufs"
 )
 
-// FORMERLY Package bucketvolume reads a PersistentVolume that names a bucket, as users of Mountpoint and gcsfuse write it.
+// A BucketVolume is what a PersistentVolume asks for that names a bucket, as users of Mountpoint and gcsfuse write it.
 //
 // The operator makes a Dataset and a runtime for such a volume in its own namespace, and the driver shows that dataset to the pods that a
-// [Grant] names.
-
-// A BucketVolume is what a PersistentVolume asks for.
+// [VolumeGrant] names.
 type BucketVolume struct {
 	// Dataset is the name of the Dataset and its runtime. It changes with everything that selects other data. See also [BucketVolume.Names].
 	Dataset string

@@ -8,11 +8,6 @@ import (
 	"sync"
 )
 
-// FORMERLY Package hotspots finds the directories that cause most requests to a source, in bounded memory.
-//
-// A directory counts with all below it, since a walk of a tree costs only a request or two in each of its directories. No request is lost
-// or counted twice: a directory that is not kept gives its counts to its parent.
-
 const (
 	// mostKept is how many directories a [Hotspots] holds.
 	mostKept = 1024
@@ -27,7 +22,11 @@ type BusyDirectory struct {
 	Listings int64 // among those
 }
 
-// Hotspots counts requests by directory. The zero value is empty. It is safe for concurrent use.
+// Hotspots finds the directories that cause most requests to a source, in bounded memory. The zero value is ready, and it is safe for
+// concurrent use.
+//
+// A directory counts with all below it, since a walk of a tree costs only a request or two in each of its directories. No request is lost
+// or counted twice: a directory that is not kept gives its counts to its parent.
 type Hotspots struct {
 	mu   sync.Mutex
 	dirs map[string]BusyDirectory

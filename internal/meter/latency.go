@@ -1,3 +1,5 @@
+// Package meter has counters of a bounded size for busy paths. A [Histogram] counts how long things take, and costs its writers two atomic
+// additions. [Hotspots] finds the directories that cause most requests.
 package meter
 
 import (
@@ -7,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 )
-
-// FORMERLY Package latency counts how long things take, for whoever asks: a [Histogram] costs its writers two atomic additions.
 
 // The buckets of a histogram end at 16 µs, 32 µs, and so on up to 16.8 s; one more has what took longer.
 const (

@@ -1,3 +1,5 @@
+// Package proc reads /proc: the table of mounts and who uses them (mounts.go), the processes and their states (processes.go), and which
+// of them serve a FUSE mount (servers.go). It avoids requests to the mounts themselves, since it is asked about mounts that are dead or hang.
 package proc
 
 import (
@@ -14,9 +16,7 @@ import (
 	"goosefs/internal/host"
 )
 
-// FORMERLY Package mountinfo reads /proc/self/mountinfo, the kernel's table of what is mounted; see proc_pid_mountinfo(5).
-
-// A Mount is a line of the table.
+// A Mount is a line of mountinfo, the kernel's table of what is mounted; see proc_pid_mountinfo(5).
 type Mount struct {
 	Dev    string // major:minor
 	Point  string

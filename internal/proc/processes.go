@@ -15,8 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FORMERLY Package processes reads the table of this host's processes from /proc. It sends no request to any mount.
-
 // Process is a process at the moment of a [Processes].
 type Process struct {
 	PID, Parent int
@@ -151,9 +149,7 @@ func ID(pid int) int {
 	return max(id, 0)
 }
 
-// FORMERLY Package servers finds out, from /proc, what became of the processes that serve mounts.
-
-// ServerState is what a process does.
+// ServerState is what a process that serves a mount does.
 type ServerState int
 
 const (

@@ -172,9 +172,7 @@ func isNamed(folder, name string) bool {
 	return string(text) == name+"\n"
 }
 
-// FORMERLY Package device reads the device number of a mount from the memory that its processes share.
-
-// The layout of the shared memory, as far as other processes rely on it.
+// The layout of the memory that the processes of a mount share, as far as other processes rely on it.
 const (
 	MountMemoryName   = "goosefs-mount" // of the memfd
 	MountMemoryFormat = 3               // in its first four bytes, once a process has mapped it

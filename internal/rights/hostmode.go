@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FORMERLY Package hostmode gives files of this host modes that let in nobody whom the host keeps out. A mount runs as root, and the kernel checks
+// The files of this host get modes that let in nobody whom the host keeps out. A mount runs as root, and the kernel checks
 // its users by mode alone. On the host, access control lists and the directories on the way to a file count too.
 
 // HostMode is the permissions of the file at a path, and the sticky and set-group-ID bits of a directory.

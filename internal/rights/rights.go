@@ -1,4 +1,5 @@
-// Package rights compares who may use a file. rights.go reduces an access control list to a mode, and copy.go decides the mode of a copy.
+// Package rights compares who may use a file. It reduces an access control list to a mode ([File]), decides the mode of a copy
+// ([Copying]), and finds the mode that a mount may show for a file of this host ([HostMode]).
 package rights
 
 import (

@@ -19,6 +19,18 @@ import (
 	"goosefs/internal/wire/clusterpb"
 )
 
+// A dropped write is bytes that a program wrote to a mount, and that the mount could not publish.
+//
+// The program gets an error from close, but a shell ignores that. So the mount also reports to the leader, which tells fs flush, status,
+// umount and run:
+//
+//   - The mount reports before the close returns, because the kernel releases the file only afterwards. Until then the bytes are still
+//     there, and a publication that succeeds withdraws the report (package draft).
+//   - The mount's [DroppedLedger] has its reports for as long as it lives. Its session takes them to each new leader.
+//   - The leader keeps them in memory, also after the session. It ends a report when the file is removed or written anew, or when a user
+//     acknowledges it, and tells the mount so (package master).
+//   - What is [Parked] stays on the mount's disk, so its reports outlive both the mount and the leader.
+
 // Limits of a ledger.
 const (
 	MostDropReports = 1000 // beyond that the oldest is forgotten
@@ -350,18 +362,6 @@ func (l *DroppedLedger) acceptLocked(folder string) {
 		l.log.Warn("the next mount reports a parked folder again, unless it is removed", "folder", folder, "err", err)
 	}
 }
-
-// FORMERLY Package dropped reports the bytes that programs wrote to a mount, and that the mount could not publish.
-//
-// The program gets an error from close, but a shell ignores that. So the mount also reports to the leader, which tells fs flush, status,
-// umount and run:
-//
-//   - The mount reports before the close returns, because the kernel releases the file only afterwards. Until then the bytes are still
-//     there, and a publication that succeeds withdraws the report (draft/dropped.go).
-//   - The mount's [Ledger] has its reports for as long as it lives. Its session takes them to each new leader.
-//   - The leader keeps them in memory, also after the session. It ends a report when the file is removed or written anew, or when a user
-//     acknowledges it, and tells the mount so (roles/master/dropped_writes.go).
-//   - What is [Parked] stays on the mount's disk, so its reports outlive both the mount and the leader.
 
 // DroppedQuery selects reports.
 type DroppedQuery struct {

@@ -80,7 +80,7 @@ const MaxUses = 1 << 14
 // MaxHintRanges is how many ranges a call of Hint may name.
 const MaxHintRanges = 1024
 
-// FORMERLY Package hits defines hits and misses, for every place that shows them.
+// Hits and misses are defined here, for every place that shows them.
 //
 // A miss is a byte that a source sent for a reader, on demand or ahead of it. Hits are the bytes that programs read beyond those: what
 // the cache saved. So readahead makes no hits, and readahead that nobody takes costs some. What a load job fetches is no miss. What the
@@ -137,7 +137,7 @@ func (l *HitLedger) Hits(read, misses int64) int64 {
 	return c.Hits()
 }
 
-// FORMERLY Package room is how a writer waits when workers refuse bytes because their caches are full of what no under file system has yet. The
+// A writer waits for room when workers refuse bytes because their caches are full of what no under file system has yet. The
 // writer hurries that, and tries again for as long as there is progress.
 
 const (

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// FORMERLY Package grant is how a mount learns that it knows a directory completely, so that it may answer for absent names itself.
+// A grant is how a mount learns that it knows a directory completely, so that it may answer for absent names itself.
 //
 // A master grants that with the last page of a listing, or with a new directory, if it would answer such lookups without the source. The
 // grant needs no state there: whatever ends it is a change of the directory, and is pushed.

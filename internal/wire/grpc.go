@@ -5,8 +5,10 @@
 // status with the code and the text that GooseFS's clients match on; [FromStatus] turns what a server said back into
 // an error with the same errno and the same text. Nothing else in the project looks at gRPC codes.
 //
-// Addresses are host:port. A [Network] resolves the host: [TCP] by a static table first and DNS after, [Memory]
-// by the names that its hosts listen under. [TLS] secures either.
+// Addresses are host:port. A [Network] resolves the host: [TCP] by a static table first and DNS after. [TLS] secures any network.
+//
+// The package also has the rules that both ends of a call must share: the headers that extend the protocol (headers.go, grant.go), the
+// ids and counters of files (files.go), subscriptions to changes (subscriptions.go) and the reports of dropped writes (dropped.go).
 package wire
 
 import (

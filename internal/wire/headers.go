@@ -147,7 +147,7 @@ func AsksForKnown(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, knownKey)) > 0
 }
 
-// FORMERLY Package namesonly is how a mount asks for a listing of which it needs only the names. The leader may then answer with placeholders,
+// By [AskNamesOnly] a mount asks for a listing of which it needs only the names. The leader may then answer with placeholders,
 // which cost no request to a bucket.
 
 // The file ids of placeholders. Of those, only name, path and being a directory mean something.
@@ -296,7 +296,7 @@ func WaitsForRoom(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, waitForRoomKey)) > 0
 }
 
-// FORMERLY Package linkscope is how a caller tells the masters which path its user has named. A change may pass through the followed links on that
+// A link scope is how a caller tells the masters which path its user has named. A change may pass through the followed links on that
 // path, as on a local disk. Any other link may have been entered by a program that walks a tree, so the masters refuse the change.
 
 const header = "goosefs-named-path-bin"

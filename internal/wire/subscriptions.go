@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// FORMERLY Package coherence has what mounts and their leader must agree on: which changes a subscription covers, and how long each side waits
-// for the other. It does no I/O and takes no locks.
+// Mounts and their leader must agree on which changes a subscription covers, and on how long each side waits
+// for the other. This file has both. It does no I/O and takes no locks.
 
-// The durations are safe only if YieldWithin + Lease < DemandWait < SharedFor. A demand may take a lease to arrive, so the left side says
+// The durations are safe only if YieldWithin + SessionLease < DemandWait < SharedFor. A demand may take a lease to arrive, so the left side says
 // that a mount which publishes in time comes before the waiting patch. The right side says that the patch is applied while its pages
 // still count as shared.
 const (

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// FORMERLY Package ident finds out who has the other end of a connection that shows no certificate, as the protocol of RFC 1413 does.
+// The ident service finds out who has the other end of a connection that shows no certificate, as the protocol of RFC 1413 does.
 //
 // Official clients have no TLS. So a master asks the master or worker at the caller's address, whose kernel knows who has that socket, and whose
 // certificate makes the answer count. A worker asks a master to do that. Only addresses of the cluster's own hosts are ever dialed.

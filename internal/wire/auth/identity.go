@@ -13,7 +13,7 @@
 //
 // A session is only a claim. The proof comes with the connection: a certificate, a host's voucher for its user, or the owner of the other
 // socket, as the kernel of this host or of another host of the cluster names it (origin.go).
-// identify.go decides from both who makes a call, and whether the caller is limited.
+// identity.go decides from both who makes a call, and whether the caller is limited.
 //
 // # Calls for a user
 //
@@ -25,11 +25,16 @@
 // calls to everybody. Workers take a WriteBlock whose session is lost (Options.Lost), because these clients do not
 // authenticate again for it. The journal's port has no SASL.
 //
+// # Admission
+//
+// A [Limiter] bounds what one user may have of a server (limits.go). [OwnerNetwork] keeps a cluster to the user who runs it
+// (owner_only.go), and a [Desk] admits the visitors of a console (visitors.go).
+//
 // # Decisions
 //
-//   - How is a caller identified? By a certificate or by the kernel of its host. Only in a named network does the name that it gives count (identify.go).
+//   - How is a caller identified? By a certificate or by the kernel of its host. Only in a named network does the name that it gives count (identity.go).
 //   - What does a visitor of the console see? The master makes each call with the visitor's rights. The console then removes the names that
-//     some calls tell every user (act_for.go, roles/internal/console/names.go).
+//     some calls tell every user (act_for.go, package console).
 package auth
 
 import (

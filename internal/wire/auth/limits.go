@@ -30,6 +30,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
+// Limits keep one user from taking all of a master or a worker. A server refuses a call beyond a limit at once, before it has read the
+// request ([Limiter]), and a client waits and makes the call again ([LimitWait]).
+
 const (
 	limitWarnEvery = 10 * time.Second // at most, of refusals
 	sweepEvery     = 10 * time.Second // of accounts that were kept for their rate
@@ -151,9 +154,6 @@ func (l *Limiter) warningDue(now time.Time) bool {
 	}
 	return due
 }
-
-// FORMERLY Package limits keeps one user from taking all of a master or a worker. A server refuses a call beyond a limit at once, before it has
-// read the request, and a client waits and makes the call again.
 
 // Limits are what one user may have of one server. Zero is no limit.
 type Limits struct {

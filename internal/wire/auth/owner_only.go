@@ -19,9 +19,9 @@ import (
 	"goosefs/internal/wire"
 )
 
-// FORMERLY Package owneronly keeps a cluster to the user who runs it, and root: its ports, and its folder.
+// An owner-only cluster keeps its ports and its folder to the user who runs it, and root.
 //
-// The kernel says whose socket the other end of a connection is. A listener of [Network] hands on the connections of these two users as they
+// The kernel says whose socket the other end of a connection is. A listener of [OwnerNetwork] hands on the connections of these two users as they
 // are, so a server needs no check of its own, and has no call or route that could lack one. All other connections get a refusal.
 
 // OwnerOnlyProperty is the name of the setting that asks for all this.

@@ -15,7 +15,7 @@ import (
 	"goosefs/internal/wire"
 )
 
-// FORMERLY Package visitors knows who looks at the console of one master.
+// A [Desk] knows who looks at the console of one master.
 //
 // A command asks the master for a link, which has a ticket. The browser exchanges the ticket for a session, once, and from then on has
 // the rights of whoever ran the command. Tickets and sessions are in the memory of that master alone, so they need no leader.

@@ -7,6 +7,8 @@
 // workers refuse a call for another history than their own ([Guard]). A client that keeps much by id, as a mount does, pins all its calls
 // by a [Binding], and starts afresh when that ends.
 //
+// A [Roster] remembers the masters of a process's cluster, so that the process does not follow another one by mistake.
+//
 // Calls without the header are served. Those are calls by path, and those of official clients.
 //
 // # When a history ends

@@ -17,9 +17,9 @@ import (
 	"time"
 )
 
-// FORMERLY Package roster knows the masters of a process's cluster, across restarts, and decides whether the process may follow another cluster.
-
-// Roster has the configured masters, and the members that a cluster last named. A process that was given one master thus finds the others
+// Roster knows the masters of a process's cluster, across restarts, and decides whether the process may follow another cluster.
+//
+// It has the configured masters, and the members that a cluster last named. A process that was given one master thus finds the others
 // when that one is down.
 //
 // Lock order: survey, saving, mu. Only mu is taken on the path of ordinary calls.

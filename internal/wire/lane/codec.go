@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// FORMERLY Package blockcodec encodes the bytes of blocks for gRPC and for lanes. It does not copy the data that it sends, and lets a receiver copy it once.
+// The codec encodes the bytes of blocks for gRPC and for lanes. It does not copy the data that it sends, and lets a receiver copy it once.
 
 // The numbers of the field that has the chunk, and of the data in that.
 const (

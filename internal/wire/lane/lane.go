@@ -10,7 +10,9 @@
 //	        requested length, a frame with a status follows. An empty frame of data says that the server is still at work
 //
 // A frame is its length in four bytes, big-endian, and so many bytes. The highest bit of the length marks a status. The next one
-// marks the checksums of a [blockcodec.FileRange], whose bytes follow. After a mismatch the client asks for none for a while.
+// marks the checksums of a [FileRange], whose bytes follow. After a mismatch the client asks for none for a while.
+//
+// The package also has the codec by which gRPC carries the same bytes ([NewCodec]), and its [Buffers].
 package lane
 
 import (

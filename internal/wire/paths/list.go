@@ -19,8 +19,6 @@ import (
 	"unicode/utf8"
 )
 
-// FORMERLY Package pathlist is the list of paths of a load, as a job stores it and as people save it.
-
 // Limits of the list of one job. Its encoding has to fit into an entry of the journal.
 const (
 	MaxListBytes = 3 << 20

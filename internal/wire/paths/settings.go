@@ -1,3 +1,8 @@
+// Package paths has what users say about paths, in the forms that clients and masters share.
+//
+// [Settings] decide what holds for a path when something is set for it or for a directory above it: pins, times to live, numbers of
+// copies, and properties of clients. A [Share] is the part of the cache that the files below a path get. list.go has the list of paths
+// of a load, as a job stores it and as people save it.
 package paths
 
 import (
@@ -16,9 +21,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 )
-
-// FORMERLY Package pathsettings decides what holds for a path when people have set something for it or for a directory above it:
-// pins, times to live, numbers of copies, and properties of clients.
 
 // Settings are what is set for all paths. They do not change: each change gives others. The zero value has none.
 type Settings struct {

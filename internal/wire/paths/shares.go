@@ -8,8 +8,6 @@ import (
 	"strings"
 )
 
-// FORMERLY Package shares reads and checks the shares of the cache that paths have, and finds the share of a file.
-
 // SharesProperty is the name under which the terms of a share are among the properties of its path.
 const SharesProperty = "cache.share"
 

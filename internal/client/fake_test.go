@@ -16,6 +16,7 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
+	"goosefs/test/memnet"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -24,7 +25,7 @@ import (
 // play is a cluster of actors: masters and workers that do what the test says.
 type play struct {
 	t       testing.TB
-	net     *wire.Memory
+	net     *memnet.Network
 	masters []*actor
 	workers []*prompter
 	stops   []func()
@@ -37,7 +38,7 @@ func simulate(t *testing.T, name string, test func(*testing.T)) {
 }
 
 func newPlay(t testing.TB, masters, workers int) *play {
-	p := &play{t: t, net: wire.NewMemory()}
+	p := &play{t: t, net: memnet.New()}
 	t.Cleanup(func() {
 		for _, stop := range p.stops {
 			stop()

@@ -18,6 +18,7 @@ import (
 
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/pb"
+	"goosefs/test/memnet"
 	"goosefs/test/wait"
 
 	"google.golang.org/grpc"
@@ -143,30 +144,30 @@ func TestNextWorker(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, next string
-		fail       func(w *prompter, net *wire.Memory) func(*pb.ReadRequest, readStream) error
+		fail       func(w *prompter, net *memnet.Network) func(*pb.ReadRequest, readStream) error
 	}{
-		{"the link breaks", "1048576+1048576", func(_ *prompter, net *wire.Memory) func(*pb.ReadRequest, readStream) error {
+		{"the link breaks", "1048576+1048576", func(_ *prompter, net *memnet.Network) func(*pb.ReadRequest, readStream) error {
 			return func(_ *pb.ReadRequest, s readStream) error {
 				net.Cut("client", "w0")
 				<-s.Context().Done()
 				return nil
 			}
 		}},
-		{"it ends early and calls that success", "1572864+524288", func(w *prompter, _ *wire.Memory) func(*pb.ReadRequest, readStream) error {
+		{"it ends early and calls that success", "1572864+524288", func(w *prompter, _ *memnet.Network) func(*pb.ReadRequest, readStream) error {
 			return func(req *pb.ReadRequest, s readStream) error { return say(s, half(req, w.mu.data)) }
 		}},
-		{"it is stopping", "1572864+524288", func(w *prompter, _ *wire.Memory) func(*pb.ReadRequest, readStream) error {
+		{"it is stopping", "1572864+524288", func(w *prompter, _ *memnet.Network) func(*pb.ReadRequest, readStream) error {
 			return func(req *pb.ReadRequest, s readStream) error {
 				say(s, half(req, w.mu.data))
 				return &fs.PathError{Op: "read", Path: "this worker", Err: syscall.EAGAIN}
 			}
 		}},
-		{"it cannot ask the masters", "1048576+1048576", func(w *prompter, _ *wire.Memory) func(*pb.ReadRequest, readStream) error {
+		{"it cannot ask the masters", "1048576+1048576", func(w *prompter, _ *memnet.Network) func(*pb.ReadRequest, readStream) error {
 			return func(*pb.ReadRequest, readStream) error {
 				return &fs.PathError{Op: "read", Path: "masters", Err: syscall.ETIMEDOUT}
 			}
 		}},
-		{"it falls silent", "1572864+524288", func(w *prompter, _ *wire.Memory) func(*pb.ReadRequest, readStream) error {
+		{"it falls silent", "1572864+524288", func(w *prompter, _ *memnet.Network) func(*pb.ReadRequest, readStream) error {
 			return func(req *pb.ReadRequest, s readStream) error {
 				say(s, half(req, w.mu.data))
 				<-s.Context().Done()

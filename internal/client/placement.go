@@ -20,9 +20,6 @@ import (
 // shortListFor is how long a list of workers is believed that is too short for all copies.
 const shortListFor = 5 * time.Second
 
-// DurableCopiesMin is that of the [Config], or its default.
-func (f *FS) DurableCopiesMin() int { return f.cfg.DurableCopiesMin }
-
 // Capacity returns how many bytes of [AsyncThrough] files some workers can hold, in the copies that this client makes.
 func (f *FS) Capacity(workers []Worker) int64 {
 	byHost := make(map[string]int64)

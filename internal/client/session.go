@@ -47,7 +47,7 @@ type Session struct {
 	deleteEnded chan struct{}  // closed and replaced when a pending delete may have ended
 	current     *sessionStream // nil: there is none
 
-	// See subscriptions.go and session_writers.go. The leader has confirmed these on the current stream, or gets them in the first report.
+	// See [Session.Subscribe] and [Session.OpenForWriting]. The leader has confirmed these on the current stream, or gets them in the first report.
 	interest    Interest // it does not change once the session runs
 	subscribed  wire.SubscriptionSet
 	writing     map[int64]time.Time // when each file was last seen open, by number

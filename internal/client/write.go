@@ -27,7 +27,7 @@ type Writer struct {
 
 	length    int64
 	expected  int64       // its length; 0: not known
-	start     []byte      // of the file, all of it while it is short, see resend.go
+	start     []byte      // of the file, all of it while it is short, see [Writer.resend]
 	source    io.ReaderAt // has all that was written; may be nil
 	block     *copies     // of the block that is being written; nil between two
 	file      *outStream  // of the whole file, to the under file system

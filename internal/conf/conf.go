@@ -36,7 +36,6 @@ package conf
 import (
 	"fmt"
 	"io/fs"
-	"maps"
 	"strconv"
 	"strings"
 	"syscall"
@@ -113,18 +112,6 @@ func (c *Conf) FromCommandLine(name string) bool {
 
 // IsDetected reports whether the value of a property comes from [Input.Detected].
 func (c *Conf) IsDetected(name string) bool { return strings.HasPrefix(c.Source(name), "DETECTED") }
-
-// WithDetected returns the configuration with a value that the process has learned since from origin, unless the property is set.
-func (c *Conf) WithDetected(origin, name, value string) *Conf {
-	if c.Set(name) {
-		return c
-	}
-	now := *c
-	now.set, now.values = map[string]setting{}, maps.Clone(c.values)
-	maps.Copy(now.set, c.set)
-	now.set[name], now.values[name] = setting{key: name, raw: value, origin: origin, source: "DETECTED (" + origin + ")"}, value
-	return &now
-}
 
 // Lookup returns the entry of any name, in the table or set by somebody.
 func (c *Conf) Lookup(name string) (Entry, bool) {

@@ -108,7 +108,7 @@ type Property struct {
 	// Secret values are shown as ****** everywhere.
 	Secret bool
 
-	// Protects marks a security setting, in which a slip is an error: see security.go.
+	// Protects marks a security setting, in which a slip is an error: see check.go.
 	Protects bool
 
 	// Live says that a running process takes over a change when it reads its configuration again.

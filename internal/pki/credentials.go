@@ -6,7 +6,7 @@
 //
 // A renewal keeps the key, so it replaces one file, and processes that share a [Folder] need no lock. A revocation is by name and
 // time, so it also covers renewals of which nobody kept a list. A [Token] is signed with the authority's key, so masters store
-// nothing for it. A cluster token comes before the authority, and masters store its secret (cluster_token.go).
+// nothing for it. A cluster token comes before the authority, and masters store its secret (token.go).
 //
 // How do revocations survive a restore? Masters sign them, hosts keep the statement, and return it to masters that know less (statement.go,
 // roles/certs/witness.go, roles/master/revocations.go).

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/test/memnet"
 
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
@@ -43,7 +44,7 @@ type clients struct {
 // serve runs a server and gives a client of it, and what ends the server.
 func serve(t *testing.T, c cluster, log *slog.Logger) (client clients, stop func()) {
 	t.Helper()
-	m := NewMemory()
+	m := memnet.New()
 	l, err := m.Host("server").Listen("server:1")
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/kubernetes/plan"
+	"goosefs/test/memnet"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -109,7 +110,7 @@ func withParked(t *testing.T) (w *writing, master *corev1.Pod) {
 	master = w.run("d-master", "master")
 	w.run("d-worker", "worker")
 	w.master.parked.Store(1)
-	net, masters := wire.NewMemory(), []string{"master:26000"}
+	net, masters := memnet.New(), []string{"master:26000"}
 	l, err := net.Host("master").Listen(masters[0])
 	w.must(err)
 	server := wire.NewServer(slog.New(slog.DiscardHandler))

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	goosefs "goosefs/internal/client"
-	"goosefs/internal/wire"
 	"goosefs/kubernetes/internal/apiservertest"
 	"goosefs/kubernetes/internal/rollout"
 	"goosefs/kubernetes/plan"
+	"goosefs/test/memnet"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -181,7 +181,7 @@ func (n *tenant) cluster() plan.Cluster {
 func (n *tenant) unreachable() {
 	masters, err := n.cluster().Masters()
 	n.must(err)
-	fs, err := goosefs.New(goosefs.Config{Masters: masters, Network: wire.NewMemory().Host("operator"), RetryFor: time.Millisecond, RefusedFor: time.Millisecond})
+	fs, err := goosefs.New(goosefs.Config{Masters: masters, Network: memnet.New().Host("operator"), RetryFor: time.Millisecond, RefusedFor: time.Millisecond})
 	n.must(err)
 	n.t.Cleanup(func() { fs.Close() })
 	n.sessions.forget(n.namespace + "/" + n.name)

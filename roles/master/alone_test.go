@@ -18,6 +18,7 @@ import (
 	"goosefs/internal/wire/pb"
 	"goosefs/roles/master"
 	"goosefs/test/mem"
+	"goosefs/test/memnet"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
 
@@ -46,7 +47,7 @@ func alone(t *testing.T, edit func(*master.Options), sources map[string]ufs.UFS)
 	for uri, u := range sources {
 		l.mu.sources[uri] = u
 	}
-	net := wire.NewMemory()
+	net := memnet.New()
 	o := master.Options{
 		Name: "m", Masters: []master.Member{{Address: "m:9200", Journal: "m:9202"}},
 		JournalDir: filepath.Join(t.TempDir(), "journal"), MetaDir: filepath.Join(t.TempDir(), "meta"),

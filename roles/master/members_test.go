@@ -17,6 +17,7 @@ import (
 	"goosefs/raftlog"
 	"goosefs/roles/master"
 	"goosefs/test/mem"
+	"goosefs/test/memnet"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 
@@ -28,14 +29,14 @@ import (
 // masters of rolestest each has its own configuration, and they come and go.
 type quorum struct {
 	t       *testing.T
-	net     *wire.Memory
+	net     *memnet.Network
 	dir     string
 	root    ufs.UFS
 	running map[int]*master.Master
 }
 
 func newQuorum(t *testing.T) *quorum {
-	q := &quorum{t: t, net: wire.NewMemory(), dir: t.TempDir(), root: mem.New(), running: make(map[int]*master.Master)}
+	q := &quorum{t: t, net: memnet.New(), dir: t.TempDir(), root: mem.New(), running: make(map[int]*master.Master)}
 	t.Cleanup(func() {
 		for i := range q.running {
 			q.stop(i)

@@ -17,7 +17,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
-	"goosefs/internal/wire"
+	"goosefs/test/memnet"
 	"goosefs/test/shelltest"
 
 	"github.com/urfave/cli/v2"
@@ -221,7 +221,7 @@ func TestUnreachableMasters(t *testing.T) {
 		Version: "1.2.3", Release: "0.5.0",
 		Open: func(*cli.Context) (*client.FS, error) {
 			opened++
-			return client.New(client.Config{Masters: []string{"hbase-master-0:26000"}, Network: wire.NewMemory().Host("shell"), RetryFor: time.Millisecond})
+			return client.New(client.Config{Masters: []string{"hbase-master-0:26000"}, Network: memnet.New().Host("shell"), RetryFor: time.Millisecond})
 		},
 		Conf: func(*cli.Context) (*conf.Conf, error) {
 			c, _, err := conf.Load(conf.Input{Env: func(string) string { return "" }, EtcDir: "/nowhere"})

@@ -16,6 +16,7 @@ import (
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/lane"
 	"goosefs/internal/wire/pb"
+	"goosefs/test/memnet"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -76,7 +77,7 @@ func TestAnUnknownPolicyIsRefused(t *testing.T) {
 
 // A worker that cannot start says why, and leaves nothing behind.
 func TestStartFails(t *testing.T) {
-	network := wire.NewMemory().Host("worker")
+	network := memnet.New().Host("worker")
 	o := Options{Host: "worker", Port: 9203, Masters: []string{"m:9200"}, Network: network,
 		Cache: blockcache.Options{Tiers: []blockcache.Tier{{Alias: "MEM", Dirs: []blockcache.Dir{{Path: t.TempDir(), Quota: 1 << 20}}}}}}
 	l, err := network.Listen("worker:9203")
@@ -141,7 +142,7 @@ func TestSecurityFromConf(t *testing.T) {
 // A worker that was started anew knows no session: it takes bytes to write from who had one, but from nobody else.
 func TestWritesWithoutSession(t *testing.T) {
 	g := auth.NewGate(auth.Options{Scheme: auth.SIMPLE, Lost: []string{pb.BlockWorker_WriteBlock_FullMethodName}})
-	network := wire.NewMemory()
+	network := memnet.New()
 	l, err := network.Host("worker").Listen("worker:9203")
 	if err != nil {
 		t.Fatal(err)

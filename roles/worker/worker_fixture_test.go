@@ -16,6 +16,7 @@ import (
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 	"goosefs/test/mem"
+	"goosefs/test/memnet"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 
@@ -25,7 +26,7 @@ import (
 // testWorker is a true worker whose masters and source are the test's.
 type testWorker struct {
 	t       testing.TB
-	net     *wire.Memory
+	net     *memnet.Network
 	dir     string
 	options Options
 	mem     *mem.UFS
@@ -37,7 +38,7 @@ type testWorker struct {
 
 func newTestWorker(t testing.TB, masters int, o Options) *testWorker {
 	t.Helper()
-	s := &testWorker{t: t, net: wire.NewMemory(), dir: t.TempDir(), mem: mem.New(), files: newDirectory()}
+	s := &testWorker{t: t, net: memnet.New(), dir: t.TempDir(), mem: mem.New(), files: newDirectory()}
 	s.source = &counted{UFS: s.mem}
 	for _, name := range []string{"m0", "m1", "m2"}[:masters] {
 		m := &fakeMaster{t: t, net: s.net, name: name, files: s.files, orders: make(chan *clusterpb.WorkerOrders, 8)}
@@ -131,7 +132,7 @@ type fakeMaster struct {
 	clusterpb.UnimplementedWorkersServer
 	clusterpb.UnimplementedClusterServer
 	t      testing.TB
-	net    *wire.Memory
+	net    *memnet.Network
 	name   string
 	files  *directory
 	server *grpc.Server

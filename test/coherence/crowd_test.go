@@ -102,7 +102,8 @@ func startCrowded(t *testing.T) *crowded { return startCrowdedWith(t, 1) }
 
 func startCrowdedWith(t *testing.T, masters int) *crowded {
 	cluster := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: masters, Workers: 1})
-	c := &crowded{Cluster: cluster, t: t, masters: cluster.Addresses(), network: cluster.Net.Host, admin: cluster.Client()}
+	network := func(host string) wire.Network { return cluster.Net.Host(host) }
+	c := &crowded{Cluster: cluster, t: t, masters: cluster.Addresses(), network: network, admin: cluster.Client()}
 	c.prepare()
 	return c
 }

@@ -1,4 +1,5 @@
-package wire
+// Package memnet is a network inside one process, for tests: named hosts, connections without sockets, and links that can be cut.
+package memnet
 
 import (
 	"context"
@@ -8,14 +9,14 @@ import (
 	"syscall"
 )
 
-// Memory is a network inside one process, for tests: named hosts, connections without sockets, links that can be cut.
-type Memory struct {
+// Network is one such network. A name resolves to the host that listens under it.
+type Network struct {
 	mu struct {
 		sync.Mutex
-		listeners map[string]*memoryListener // by host:port
+		listeners map[string]*listener // by host:port
 		cut       map[link]bool
 		silent    map[link]chan struct{} // closed when the link speaks again
-		conns     map[*memoryConn]bool   // the dialling ends
+		conns     map[*conn]bool         // the dialling ends
 		sent      map[link]int64         // bytes
 	}
 }
@@ -25,26 +26,26 @@ type link struct{ from, to string }
 
 func (l link) back() link { return link{l.to, l.from} }
 
-// NewMemory makes an empty network.
-func NewMemory() *Memory {
-	m := &Memory{}
-	m.mu.listeners = make(map[string]*memoryListener)
+// New makes an empty network.
+func New() *Network {
+	m := &Network{}
+	m.mu.listeners = make(map[string]*listener)
 	m.mu.cut = make(map[link]bool)
 	m.mu.silent = make(map[link]chan struct{})
-	m.mu.conns = make(map[*memoryConn]bool)
+	m.mu.conns = make(map[*conn]bool)
 	m.mu.sent = make(map[link]int64)
 	return m
 }
 
 // Host is the network as the named host sees it.
-func (m *Memory) Host(name string) Network { return memoryHost{m, name} }
+func (m *Network) Host(name string) Host { return Host{m, name} }
 
 // Cut breaks the link between hosts a and b: open connections fail, new ones are refused, until Heal.
-func (m *Memory) Cut(a, b string) {
+func (m *Network) Cut(a, b string) {
 	both := link{a, b}
 	m.mu.Lock()
 	m.mu.cut[both], m.mu.cut[both.back()] = true, true
-	var broken []*memoryConn
+	var broken []*conn
 	for c := range m.mu.conns {
 		if c.out == both || c.out == both.back() {
 			broken = append(broken, c)
@@ -58,7 +59,7 @@ func (m *Memory) Cut(a, b string) {
 
 // Silence loses everything that host from sends to host to, until Heal: nobody is told, as when a cable is pulled far
 // away. Bytes are late rather than lost, as with TCP.
-func (m *Memory) Silence(from, to string) {
+func (m *Network) Silence(from, to string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mu.silent[link{from, to}] == nil {
@@ -67,7 +68,7 @@ func (m *Memory) Silence(from, to string) {
 }
 
 // Heal mends the link between hosts a and b, both ways.
-func (m *Memory) Heal(a, b string) {
+func (m *Network) Heal(a, b string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, l := range []link{{a, b}, {b, a}} {
@@ -80,7 +81,7 @@ func (m *Memory) Heal(a, b string) {
 }
 
 // passable returns when the link speaks, or with an error when end does.
-func (m *Memory) passable(l link, end <-chan struct{}) error {
+func (m *Network) passable(l link, end <-chan struct{}) error {
 	m.mu.Lock()
 	speak := m.mu.silent[l]
 	m.mu.Unlock()
@@ -96,18 +97,20 @@ func (m *Memory) passable(l link, end <-chan struct{}) error {
 }
 
 // Sent is how many bytes host from has sent to host to.
-func (m *Memory) Sent(from, to string) int64 {
+func (m *Network) Sent(from, to string) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.sent[link{from, to}]
 }
 
-type memoryHost struct {
-	network *Memory
+// Host is the wire.Network of one host.
+type Host struct {
+	network *Network
 	name    string
 }
 
-func (h memoryHost) Listen(addr string) (net.Listener, error) {
+// Listen listens at host:port. An empty or unspecified host is this one.
+func (h Host) Listen(addr string) (net.Listener, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
@@ -122,12 +125,13 @@ func (h memoryHost) Listen(addr string) (net.Listener, error) {
 	if m.mu.listeners[addr] != nil {
 		return nil, &fs.PathError{Op: "listen", Path: addr, Err: syscall.EADDRINUSE}
 	}
-	l := &memoryListener{network: m, addr: memoryAddr(addr), accept: make(chan net.Conn), done: make(chan struct{})}
+	l := &listener{network: m, addr: address(addr), accept: make(chan net.Conn), done: make(chan struct{})}
 	m.mu.listeners[addr] = l
 	return l, nil
 }
 
-func (h memoryHost) Dial(ctx context.Context, addr string) (net.Conn, error) {
+// Dial connects to a listener. It waits while the link is silent.
+func (h Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
@@ -144,8 +148,8 @@ func (h memoryHost) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, refused
 	}
 	near, far := net.Pipe()
-	here := &memoryConn{Conn: near, network: m, out: out, local: memoryAddr(h.name), remote: memoryAddr(addr), closed: make(chan struct{})}
-	there := &memoryConn{Conn: far, network: m, out: out.back(), local: memoryAddr(addr), remote: memoryAddr(h.name), closed: make(chan struct{})}
+	here := &conn{Conn: near, network: m, out: out, local: address(h.name), remote: address(addr), closed: make(chan struct{})}
+	there := &conn{Conn: far, network: m, out: out.back(), local: address(addr), remote: address(h.name), closed: make(chan struct{})}
 	select {
 	case l.accept <- there:
 	case <-l.done:
@@ -164,15 +168,15 @@ func (h memoryHost) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return here, nil
 }
 
-type memoryListener struct {
-	network *Memory
-	addr    memoryAddr
+type listener struct {
+	network *Network
+	addr    address
 	accept  chan net.Conn
 	done    chan struct{}
 	once    sync.Once
 }
 
-func (l *memoryListener) Accept() (net.Conn, error) {
+func (l *listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.accept:
 		return c, nil
@@ -181,7 +185,7 @@ func (l *memoryListener) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *memoryListener) Close() error {
+func (l *listener) Close() error {
 	l.once.Do(func() {
 		l.network.mu.Lock()
 		defer l.network.mu.Unlock()
@@ -191,18 +195,18 @@ func (l *memoryListener) Close() error {
 	return nil
 }
 
-func (l *memoryListener) Addr() net.Addr { return l.addr }
+func (l *listener) Addr() net.Addr { return l.addr }
 
-type memoryConn struct {
+type conn struct {
 	net.Conn
-	network       *Memory
+	network       *Network
 	out           link // the way that Write goes
-	local, remote memoryAddr
+	local, remote address
 	once          sync.Once
 	closed        chan struct{}
 }
 
-func (c *memoryConn) Write(p []byte) (int, error) {
+func (c *conn) Write(p []byte) (int, error) {
 	if err := c.network.passable(c.out, c.closed); err != nil {
 		return 0, err
 	}
@@ -213,7 +217,7 @@ func (c *memoryConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func (c *memoryConn) Close() error {
+func (c *conn) Close() error {
 	c.once.Do(func() {
 		close(c.closed)
 		c.network.mu.Lock()
@@ -223,10 +227,10 @@ func (c *memoryConn) Close() error {
 	return c.Conn.Close()
 }
 
-func (c *memoryConn) LocalAddr() net.Addr  { return c.local }
-func (c *memoryConn) RemoteAddr() net.Addr { return c.remote }
+func (c *conn) LocalAddr() net.Addr  { return c.local }
+func (c *conn) RemoteAddr() net.Addr { return c.remote }
 
-type memoryAddr string
+type address string
 
-func (memoryAddr) Network() string  { return "memory" }
-func (a memoryAddr) String() string { return string(a) }
+func (address) Network() string  { return "memory" }
+func (a address) String() string { return string(a) }

@@ -24,6 +24,7 @@ import (
 	"goosefs/raftlog"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
+	"goosefs/test/memnet"
 
 	"google.golang.org/grpc"
 )
@@ -85,7 +86,7 @@ type Options struct {
 
 // Cluster is a running cluster. It ends with the test.
 type Cluster struct {
-	Net     *wire.Memory
+	Net     *memnet.Network
 	Masters []*master.Master // nil where one is stopped
 	Workers []*worker.Worker // nil where one is stopped
 	Root    string           // of masters that are started from now on; empty: none
@@ -115,7 +116,7 @@ func Start(t testing.TB, o Options) *Cluster {
 	if o.SyncInterval == 0 {
 		o.SyncInterval = -1
 	}
-	c := &Cluster{Net: wire.NewMemory(), Root: o.Root, t: t, options: o, dir: t.TempDir()}
+	c := &Cluster{Net: memnet.New(), Root: o.Root, t: t, options: o, dir: t.TempDir()}
 	c.ids = workerIDs(t, c.dir)
 	c.Masters = make([]*master.Master, o.Masters)
 	c.Workers = make([]*worker.Worker, o.Workers)

@@ -35,6 +35,7 @@ import (
 	"goosefs/roles/worker"
 	"goosefs/test/costest"
 	"goosefs/test/marker"
+	"goosefs/test/memnet"
 )
 
 // The secret of the bucket, which is also the password of the web directory and of a mount that fails.
@@ -77,7 +78,7 @@ func TestSecretIsNowhere(t *testing.T) {
 type cluster struct {
 	t         *testing.T
 	dir       string
-	net       *wire.Memory
+	net       *memnet.Network
 	authority *pki.Authority // nil: no TLS
 	key       string
 	members   []master.Member
@@ -90,7 +91,7 @@ type cluster struct {
 }
 
 func start(t *testing.T, secured bool) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), net: wire.NewMemory()}
+	c := &cluster{t: t, dir: t.TempDir(), net: memnet.New()}
 	if secured {
 		var err error
 		c.authority, err = pki.NewAuthority(time.Now())

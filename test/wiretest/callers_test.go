@@ -16,6 +16,7 @@ import (
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 	"goosefs/test/calls"
+	"goosefs/test/memnet"
 	"goosefs/test/pkitest"
 	"goosefs/test/rolestest"
 	"goosefs/ufs/frozen"
@@ -52,7 +53,7 @@ func admittedBy(who calls.Who, permissions bool) string {
 // secured is a pair that requires certificates, and takes unverified callers from 10.1.0.0/16. /alice is alice's alone.
 type secured struct {
 	*pair
-	memory       *wire.Memory
+	memory       *memnet.Network
 	authority    pkitest.Authority
 	admin, alice *client.FS
 	file         client.Info // /alice/f
@@ -67,7 +68,7 @@ func (s *secured) as(role pki.Role, user string) wire.Network {
 }
 
 func newSecured(t *testing.T, permissions bool) *secured {
-	s := &secured{memory: wire.NewMemory(), authority: pkitest.New(t)}
+	s := &secured{memory: memnet.New(), authority: pkitest.New(t)}
 	s.pair = &pair{
 		masterNet: s.with("server", s.authority.Folder(pki.Master, "server")), workerNet: s.with("server", s.authority.Folder(pki.Worker, "server")),
 		host: "server", ports: [3]int{9200, 9202, 9203}, permissions: permissions,

@@ -16,11 +16,11 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/internal/client"
-	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/pb"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
+	"goosefs/test/memnet"
 	"goosefs/test/wait"
 
 	"google.golang.org/protobuf/proto"
@@ -150,7 +150,7 @@ func digest(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) 
 
 // scene is the cluster that conversations are with: a master and a worker over a folder, where clients look for them.
 type scene struct {
-	net  *wire.Memory
+	net  *memnet.Network
 	root string
 }
 
@@ -162,7 +162,7 @@ const (
 func newScene(t *testing.T, scheme auth.Scheme) *scene {
 	t.Helper()
 	gate, login := auth.Options{Scheme: scheme}, auth.Login{Scheme: scheme, User: auth.ProcessUser()}
-	s := &scene{net: wire.NewMemory(), root: filepath.Join(t.TempDir(), "root")}
+	s := &scene{net: memnet.New(), root: filepath.Join(t.TempDir(), "root")}
 	for name, data := range map[string][]byte{"files/small": bytesOf(300), "files/empty": nil, "files/large": bytesOf(2*blockSize + blockSize/2), "tree/a/b": []byte("b"), "tree/c": []byte("c")} {
 		path := filepath.Join(s.root, name)
 		must(t, os.MkdirAll(filepath.Dir(path), 0o755))

@@ -1,7 +1,7 @@
 // Package memory turns one memory limit into the sizes of all large buffers.
 //
 // [Limit] finds the limit. [Divide] splits it into a [Share] for each role that runs under it, and a share is split among the consumers of
-// its role (share.go). Both steps are pure. The split is static, so processes need not talk to each other and no consumer waits for
+// its role ([Share]). Both steps are pure. The split is static, so processes need not talk to each other and no consumer waits for
 // another's memory. A child process gets its share as its limit.
 package memory
 

@@ -15,6 +15,7 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
+	"goosefs/test/memnet"
 	"goosefs/test/wait"
 
 	"go.uber.org/goleak"
@@ -349,7 +350,7 @@ func TestMoreAfterSuccess(t *testing.T) {
 // Streams that say nothing are ended, and while there are as many as may be, no more are taken.
 func TestManyStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // so that all come before the first is ended
-		m := wire.NewMemory()
+		m := memnet.New()
 		g := behindIn(t, Options{Scheme: SIMPLE, Sessions: 40, Handshake: 500 * time.Millisecond}, m.Host("server"), "server:1")
 		conn := dialIn(t, m.Host("client"), g.addr)
 		var streams []grpc.BidiStreamingClient[pb.SaslMessage, pb.SaslMessage]

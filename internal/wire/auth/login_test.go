@@ -16,6 +16,7 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
+	"goosefs/test/memnet"
 	"goosefs/test/wait"
 
 	"google.golang.org/grpc"
@@ -254,7 +255,7 @@ func TestIdentity(t *testing.T) {
 // A server that takes the stream and never answers is given up.
 func TestMuteServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := wire.NewMemory()
+		m := memnet.New()
 		l, err := m.Host("server").Listen("server:1")
 		if err != nil {
 			t.Fatal(err)

@@ -84,7 +84,7 @@ func (g *Gate) originOf(ctx context.Context, ask bool) (origin, error) {
 		return connectionOf(&g.connections, socket).local(func() (origin, error) { return kernelOrigin(wire.Peer(socket)) })
 	}
 	remote, isTCP := p.Addr.(*net.TCPAddr)
-	if !isTCP { // a host of [wire.Memory] is this process, unless it has the address of another host or the cluster has certificates
+	if !isTCP { // a host of an in-memory network is this process, unless it has the address of another host or the cluster has certificates
 		from, _ := netip.ParseAddr(p.Addr.String())
 		return origin{from: from, believed: (!from.IsValid() || from.IsLoopback()) && g.options.Remote == nil}, nil
 	}

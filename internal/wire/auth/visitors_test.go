@@ -12,6 +12,7 @@ import (
 
 	"goosefs/internal/pki"
 	"goosefs/internal/wire"
+	"goosefs/test/memnet"
 	"goosefs/test/pkitest"
 )
 
@@ -145,7 +146,7 @@ func TestWhoGetsIn(t *testing.T) {
 
 func TestRevocationEndsALogin(t *testing.T) {
 	authority := pkitest.New(t)
-	network := wire.NewTLS(wire.NewMemory().Host("m1"), authority.Folder(pki.Master, "m1"), wire.Required, nil)
+	network := wire.NewTLS(memnet.New().Host("m1"), authority.Folder(pki.Master, "m1"), wire.Required, nil)
 	d, here := open(false, network), visitorFrom("10.0.0.2")
 	link, err := d.Link(Identity{User: "bob", Proof: ByCertificate}, authority.Folder(pki.Client, "bob").Load().Own.Leaf)
 	session, _ := d.Login(ticketOf(t, link, err), here)

@@ -1,5 +1,5 @@
 // Package enroll turns a token into a host's certificate. [pki.Request] has the proofs, ask.go the exchange with the masters, and
-// found.go how the masters of a new cluster get their authority.
+// meet.go how the masters of a new cluster get their authority.
 package enroll
 
 import (

@@ -14,14 +14,14 @@
 // # When a history ends
 //
 //   - a mount (the kernel's pages and names, shared memory, drafts, locks): All its calls name cluster and epoch. At the first refusal it
-//     replaces all that it knows by a new view, whose nodes have other numbers (fuse/views.go). The shared memory holds the history for the
+//     replaces all that it knows by a new view, whose nodes have other numbers (package fuse). The shared memory holds the history for the
 //     next process.
 //   - commands, the proxy, the jar: An open file, a reserved id and a borrowed pack each carry their cluster id. Calls by path go on.
 //   - a worker (blocks, packs, near copies, keys of capabilities): It names its cluster in its own calls. It drops all these when it joins
 //     another cluster, and sets unpersisted data aside (roles/worker/switch_cluster.go).
 //   - a frozen tree: Its list of ids is in the namespace, and ends with it. fs freeze stays within one cluster.
 //   - ETags of S3 clients: They are made of the id and the file's creation in this namespace. A restore skips a random number of ids
-//     (metastore/skip_ids.go).
+//     (package metastore).
 package history
 
 import (

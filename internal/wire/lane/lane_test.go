@@ -15,6 +15,7 @@ import (
 	"goosefs/internal/pki"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/pb"
+	"goosefs/test/memnet"
 	"goosefs/test/pkitest"
 	"goosefs/test/wait"
 
@@ -170,7 +171,7 @@ func eachNetwork(t *testing.T, withLanes bool, test func(*testing.T, *rig)) {
 	t.Parallel()
 	t.Run("tcp", func(t *testing.T) { test(t, start(t, wire.TCP{}, wire.TCP{}, "127.0.0.1:0", withLanes)) })
 	t.Run("memory", func(t *testing.T) {
-		hosts := wire.NewMemory()
+		hosts := memnet.New()
 		test(t, start(t, hosts.Host("w"), hosts.Host("c"), "w:1", withLanes))
 	})
 	t.Run("tls", func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/internal/meter"
 	"goosefs/internal/wire"
+	"goosefs/test/memnet"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
@@ -71,7 +72,7 @@ func TestPageWithDuplicates(t *testing.T) {
 // Calls are counted by method, with their failures; one for another process is no operation of this one.
 func TestCalls(t *testing.T) {
 	var calls Calls
-	network := wire.NewMemory()
+	network := memnet.New()
 	listener, err := network.Host("server").Listen("server:1")
 	if err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/raftlog"
+	"goosefs/test/memnet"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc/codes"
@@ -27,7 +28,7 @@ const idA, idB uint64 = 1, 2
 
 // link is the transport of master a and the service of master b, over a network that can be cut.
 type link struct {
-	net     *wire.Memory
+	net     *memnet.Network
 	from    *transport
 	a, b    Member
 	arrived chan *raftpb.Message
@@ -40,7 +41,7 @@ type link struct {
 func newLink(t *testing.T) *link {
 	t.Helper()
 	l := &link{
-		net: wire.NewMemory(), a: Member{Address: "a:1", Journal: "a:2"}, b: Member{Address: "b:1", Journal: "b:2"},
+		net: memnet.New(), a: Member{Address: "a:1", Journal: "a:2"}, b: Member{Address: "b:1", Journal: "b:2"},
 		arrived: make(chan *raftpb.Message, 100), lost: make(chan uint64, 100), gone: make(chan bool, 100), images: make(chan []byte, 1),
 	}
 	me := sender{cluster: 7, self: idA, address: l.a.Journal, incarnation: 1}

@@ -43,10 +43,9 @@ func Attach(ctx context.Context, tree Tree, mountpoint string, o Options) (*Conn
 		if err := CheckRoot(ctx, tree, o.Root); err != nil {
 			return nil, err
 		}
-	}
-	o.ReadOnly = o.ReadOnly || onlyRead(ctx, tree, o.Root)
-	if err := checkDrafts(tree, o); err != nil {
-		return nil, err
+		if o.ReadOnly, err = checkWrites(ctx, tree, o); err != nil {
+			return nil, err
+		}
 	}
 	kept, err := newKept()
 	if err != nil {
@@ -301,8 +300,8 @@ func (r initReply) allowingIDMaps() initReply {
 // negotiated returns the reply that holds for the mount. It is empty until a process has chosen one.
 func (k *kept) negotiated() initReply { return k.reply[:k.replyLen.Load()] }
 
-// adopt returns the options as they were negotiated, and the names of those that differ. canLock is true if the tree has locks.
-func (k *kept) adopt(o Options, canLock bool) (adopted Options, differing []string) {
+// adopt returns the options as they were negotiated, and the names of those that differ.
+func (k *kept) adopt(o Options) (adopted Options, differing []string) {
 	reply := k.negotiated()
 	if len(reply) == 0 {
 		return o, nil
@@ -312,7 +311,7 @@ func (k *kept) adopt(o Options, canLock bool) (adopted Options, differing []stri
 	adopted.ACL = reply.has(gofuse.CAP_POSIX_ACL)
 	adopted.Writable = reply.has(gofuse.CAP_ATOMIC_O_TRUNC)
 	adopted.ReadOnly = !adopted.Writable
-	if canLock && k.noOpenAfter.Load() == 0 { // only no_open leaves the locks to the kernel then
+	if k.noOpenAfter.Load() == 0 { // only no_open leaves the locks to the kernel then
 		adopted.NoOpen = !reply.has(gofuse.CAP_POSIX_LOCKS)
 	}
 	adopted.NoOpen = adopted.NoOpen && adopted.ReadOnly && !reply.has(gofuse.CAP_PASSTHROUGH)

@@ -286,7 +286,7 @@ func answerInit(t *testing.T, k *kept, o Options) (adopted Options, differing []
 	}
 	defer unix.Close(pair[0])
 	defer unix.Close(pair[1])
-	adopted, differing = k.adopt(o, true)
+	adopted, differing = k.adopt(o)
 	m := &Mounted{opts: adopted, log: o.Log, outlives: true}
 	if _, err = k.connect(gofuse.NewDefaultRawFileSystem(), pair[0], m.serverOptions(!adopted.NoOpen)); err == nil {
 		sent = make(initReply, len(k.reply))

@@ -197,7 +197,7 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 	if !info.Dir { // it is gone again, or an earlier process has made it
 		errno = dir.tellNew(ctx, at, name, in.Caller, mode, out)
 	} else {
-		s.m.changes.madeDirectory(at)
+		s.m.changes.holder.MadeDirectory(at)
 		dir.created(at, info.Created)
 		info, asked = dir.owned(ctx, name, info, asked, in.Caller, mode)
 		errno = dir.tell(info, name, asked, time.Now(), out)

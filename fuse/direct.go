@@ -28,11 +28,6 @@ import (
 // When others change the worker's file while it is open, those who have it open see what is on the disk. Who opens it then
 // must not: its inode is stale, the kernel is told so, looks the name up again, and gets another inode.
 
-// directer is the ability of a [File] to give a descriptor of all its bytes.
-type directer interface {
-	Direct(ctx context.Context) (*os.File, error)
-}
-
 // descriptor is a worker's file that is shared by all open handles of an inode.
 type descriptor struct {
 	file          *os.File
@@ -54,7 +49,7 @@ func (d *descriptor) intact(ctx context.Context, file File) bool {
 	if !now.differs(*d.seen.Load()) {
 		return true
 	}
-	f, _ := ask(ctx, file)
+	f, _ := file.Direct(ctx)
 	defer f.Close() // nil is fine
 	if f == nil || !sameFile(f, d.file) {
 		return false
@@ -82,7 +77,7 @@ func (w *openMode) open(ctx context.Context, file File, revision int64, passed b
 	w.mu.Unlock()
 	if first {
 		var f *os.File
-		if f, err = ask(ctx, file); f != nil {
+		if f, err = file.Direct(ctx); f != nil {
 			d = &descriptor{file: f, revision: revision}
 			d.seen.Store(new(stampOf(f)))
 			d.noPassthrough.Store(!passed)
@@ -123,18 +118,9 @@ func (w *openMode) close() {
 	}
 }
 
-// ask asks for a descriptor.
-func ask(ctx context.Context, file File) (*os.File, error) {
-	if d, ok := file.(directer); ok {
-		return d.Direct(ctx)
-	}
-	return nil, errNoDirect
-}
-
 // Reasons why a file is not read directly.
 var (
 	errOtherWay   = errors.New("the file is already open through the mount")
-	errNoDirect   = errors.New("the file has no descriptor")
 	errStaleInode = errors.New("another process changed the worker's file while it was open")
 )
 
@@ -212,7 +198,7 @@ func (n node) readMode(ctx context.Context, info client.Info) string {
 	}
 	file := n.m.tree.OpenInfo(info)
 	defer file.Close()
-	f, err := ask(ctx, file)
+	f, err := file.Direct(ctx)
 	if errors.Is(err, client.ErrVerifiedOnly) {
 		return "descriptor"
 	}
@@ -345,27 +331,19 @@ func (n *notifier) UnregisterBackingFd(id int32) {
 	}
 }
 
-// passthroughCounter is the ability of a [Tree] to count bytes that the kernel has read from a worker's file.
-type passthroughCounter interface{ CountPassthrough(bytes int64) }
-
 // countPassthrough counts a file that the kernel read itself, when it is closed. Nobody tells how much of it was read: the
 // estimate is what the kernel's page cache holds of it, or did lately, which is all of a small file that was read once.
 func (h *handle) countPassthrough() {
-	if counter := h.n.m.passthroughs; counter != nil {
-		bytes, stat := h.opened.Length, unix.Cachestat_t{}
-		if unix.Cachestat(uint(h.direct.file.Fd()), &unix.CachestatRange{}, &stat, 0) == nil {
-			bytes = min(bytes, int64(stat.Cache+stat.Evicted)*int64(os.Getpagesize()))
-		}
-		counter.CountPassthrough(bytes)
+	bytes, stat := h.opened.Length, unix.Cachestat_t{}
+	if unix.Cachestat(uint(h.direct.file.Fd()), &unix.CachestatRange{}, &stat, 0) == nil {
+		bytes = min(bytes, int64(stat.Cache+stat.Evicted)*int64(os.Getpagesize()))
 	}
+	h.n.m.tree.CountPassthrough(bytes)
 }
-
-// useNoter is the ability of a [Tree] to tell workers of reads that they did not see.
-type useNoter interface{ NoteUse(info client.Info) }
 
 // noteUse is for a file that is being closed.
 func (h *handle) noteUse() {
-	if h.n.m.uses != nil && h.direct == nil && h.reader.Load() == nil { // all bytes came from the kernel's pages
-		h.n.m.uses.NoteUse(*h.opened)
+	if h.direct == nil && h.reader.Load() == nil { // all bytes came from the kernel's pages
+		h.n.m.tree.NoteUse(*h.opened)
 	}
 }

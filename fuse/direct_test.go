@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"goosefs/internal/client"
+	"goosefs/internal/wire/history"
 	"goosefs/test/wait"
 )
 
@@ -43,8 +44,10 @@ func (t *diskTree) put(at string, data []byte) int64 {
 	return id
 }
 
+func (t *diskTree) Bind(*history.Binding) Tree { return t }
+
 func (t *diskTree) OpenInfo(info client.Info) File {
-	return &diskFile{&memFile{t.memTree, info}, t}
+	return &diskFile{&memFile{t: t.memTree, info: info}, t}
 }
 
 type diskFile struct {

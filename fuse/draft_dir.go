@@ -31,14 +31,6 @@ func (m *view) draftDirName() (name, ofMount string, err error) {
 	return fmt.Sprint(ofMount, "-", m.inodes.history), ofMount, nil
 }
 
-// checkDrafts refuses a writable mount that could not hold what is written. Without a tree, the server runs elsewhere.
-func checkDrafts(tree Tree, o Options) error {
-	if tree == nil || o.ReadOnly {
-		return nil
-	}
-	return draft.CheckDir(o.DraftDir)
-}
-
 // draftDir returns the path of a folder of drafts. An earlier process of the mount may have had it in TMPDIR.
 func (m *view) draftDir(name string) string {
 	var st unix.Stat_t

@@ -44,6 +44,7 @@ func TestTakeoverOfAnOldDraftFails(t *testing.T) {
 	defer m.forgetAll()
 	v := m.view()
 	m.outlives, v.changes = true, &changes{files: draft.New(nil, draft.Options{})}
+	defer func() { v.changes = nil }() // they have no queue to be closed
 	name, _, err := v.draftDirName()
 	if err != nil {
 		t.Fatal(err)

@@ -19,16 +19,9 @@ import (
 // Locks of files, by flock and fcntl, hold for the programs of all mounts: the leading master has them. It may revoke those of a mount that
 // does not tell of them any more, see lost_locks.go. The mount remembers them for the next leader, and for its own next process.
 
-// locker is the ability of a [Tree] to lock files for all its mounts. Without it locks hold on one host.
-type locker interface {
-	Lock(ctx context.Context, r client.LockRequest) (client.LockReply, error)
-	Unlock(ctx context.Context, path string, file client.LockedFile, l filelock.Lock) error
-	KeepLocks(ctx context.Context, session uint64, locks map[client.LockedFile][]filelock.Lock) (revoked bool, err error)
-}
-
 type fileLocks struct {
 	m       *view
-	masters locker
+	masters Tree
 	fences  fences
 	resync  chan struct{} // holds one: the masters may believe something else
 	told    atomic.Bool   // the masters may know locks of this mount
@@ -46,7 +39,7 @@ type fileLocks struct {
 	}
 }
 
-func newFileLocks(m *view, masters locker) *fileLocks {
+func newFileLocks(m *view, masters Tree) *fileLocks {
 	l := &fileLocks{m: m, masters: masters, resync: make(chan struct{}, 1)}
 	l.mu.lockTable = newLockTable(m.kept, m.inodes.inherited)
 	l.lease.Store(l.mu.session + m.kept.lostLeases.Load())

@@ -8,6 +8,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/filelock"
+	"goosefs/internal/wire/history"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,20 +19,14 @@ type closingHolder struct {
 	ended atomic.Bool
 }
 
+func (m *closingHolder) Bind(*history.Binding) Tree { return m }
+
 func (m *closingHolder) Lock(_ context.Context, r client.LockRequest) (client.LockReply, error) {
 	if m.ended.CompareAndSwap(false, r.Wait > 0); m.ended.Load() {
 		return client.LockReply{}, nil
 	}
 	r.Session++
 	return client.LockReply{Conflict: &r.Lock}, nil
-}
-
-func (*closingHolder) Unlock(context.Context, string, client.LockedFile, filelock.Lock) error {
-	return nil
-}
-
-func (*closingHolder) KeepLocks(context.Context, uint64, map[client.LockedFile][]filelock.Lock) (bool, error) {
-	return false, nil
 }
 
 // HDF5 closes a locked file on one host, and then tries the lock once on another.

@@ -138,7 +138,7 @@ func (m *view) mountImage(ctx context.Context, files *os.File, replace bool) (di
 	if info.Length > 0 {
 		file := m.tree.OpenInfo(info)
 		defer file.Close()
-		data, why := ask(ctx, file)
+		data, why := file.Direct(ctx)
 		if direct = why == nil; direct {
 			defer data.Close()
 			options = "device=" + link(frozen.Data, data)

@@ -45,7 +45,9 @@ func (f *invalidator) Changed(paths []string, files []int64, lost bool) {
 	if lost {
 		f.m.log.Warn("lost the invalidation stream of the masters: attributes are refreshed every second")
 		f.m.trust.lost()
-		f.m.changes.recallAll()
+		if f.m.changes != nil {
+			f.m.changes.queue.RecallAll()
+		}
 		f.m.outage.streamLost()
 	} else {
 		f.m.outage.streamBack()

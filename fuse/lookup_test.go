@@ -18,6 +18,7 @@ import (
 
 	"goosefs/fuse/names"
 	"goosefs/internal/client"
+	"goosefs/internal/wire/history"
 	"goosefs/test/wait"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -211,7 +212,10 @@ func TestEarnsListing(t *testing.T) {
 }
 
 // wideTree has one directory of so many files, and takes no memory for them.
-type wideTree struct{ files int }
+type wideTree struct {
+	plainTree
+	files int
+}
 
 func (t wideTree) file(i int) client.Info {
 	name := fmt.Sprintf("file-%08d", i)
@@ -238,8 +242,10 @@ func (t wideTree) List(_ context.Context, at string, _ client.StatOptions) iter.
 	}
 }
 
-func (wideTree) OpenInfo(info client.Info) File                   { return xFile(info.Length) }
+func (wideTree) OpenInfo(info client.Info) File                   { return xFile{length: info.Length} }
 func (wideTree) Workers(context.Context) ([]client.Worker, error) { return nil, nil }
+
+func (t wideTree) Bind(*history.Binding) Tree { return t }
 
 func (t wideTree) Find(ctx context.Context, number int64) (client.Info, error) {
 	switch number {
@@ -260,10 +266,13 @@ func (wideTree) NewSession(id uint64, o client.Observer) Session {
 }
 
 // xFile is a file of so many times the letter x.
-type xFile int64
+type xFile struct {
+	plainFile
+	length int64
+}
 
 func (f xFile) ReadAt(_ context.Context, p []byte, off int64) (int, error) {
-	n := max(0, min(len(p), int(int64(f)-off)))
+	n := max(0, min(len(p), int(f.length-off)))
 	for i := range p[:n] {
 		p[i] = 'x'
 	}
@@ -296,7 +305,7 @@ func ownMemory(t testing.TB) (heap, shared int64) {
 func BenchmarkManyNames(b *testing.B) {
 	for _, files := range []int{100_000, 1_000_000} {
 		b.Run(fmt.Sprint(files), func(b *testing.B) {
-			dir, m := mounted(b, wideTree{files}, Options{})
+			dir, m := mounted(b, wideTree{files: files}, Options{})
 			for i := range 10_000 {
 				fd, err := unix.Open(fmt.Sprintf("%s/d/file-%08d", dir, i), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 				if err != nil {

@@ -2,11 +2,13 @@ package fuse
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"iter"
 	"maps"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -16,11 +18,51 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/filelock"
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/history"
 )
+
+// plainTree has the methods of a Tree that most tests do not look at. It has no quotas, grants every lock, and prefetches nothing.
+// A tree that embeds another one needs a Bind of its own, or a mount would go on with the inner one.
+type plainTree struct{}
+
+func (plainTree) Writer() *client.FS                                  { return nil }
+func (plainTree) History(context.Context) (history.Name, error)       { return "memory", nil }
+func (plainTree) Mounts(context.Context) ([]client.MountPoint, error) { return nil, nil }
+func (plainTree) PrefetchWorker(client.Info) (int64, bool)            { return 0, false }
+func (plainTree) Prefetch(context.Context, int64, []int64) error      { return nil }
+func (plainTree) CountPassthrough(int64)                              {}
+func (plainTree) NoteUse(client.Info)                                 {}
+
+func (plainTree) QuotaFor(context.Context, string, int64) (client.Quota, error) {
+	return client.Quota{}, nil
+}
+
+func (plainTree) Lock(context.Context, client.LockRequest) (client.LockReply, error) {
+	return client.LockReply{}, nil
+}
+
+func (plainTree) Unlock(context.Context, string, client.LockedFile, filelock.Lock) error { return nil }
+
+func (plainTree) KeepLocks(context.Context, uint64, map[client.LockedFile][]filelock.Lock) (bool, error) {
+	return false, nil
+}
+
+// plainFile has the methods of a File that can only be read by ReadAt.
+type plainFile struct{}
+
+func (plainFile) View(context.Context, int64, int) ([]byte, func()) { return nil, nil }
+func (plainFile) Prepare(context.Context) error                     { return nil }
+func (plainFile) ReadOnce()                                         {}
+
+func (plainFile) Direct(context.Context) (*os.File, error) {
+	return nil, errors.New("the file has no descriptor")
+}
 
 // memTree is a Tree in memory. It counts calls, holds them up, fails them and pushes invalidations as told.
 type memTree struct {
+	plainTree
 	mu      sync.Mutex
 	infos   map[string]client.Info
 	data    map[int64][]byte
@@ -237,6 +279,8 @@ func (t *memTree) List(ctx context.Context, at string, _ client.StatOptions) ite
 	}
 }
 
+func (t *memTree) Bind(*history.Binding) Tree { return t }
+
 func (t *memTree) Workers(ctx context.Context) ([]client.Worker, error) {
 	if err := t.call(ctx, "workers", ""); err != nil {
 		return nil, err
@@ -301,10 +345,11 @@ func (s *memSession) LeasedWithin(time.Duration) bool { return s.up.Load() }
 
 func (t *memTree) OpenInfo(info client.Info) File {
 	_ = t.call(context.Background(), "open", info.Path) // only counted: an open cannot fail
-	return &memFile{t, info}
+	return &memFile{t: t, info: info}
 }
 
 type memFile struct {
+	plainFile
 	t    *memTree
 	info client.Info
 }
@@ -327,6 +372,11 @@ func (f *memFile) ReadAt(ctx context.Context, p []byte, off int64) (int, error) 
 		return n, io.EOF
 	}
 	return n, nil
+}
+
+func (f *memFile) Prepare(ctx context.Context) error {
+	_, err := f.ReadAt(ctx, make([]byte, 1), 0)
+	return err
 }
 
 func (f *memFile) Close() error {

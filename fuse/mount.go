@@ -77,8 +77,7 @@ func Mount(ctx context.Context, tree Tree, mountpoint string, o Options) (*Mount
 	if err != nil {
 		return nil, err
 	}
-	o.ReadOnly = o.ReadOnly || onlyRead(ctx, tree, o.Root)
-	if err := checkDrafts(tree, o); err != nil {
+	if o.ReadOnly, err = checkWrites(ctx, tree, o); err != nil {
 		return nil, err
 	}
 	memory, err := newKept()
@@ -118,14 +117,9 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	if err != nil {
 		return nil, err
 	}
-	_, canLock := tree.(locker)
-	o, differing := k.adopt(o, canLock)
+	o, differing := k.adopt(o)
 	if len(differing) > 0 {
 		o.Log.Warn("some options keep their earlier values: to change them, unmount and mount again", "at", at.point, "options", differing)
-	}
-	if _, able := tree.(writer); !able && !o.ReadOnly {
-		k.unmap()
-		return nil, &fs.PathError{Op: "mount", Path: o.Root, Err: syscall.EROFS}
 	}
 	process := k.servers.Add(1)
 	nodes, err := newNodeTable(memory, k, process)

@@ -43,9 +43,8 @@ func (h *handle) keep(k *nodeReader) {
 // openVersion opens a file to read it for the kernel, which does not keep the pages of nodes that it is asked to forget.
 func (m *view) openVersion(info client.Info) File {
 	file := m.tree.OpenInfo(info)
-	kept := !m.opts.DirectIO && (info.Length > smallFile || !m.crowded.Load())
-	if once, able := file.(interface{ ReadOnce() }); able && kept {
-		once.ReadOnce()
+	if !m.opts.DirectIO && (info.Length > smallFile || !m.crowded.Load()) {
+		file.ReadOnce()
 	}
 	return file
 }

@@ -33,7 +33,7 @@ type Options struct {
 	FsName string       // the source in /proc/mounts; "goosefs-fuse" by default
 
 	AllowOther bool // let users other than the mounting one in, as far as file modes allow
-	Writable   bool // takes writes, if the tree does
+	Writable   bool // takes writes
 	ReadOnly   bool // the opposite: programs look at the mount's flags
 	DirectIO   bool // keep no pages in the kernel
 	NoOpen     bool // the kernel opens and closes files without asking, see readers.go; implies ReadOnly and no Passthrough

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/wire/history"
 	"goosefs/test/wait"
 )
 
@@ -19,6 +20,8 @@ type leaderlessTree struct {
 	away    atomic.Bool
 	changed atomic.Pointer[func([]string, bool)]
 }
+
+func (t *leaderlessTree) Bind(*history.Binding) Tree { return t }
 
 func (t *leaderlessTree) await(ctx context.Context) error {
 	for t.away.Load() && ctx.Err() == nil {

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/fuse/draft"
 	"goosefs/internal/client"
 	"goosefs/internal/proc"
 
@@ -240,21 +241,19 @@ func (s mountPointState) refuse(errno syscall.Errno, format string, args ...any)
 	return &fs.PathError{Op: "mount", Path: s.point, Err: &refusal{errno, fmt.Sprintf(format, args...)}}
 }
 
-// mountLister is the ability of a [Tree] to tell where under file systems are mounted in it.
-type mountLister interface {
-	Mounts(ctx context.Context) ([]client.MountPoint, error)
-}
-
-// onlyRead says whether nothing at or below a path can be written, so that a mount of it is ro for programs to see.
-func onlyRead(ctx context.Context, tree Tree, path string) bool {
-	lister, able := tree.(mountLister)
-	if !able {
-		return false
+// checkWrites decides whether a new mount is read-only. It is also if nothing at or below its root can be written, for programs to see.
+// A writable mount that could not hold what is written is refused.
+func checkWrites(ctx context.Context, tree Tree, o Options) (readOnly bool, err error) {
+	if o.ReadOnly {
+		return true, nil
 	}
-	mounts, err := lister.Mounts(ctx)
-	return err == nil && onlyReadIn(mounts, path)
+	if mounts, err := tree.Mounts(ctx); err == nil && onlyReadIn(mounts, o.Root) {
+		return true, nil
+	}
+	return false, draft.CheckDir(o.DraftDir)
 }
 
+// onlyReadIn reports whether nothing at or below a path can be written.
 func onlyReadIn(mounts []client.MountPoint, path string) bool {
 	var in client.MountPoint // the deepest mount that has the path
 	for _, m := range mounts {

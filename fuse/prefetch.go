@@ -26,16 +26,9 @@ const (
 	prefetchShare   = 128                   // bytes of Options.Memory for each entry that the plan may remember
 )
 
-// prefetchTree is the ability of a [Tree] to have workers cache small files.
-type prefetchTree interface {
-	Tree
-	PrefetchWorker(info client.Info) (worker int64, ok bool)
-	Prefetch(ctx context.Context, worker int64, files []int64) error
-}
-
 // prefetcher tells a [prefetch.Plan] of the files that are opened, and does what it decides (Options.Prefetch).
 type prefetcher struct {
-	tree    prefetchTree  // nil: nothing is prefetched
+	tree    Tree          // nil: nothing is prefetched
 	active  atomic.Bool   // the plan is not empty
 	batches chan struct{} // holds one for each batch under way
 	wg      sync.WaitGroup
@@ -59,7 +52,7 @@ func newPrefetcher(tree Tree, o Options) *prefetcher {
 	p := &prefetcher{batches: make(chan struct{}, prefetchBatches)}
 	p.mu.plan, p.mu.failed = prefetch.New(int(o.Memory/prefetchShare)), make(map[int64]time.Time)
 	if o.Prefetch {
-		p.tree, _ = tree.(prefetchTree)
+		p.tree = tree
 	}
 	return p
 }

@@ -13,6 +13,7 @@ import (
 
 	"goosefs/fuse/prefetch"
 	"goosefs/internal/client"
+	"goosefs/internal/wire/history"
 	"goosefs/test/wait"
 )
 
@@ -26,6 +27,8 @@ type prefetchingTree struct {
 	asked map[string]int // by name
 	calls [2]int         // by worker
 }
+
+func (t *prefetchingTree) Bind(*history.Binding) Tree { return t }
 
 func (t *prefetchingTree) PrefetchWorker(info client.Info) (int64, bool) {
 	return int64(info.Name[len(info.Name)-1] % 2), info.ReadPolicy.Keeps()

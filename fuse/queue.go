@@ -77,7 +77,7 @@ func (m *view) reportParkedEarlier() {
 
 // closeQueue gives the masters all changes and trees, if they answer soon.
 func (m *view) closeQueue() {
-	if m.changes == nil || m.changes.queue == nil {
+	if m.changes == nil {
 		return
 	}
 	ctx, stop := context.WithTimeout(context.Background(), publishWait)
@@ -92,7 +92,7 @@ func (m *view) queueDir() string { return cmp.Or(m.opts.QueueDir, m.opts.DraftDi
 
 // unsentError is for a mount that has ended. Whoever has given it a QueueDir replays that.
 func (m *view) unsentError() error {
-	if !m.changes.queues() || m.abandoned.Load() || m.opts.QueueDir != "" {
+	if m.changes == nil || m.abandoned.Load() || m.opts.QueueDir != "" {
 		return nil
 	}
 	if n := m.changes.queue.Unsent(); n > 0 {
@@ -101,53 +101,15 @@ func (m *view) unsentError() error {
 	return nil
 }
 
-// These methods are for any mount. c may be nil, or lack a queue.
-
-func (c *changes) queues() bool { return c != nil && c.queue != nil }
-
-func (c *changes) holds(dir string) (holds, filling bool) {
-	if !c.queues() {
-		return false, false
-	}
-	return c.queue.Holds(dir)
-}
-
 // fills reports whether a directory is in a tree that the mount is filling with files.
 func (c *changes) fills(dir string) bool {
-	_, filling := c.holds(dir)
+	_, filling := c.queue.Holds(dir)
 	return filling
-}
-
-func (c *changes) madeDirectory(at string) {
-	if c.queues() {
-		c.holder.MadeDirectory(at)
-	}
-}
-
-func (c *changes) recallAll() {
-	if c.queues() {
-		c.queue.RecallAll()
-	}
-}
-
-// flush returns when the masters have all changes, or cannot be reached.
-func (c *changes) flush(ctx context.Context) {
-	if c.queues() {
-		_, _ = c.queue.Await(ctx, "") // the journal keeps the rest
-	}
-}
-
-// sync is [queue.Queue.Sync]. No signal ends it.
-func (c *changes) sync(number int64) error {
-	if !c.queues() {
-		return nil
-	}
-	return c.queue.Sync(context.Background(), number)
 }
 
 // queueable returns a name in directory n for the holder, and reports whether that may take a request to change it. header may be nil.
 func (n node) queueable(header *gofuse.InHeader, name string) (queue.HeldName, bool) {
-	if !n.m.changes.queues() || header != nil && repeated(header) { // the masters know whether it has been carried out
+	if n.m.changes == nil || header != nil && repeated(header) { // the masters know whether it has been carried out
 		return queue.HeldName{}, false
 	}
 	at, last := queue.HeldName{In: n.asDir(), Name: name}, n.lastEntry()
@@ -165,7 +127,7 @@ func (n node) queueable(header *gofuse.InHeader, name string) (queue.HeldName, b
 
 // restore gives the table an entry that only its node has, as after a change by a call. Under a grant no other host's change can cross that.
 func (n node) restore(at queue.HeldName) {
-	if held, _ := n.m.changes.holds(at.In.Path); !held {
+	if held, _ := n.m.changes.queue.Holds(at.In.Path); !held {
 		return
 	}
 	question := n.m.names.Ask(at.Path())

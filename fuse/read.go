@@ -136,11 +136,6 @@ func (k *nodeReader) fill(ctx context.Context, want []byte, off int64) (gofuse.R
 	return nil, k.n.m.failed("read", k.n.path(), err)
 }
 
-// viewer is the ability of a [File] to be read without a copy, see [client.File.View].
-type viewer interface {
-	View(ctx context.Context, off int64, n int) (data []byte, release func())
-}
-
 // viewResult needs Slices: after Bytes, go-fuse calls Done before it writes.
 type viewResult struct {
 	data    []byte
@@ -158,9 +153,7 @@ func (n node) answerRead(ctx context.Context, from File, want []byte, off int64)
 		return gofuse.ReadResultData(nil), nil
 	}
 	var r viewResult
-	if file, able := from.(viewer); able {
-		r.data, r.release = file.View(ctx, off, len(want))
-	}
+	r.data, r.release = from.View(ctx, off, len(want))
 	done := len(r.data)
 	if r.data == nil {
 		if r.data, r.release = n.m.buffers.Get(len(want)); r.data == nil {
@@ -207,7 +200,7 @@ func (h *handle) firstRead(ctx context.Context) error {
 	k := h.use(info)
 	defer h.n.m.readers.release(k, true)
 	m, began := h.n.m, time.Now()
-	err := prepareFile(ctx, k.File)
+	err := k.Prepare(ctx)
 	if err == nil || errors.Is(err, io.EOF) {
 		m.firstReads.set(h.n.id, time.Now().UnixNano())
 		m.prefetcher.waited(time.Since(began))
@@ -229,14 +222,5 @@ func (h *handle) firstRead(ctx context.Context) error {
 			m.mark(p, m.trust.tick(), false)
 		}
 	}
-	return err
-}
-
-// prepareFile is [client.File.Prepare], or else a read of one byte.
-func prepareFile(ctx context.Context, file File) error {
-	if file, able := file.(interface{ Prepare(context.Context) error }); able {
-		return file.Prepare(ctx)
-	}
-	_, err := file.ReadAt(ctx, make([]byte, 1), 0)
 	return err
 }

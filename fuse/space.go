@@ -122,11 +122,6 @@ func (c *capacity) usage(ctx context.Context) cacheUsage {
 	return c.mu.last
 }
 
-// quotaTeller is the ability of a [Tree] to tell the quota that holds at a path.
-type quotaTeller interface {
-	QuotaFor(ctx context.Context, path string, more int64) (client.Quota, error)
-}
-
 const (
 	quotasMax   = 256               // paths whose quotas are remembered
 	quotaPause  = 10 * capacityWait // after no master answered: writes are not to wait again and again
@@ -137,7 +132,7 @@ const (
 // quotas has df show the quota of a directory, where there is one, and refuses the write that exceeds it. The masters decide when the
 // file is closed, but many programs do not look at what close says.
 type quotas struct {
-	tree  quotaTeller  // nil: there are none
+	tree  Tree
 	grown atomic.Int64 // bytes by which all files have grown
 
 	paths lockedMap[string, knownQuota]
@@ -176,7 +171,7 @@ func (q *quotas) allow(dir string, more, unpublished int64) bool {
 
 // ask gives the quota at a path or, if no master answers in time, what it last was.
 func (q *quotas) ask(ctx context.Context, path string, unpublished int64) (quota knownQuota) {
-	if q.tree == nil || path == "" {
+	if path == "" {
 		return quota
 	}
 	quota = q.paths.of(path)
@@ -202,7 +197,7 @@ func (n node) mayGrow(f *draft.File, end int64) error {
 			return fmt.Errorf("a hole up to byte %d is too large: %w", end, syscall.EFBIG)
 		}
 	}
-	if held, _ := n.m.changes.holds(path.Dir(at)); !held && !n.m.quotas.allow(path.Dir(at), more, unpublished) { // no tree with a quota is granted
+	if held, _ := n.m.changes.queue.Holds(path.Dir(at)); !held && !n.m.quotas.allow(path.Dir(at), more, unpublished) { // no tree with a quota is granted
 		return syscall.EDQUOT
 	}
 	return nil

@@ -3,30 +3,53 @@ package fuse
 import (
 	"context"
 	"iter"
+	"os"
 	"time"
 
 	"goosefs/fuse/draft"
 	"goosefs/internal/client"
+	"goosefs/internal/filelock"
 	"goosefs/internal/wire/history"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Tree is what a mount needs of a cluster. Errors carry a syscall.Errno (errors.As). All methods are safe for
-// concurrent use and return soon after their context ended.
+// Tree is what a mount needs of a cluster. The program has one implementation, [FromClient], and [client.FS] describes the methods in
+// full. A view wraps it to change Stat and List, and tests replace it.
+//
+// Errors carry a syscall.Errno (errors.As). All methods are safe for concurrent use and return soon after their context ended.
 type Tree interface {
 	// Stat tells what path is now.
 	Stat(ctx context.Context, path string, o client.StatOptions) (client.Info, error)
 	// List streams the children of a directory by name, and ends with the first error. A file lists itself.
 	List(ctx context.Context, path string, o client.StatOptions) iter.Seq2[client.Info, error]
-	// OpenInfo opens the version of a file that info speaks of, without asking anyone.
-	OpenInfo(info client.Info) File
-	// Workers lists live and lost workers.
-	Workers(ctx context.Context) ([]client.Worker, error)
 	// Find tells what the file or directory with a number is now, and where.
 	Find(ctx context.Context, number int64) (client.Info, error)
+	// OpenInfo opens the version of a file that info speaks of, without asking anyone.
+	OpenInfo(info client.Info) File
 	// NewSession prepares the session of a mount, see [client.FS.NewSession].
 	NewSession(id uint64, o client.Observer) Session
+	// Writer returns the client that changes the tree. A read-only mount does not call it.
+	Writer() *client.FS
+
+	// History names the cluster's present history, and Bind returns a tree whose calls reach only the history of a binding.
+	History(ctx context.Context) (history.Name, error)
+	Bind(b *history.Binding) Tree
+
+	Workers(ctx context.Context) ([]client.Worker, error)
+	Mounts(ctx context.Context) ([]client.MountPoint, error)
+	QuotaFor(ctx context.Context, path string, more int64) (client.Quota, error)
+
+	Lock(ctx context.Context, r client.LockRequest) (client.LockReply, error)
+	Unlock(ctx context.Context, path string, file client.LockedFile, l filelock.Lock) error
+	KeepLocks(ctx context.Context, session uint64, locks map[client.LockedFile][]filelock.Lock) (revoked bool, err error)
+
+	PrefetchWorker(info client.Info) (worker int64, ok bool)
+	Prefetch(ctx context.Context, worker int64, files []int64) error
+
+	// CountPassthrough and NoteUse report reads that no worker has seen: of a worker's file by the kernel, and of the kernel's pages.
+	CountPassthrough(bytes int64)
+	NoteUse(info client.Info)
 }
 
 // Session is what a mount needs of a [client.Session].
@@ -52,10 +75,18 @@ type Session interface {
 	Doom(ctx context.Context, number int64) (call context.Context, lift func())
 }
 
-// File is one version of a file, open for reading.
+// File is one version of a file, open for reading. See [client.File].
 type File interface {
 	// ReadAt is like io.ReaderAt. ESTALE: the bytes of this version are gone.
 	ReadAt(ctx context.Context, p []byte, off int64) (int, error)
+	// View returns bytes without a copy, or nil if they have to be read.
+	View(ctx context.Context, off int64, n int) (data []byte, release func())
+	// Direct returns a descriptor of all the bytes.
+	Direct(ctx context.Context) (*os.File, error)
+	// Prepare fetches the beginning of the file, which finds out whether its source still has this version.
+	Prepare(ctx context.Context) error
+	// ReadOnce says that the caller keeps what it reads.
+	ReadOnce()
 	// Close is called once, when no read runs any more.
 	Close() error
 }
@@ -65,13 +96,9 @@ func FromClient(f *client.FS) Tree { return clientTree{f} }
 
 type clientTree struct{ *client.FS }
 
-// binder is the ability of a [Tree] to tell the histories of a cluster apart.
-type binder interface {
-	History(ctx context.Context) (history.Name, error)
-	bind(b *history.Binding) Tree
-}
+func (t clientTree) Bind(b *history.Binding) Tree { return clientTree{t.FS.Bind(b)} }
 
-func (t clientTree) bind(b *history.Binding) Tree { return clientTree{t.Bind(b)} }
+func (t clientTree) Writer() *client.FS { return t.FS }
 
 func (t clientTree) OpenInfo(info client.Info) File { return t.FS.OpenInfo(info) }
 
@@ -135,8 +162,6 @@ func (m *view) newSession(tree Tree) Tree {
 		m.changes.files.UseSession(m.session)
 		m.session.Dropped().LogTo(m.log)
 		interest.UnderWay = func(d client.Demand) { m.changes.files.SharePages(d) } // an open that follows drops those pages
-	}
-	if m.changes != nil && m.changes.queue != nil {
 		interest.Recalled = m.changes.queue.Recall
 	}
 	m.session.Declare(interest)

@@ -18,32 +18,30 @@ import (
 // when that ends: see [views].
 type view struct {
 	*Mounted
-	binding *history.Binding // nil: the tree knows no histories
+	binding *history.Binding
 	tree    Tree
 	inodes  inodes
 	kernel  *fileSystem // answers requests from this view
 
-	invalidator  *invalidator
-	capacity     capacity
-	quotas       quotas
-	firstReads   firstReads
-	trust        trust
-	names        *names.Table
-	pushes       pushes
-	listings     kernelListings
-	handles      *handles
-	openNodes    openNodes
-	retries      retries
-	movedDirs    movedDirs
-	renames      renames
-	session      Session
-	readers      readers
-	changes      *changes   // nil: the mount takes no writes
-	locks        *fileLocks // nil: the kernel has them
-	prefetcher   *prefetcher
-	outage       *outageTree        // nil: the mount waits for a leader
-	passthroughs passthroughCounter // nil if the tree counts none
-	uses         useNoter           // the same
+	invalidator *invalidator
+	capacity    capacity
+	quotas      quotas
+	firstReads  firstReads
+	trust       trust
+	names       *names.Table
+	pushes      pushes
+	listings    kernelListings
+	handles     *handles
+	openNodes   openNodes
+	retries     retries
+	movedDirs   movedDirs
+	renames     renames
+	session     Session
+	readers     readers
+	changes     *changes   // nil: the mount takes no writes
+	locks       *fileLocks // nil: the kernel has them
+	prefetcher  *prefetcher
+	outage      *outageTree // nil: the mount waits for a leader
 
 	serving context.Context // ends with the history, or when the kernel has let go of the mount
 	cancel  context.CancelFunc
@@ -57,20 +55,14 @@ func (m *Mounted) newView(process uint32) *view {
 	v.kernel, v.invalidator, v.names = &fileSystem{v}, newInvalidator(v), names.New(m.opts.Memory/namesShare)
 	number, name := m.kept.presentHistory()
 	v.inodes.history = number
-	tree := m.views.source
-	if b, able := tree.(binder); able {
-		v.binding = history.NewBinding(name)
-		tree = b.bind(v.binding)
-	}
-	v.passthroughs, _ = tree.(passthroughCounter) // of the tree itself: wrappers have only its own methods
-	v.uses, _ = tree.(useNoter)
-	v.quotas.tree, _ = tree.(quotaTeller)
-	v.prefetcher = newPrefetcher(tree, m.opts)
-	if masters, able := tree.(locker); able && !m.opts.NoOpen && m.kept.noOpenAfter.Load() == 0 { // without OPEN there is no RELEASE either, which ends a lock
-		v.locks = newFileLocks(v, masters)
+	v.binding = history.NewBinding(name)
+	tree := m.views.source.Bind(v.binding)
+	v.quotas.tree, v.prefetcher = tree, newPrefetcher(tree, m.opts)
+	if !m.opts.NoOpen && m.kept.noOpenAfter.Load() == 0 { // without OPEN there is no RELEASE either, which ends a lock
+		v.locks = newFileLocks(v, tree)
 	}
 	if !m.opts.ReadOnly {
-		v.changes = v.newChanges(tree.(writer))
+		v.changes = v.newChanges(tree.Writer())
 	}
 	tree = v.newSession(tree)
 	if v.changes != nil {
@@ -82,7 +74,7 @@ func (m *Mounted) newView(process uint32) *view {
 		v.tree = v.outage
 	}
 	v.capacity.tree = v.tree
-	if v.changes != nil && v.changes.queue != nil {
+	if v.changes != nil {
 		v.changes.queue.Recover()
 	}
 	return v
@@ -105,10 +97,10 @@ func (m *view) findRoot(ctx context.Context) error {
 
 // learnHistory asks which history the view is of, unless an earlier process or view has said so.
 func (m *view) learnHistory(ctx context.Context) error {
-	if m.binding == nil || m.binding.Name() != "" {
+	if m.binding.Name() != "" {
 		return nil
 	}
-	name, err := m.views.source.(binder).History(ctx)
+	name, err := m.views.source.History(ctx)
 	if err == nil {
 		m.kept.nameHistory(name)
 		m.binding.Learn(name)
@@ -168,9 +160,7 @@ func (m *view) close() {
 	if m.changes == nil {
 		return
 	}
-	if m.changes.queue != nil {
-		m.changes.queue.Abandon()
-	}
+	m.changes.queue.Abandon()
 	if err := m.changes.files.End(); err != nil {
 		m.log.Warn("cannot remove what is left of written files", "err", err)
 	}

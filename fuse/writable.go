@@ -23,18 +23,12 @@ import (
 // A mount with the option rw takes writes. Files that are written are those of package draft; the operations on them, and on names, have
 // files of their own here. [writableTree] tells the rest of the mount of a file with what has been written to it.
 
-// writer is the ability of a [Tree] to be changed.
-type writer interface{ Writer() *client.FS }
-
-// Writer is the client that changes the tree.
-func (t clientTree) Writer() *client.FS { return t.FS }
-
 // changes is what a mount that takes writes has besides.
 type changes struct {
 	fs    *client.FS
 	files *draft.Files
 
-	// See queue.go. Both are nil if the tree has no client of its own.
+	// See queue.go.
 	queue  *queue.Queue
 	holder *queue.Holder
 
@@ -45,14 +39,12 @@ type changes struct {
 	outdating struct{ begun, ended atomic.Int64 } // calls of [node.outdateName]
 }
 
-func (m *view) newChanges(w writer) *changes {
-	c := &changes{fs: w.Writer()}
+func (m *view) newChanges(fs *client.FS) *changes {
+	c := &changes{fs: fs}
 	o := draft.Options{Dir: m.opts.DraftDir, Type: m.opts.WriteType, LockLease: m.locks.leaseOf}
 	o.Origin = func() draft.Origin { return draft.Origin{Point: m.at.point, History: m.binding.Name()} }
-	if m.binding != nil {
-		c.queue, c.holder = m.newQueue(c.fs)
-		o.Queue = queuedFiles{c.queue, m}
-	}
+	c.queue, c.holder = m.newQueue(fs)
+	o.Queue = queuedFiles{c.queue, m}
 	c.files = draft.New(c.fs, o)
 	c.files.OnPublished(m.published)
 	return c
@@ -142,7 +134,7 @@ func (m *view) publishOpen(failed func(path string, err error)) {
 		ctx, stop := context.WithTimeout(context.Background(), publishWait)
 		defer stop()
 		m.changes.files.PublishOpen(ctx, failed)
-		m.changes.flush(ctx)
+		_, _ = m.changes.queue.Await(ctx, "") // the journal keeps the rest
 	}
 }
 

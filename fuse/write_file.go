@@ -381,7 +381,10 @@ func (s *fileSystem) FsyncDir(cancel <-chan struct{}, in *gofuse.FsyncIn) gofuse
 
 // makeDurable waits for the queue, and with [Options.FsyncSource] for the source, too.
 func (m *view) makeDurable(cancel <-chan struct{}, header *gofuse.InHeader, number int64) error {
-	if err := m.changes.sync(number); err != nil || !m.opts.FsyncSource || m.changes == nil {
+	if m.changes == nil {
+		return nil
+	}
+	if err := m.changes.queue.Sync(context.Background(), number); err != nil || !m.opts.FsyncSource { // no signal ends that
 		return err
 	}
 	ctx, stop := m.request(cancel, header)
@@ -393,10 +396,8 @@ func (m *view) makeDurable(cancel <-chan struct{}, header *gofuse.InHeader, numb
 // that has changed meanwhile.
 func (c *changes) awaitStored(ctx context.Context, number int64) error {
 	for awaited := ""; ; {
-		if c.queues() {
-			if _, err := c.queue.Await(ctx, ""); err != nil {
-				return err
-			}
+		if _, err := c.queue.Await(ctx, ""); err != nil {
+			return err
 		}
 		switch info, err := c.fs.Find(ctx, number); {
 		case errors.Is(err, fs.ErrNotExist) || info.Gone: // no source is to get it

@@ -11,6 +11,7 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/internal/client"
+	"goosefs/internal/wire/history"
 	"goosefs/test/need"
 	"goosefs/test/rolestest"
 	"goosefs/test/wait"
@@ -184,12 +185,12 @@ func TestMissesEarnAListing(t *testing.T) {
 }
 
 // slowSession is a mount's tree whose pushes arrive late.
-type slowSession struct{ *client.FS }
+type slowSession struct{ fuse.Tree }
 
-func (s slowSession) OpenInfo(info client.Info) fuse.File { return s.FS.OpenInfo(info) }
+func (s slowSession) Bind(b *history.Binding) fuse.Tree { return slowSession{s.Tree.Bind(b)} }
 
 func (s slowSession) NewSession(id uint64, o client.Observer) fuse.Session {
-	return s.FS.NewSession(id, slowObserver{o})
+	return s.Tree.NewSession(id, slowObserver{o})
 }
 
 type slowObserver struct{ client.Observer }
@@ -204,7 +205,7 @@ func (o slowObserver) Changed(paths []string, files []int64, lost bool) {
 // Who has had the leader look at the source finds its new names in a mount, as soon as that call has returned.
 func TestSyncWaitsForMounts(t *testing.T) {
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
-	dir, m := showTree(t, slowSession{c.Client()}, fuse.Options{NegativeTimeout: time.Nanosecond})
+	dir, m := showTree(t, slowSession{fuse.FromClient(c.Client())}, fuse.Options{NegativeTimeout: time.Nanosecond})
 	wait.Until(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
 	admin, now := c.Client(), client.StatOptions{Sync: true}
 	for name, sync := range map[string]func(path string) error{

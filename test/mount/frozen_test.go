@@ -18,6 +18,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/proc"
+	"goosefs/internal/wire/history"
 	"goosefs/roles/shell"
 	"goosefs/test/need"
 	"goosefs/test/program"
@@ -241,6 +242,8 @@ type beforeStat struct {
 	fuse.Tree
 	call func()
 }
+
+func (b beforeStat) Bind(to *history.Binding) fuse.Tree { return beforeStat{b.Tree.Bind(to), b.call} }
 
 func (b beforeStat) Stat(ctx context.Context, path string, o client.StatOptions) (client.Info, error) {
 	b.call()

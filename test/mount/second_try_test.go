@@ -13,6 +13,7 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/internal/client"
+	"goosefs/internal/wire/history"
 	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 
@@ -21,23 +22,28 @@ import (
 
 // overtakenTree has something happen during the first read of a file, after which that version is gone.
 type overtakenTree struct {
-	*client.FS
+	fuse.Tree
 	meanwhile *atomic.Pointer[func()]
 }
 
-func (t overtakenTree) Writer() *client.FS { return t.FS }
-
-func (t overtakenTree) NewSession(id uint64, o client.Observer) fuse.Session {
-	return t.FS.NewSession(id, o)
+func (t overtakenTree) Bind(b *history.Binding) fuse.Tree {
+	return overtakenTree{t.Tree.Bind(b), t.meanwhile}
 }
 
 func (t overtakenTree) OpenInfo(info client.Info) fuse.File {
-	return overtakenFile{t.FS.OpenInfo(info), t.meanwhile}
+	return overtakenFile{t.Tree.OpenInfo(info), t.meanwhile}
 }
 
 type overtakenFile struct {
 	fuse.File
 	meanwhile *atomic.Pointer[func()]
+}
+
+func (overtakenFile) View(context.Context, int64, int) ([]byte, func()) { return nil, nil }
+
+func (f overtakenFile) Prepare(ctx context.Context) error {
+	_, err := f.ReadAt(ctx, make([]byte, 1), 0)
+	return err
 }
 
 func (f overtakenFile) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
@@ -85,7 +91,7 @@ func TestOpenMeetsAWriteOfItsHost(t *testing.T) {
 	session := c.Client().NewSession(1, slow)
 	check(t, session.SubscribeTree(ctx, "/"))
 	running.Go(func() { _ = session.Run(ctx) })
-	tree := overtakenTree{c.Client(), new(atomic.Pointer[func()])}
+	tree := overtakenTree{fuse.FromClient(c.Client()), new(atomic.Pointer[func()])}
 	dir, m := showTree(t, tree, fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: t.TempDir()})
 	wait.Until(t, "both have a session", func() bool { return session.Leased() && m.Stats().Watched })
 	written := make(chan error, 1)

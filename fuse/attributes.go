@@ -191,7 +191,7 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	defer stop()
 	n := node{s.m, in.NodeId}
 	defer n.pin()()
-	n.appendsEnded()
+	n.opened().appendsEnded()
 	if size, ok := in.GetSize(); ok {
 		if _, open := in.GetFh(); !open && n.sendBack(in.Pid) != 0 {
 			return status(syscall.ESTALE)
@@ -277,7 +277,7 @@ func (n node) queueAttributes(ctx context.Context, change client.Attributes) (*n
 	if known.dir == 0 {
 		return nil, queue.ErrNotQueued
 	}
-	at, ok := node{n.m, known.dir}.queueable(nil, known.name)
+	at, ok := n.m.dir(known.dir).queueable(nil, known.name)
 	if !ok {
 		return nil, queue.ErrNotQueued
 	}
@@ -321,9 +321,9 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 		f = s.writer(n.id, fh)
 	}
 	if f != nil {
-		n.refreshLength(ctx, f)
+		n.with(f).refreshLength(ctx)
 		n.noteChange(in.Fh, in.Pid, in.LockOwner)
-		if errno := n.resize(f, size, f.Truncate); errno != 0 {
+		if errno := n.with(f).resize(size, f.Truncate); errno != 0 {
 			return errno
 		}
 		return n.outcome("truncate", f.ShareCut(context.Background()))
@@ -335,7 +335,7 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 	defer n.release()
 	f = s.m.changes.files.Open(*info)
 	defer f.Close()
-	if errno := n.resize(f, size, f.Truncate); errno != 0 {
+	if errno := n.with(f).resize(size, f.Truncate); errno != 0 {
 		return errno
 	}
 	if err := f.Publish(ctx, n.path()); err != nil {

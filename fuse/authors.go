@@ -155,13 +155,13 @@ func belongs(thread, process int) bool {
 const lastCloseWait = 2 * time.Second
 
 // isLastClose says whether it is sure that no descriptor is left that can write to the file. The closed one is gone already.
-func (n node) isLastClose(thread uint32) bool {
+func (n draftNode) isLastClose(thread uint32) bool {
 	dev, wait := proc.RecordedDevice(n.m.nodes.file), cmp.Or(n.m.opts.LastCloseWait, lastCloseWait)
 	return dev != "" && provenWithin(wait, func() bool { return proc.Sees(thread) && !proc.MayBeWritten(dev, n.ino()) })
 }
 
 // hasOtherWriter reports whether a descriptor is found that may write to the file.
-func (n node) hasOtherWriter() bool {
+func (n draftNode) hasOtherWriter() bool {
 	dev, wait := proc.RecordedDevice(n.m.nodes.file), cmp.Or(n.m.opts.LastCloseWait, lastCloseWait)
 	return dev != "" && provenWithin(wait, func() bool { return proc.MayBeWritten(dev, n.ino()) })
 }

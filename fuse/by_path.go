@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/names"
 	"goosefs/internal/client"
 )
 
@@ -89,28 +88,6 @@ func (n node) changeByPath(ctx context.Context, call func(ctx context.Context, a
 		return nil
 	}
 	return syscall.ESTALE // the program may have reached it by a name that means another file by now
-}
-
-// byName makes a call with the path of a name in directory n, and gives the path that it had last; empty if no call was made.
-func (n node) byName(ctx context.Context, name string, call func(ctx context.Context, at string) error) (at string, err error) {
-	err = n.byPath(ctx, func(ctx context.Context, dir string) error {
-		at = names.Child(dir, name)
-		if err := n.m.subscribe(ctx, dir); err != nil {
-			return err
-		}
-		n.m.aboutToChange(ctx, at)
-		return call(ctx, at)
-	})
-	return at, err
-}
-
-// statName asks what has a name in directory n.
-func (n node) statName(ctx context.Context, name string) (info client.Info, at string, err error) {
-	at, err = n.byName(ctx, name, func(ctx context.Context, at string) (err error) {
-		info, err = n.m.tree.Stat(ctx, at, client.StatOptions{})
-		return err
-	})
-	return info, at, err
 }
 
 // While a slow call holds a directory, the kernel cannot be told that a directory in it has been moved or removed, and other hosts go on
@@ -217,18 +194,18 @@ func (n node) showPath(ctx context.Context) {
 	runUntil(func() bool { return over(pathWaitMax) || over(pathWait) && !n.m.renames.endedWithin(pathWait) }, func() {
 		for first := true; n.lookUp("") == syscall.ESTALE && !over(repeatAfter); first = false {
 			if first {
-				node{n.m, from.dir}.recheck(from.name)
+				n.m.dir(from.dir).recheck(from.name)
 			}
 			time.Sleep(askPause)
 		}
 		if to, _ := n.m.nodes.get(n.id); to.dir != 0 { // the kernel may have found the directory that had the name before
-			node{n.m, to.dir}.recheck(to.name)
+			n.m.dir(to.dir).recheck(to.name)
 		}
 	})
 }
 
 // recheck has the kernel find out what has a name in directory n. If that is gone and no program uses its entry, none is left to be moved.
-func (n node) recheck(name string) {
+func (n dirNode) recheck(name string) {
 	n.m.expire(n.id, name)
 	_ = n.lookUp(name)
 }

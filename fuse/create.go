@@ -21,7 +21,7 @@ import (
 func (s *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name string, out *gofuse.CreateOut) gofuse.Status {
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
-	dir, lastTry := node{s.m, in.NodeId}, s.m.retries.of(in.Pid) != nil
+	dir, lastTry := s.m.dir(in.NodeId), s.m.retries.of(in.Pid) != nil
 	for range lookupTries {
 		f, errno := s.create(ctx, &in.InHeader, name, in.Mode, in.Flags, &out.EntryOut)
 		if errno == 0 {
@@ -38,13 +38,13 @@ func (s *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 			return status(errno)
 		}
 	}
-	s.m.retries.begin(in.Pid, dir)
+	s.m.retries.begin(in.Pid, dir.node)
 	return status(syscall.ESTALE)
 }
 
 // openInstead opens the file that another host has made at a name, if the kernel cannot be asked to. ENOENT says that it is gone again.
 func (s *fileSystem) openInstead(ctx context.Context, in *gofuse.CreateIn, name string, out *gofuse.CreateOut) syscall.Errno {
-	dir, open := node{s.m, in.NodeId}, gofuse.OpenIn{InHeader: in.InHeader, Flags: in.Flags}
+	dir, open := s.m.dir(in.NodeId), gofuse.OpenIn{InHeader: in.InHeader, Flags: in.Flags}
 	errno := dir.lookupAgain(ctx, in.Pid, name, &out.EntryOut)
 	if errno != 0 {
 		return errno
@@ -202,7 +202,7 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 		info, asked = dir.owned(ctx, name, info, asked, in.Caller, mode)
 		errno = dir.tell(info, name, asked, time.Now(), out)
 	}
-	made := node{s.m, out.NodeId}
+	made := s.m.dir(out.NodeId)
 	if errno == 0 && (!info.Dir || info.Persistence == "PERSISTED") && !s.m.isListed(made.asDir()) {
 		// The masters may not know that it is empty in the under file system. Until it is listed, they ask there for each new name.
 		s.m.listUpTo(s.m.serving, made.asDir(), names.Listed, namesPerMiss)

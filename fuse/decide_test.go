@@ -211,7 +211,7 @@ func TestKernelListingStaysSuspectWhileAnOldOneRuns(t *testing.T) {
 	o, _, _ := Options{}.WithDefaults()
 	_, table := newTable(t)
 	m := &view{Mounted: &Mounted{opts: o, nodes: table}, names: names.New(1 << 20)}
-	n := node{m, 7}
+	n := m.dir(7)
 	n.learn(client.Info{ID: 7, Dir: true}, 0, time.Now())
 	keeps := func() bool { return n.beginListing() != 0 }
 	if keeps() {
@@ -227,14 +227,14 @@ func TestKernelListingStaysSuspectWhileAnOldOneRuns(t *testing.T) {
 			t.Error("names are kept though an old listing is open")
 		}
 	}
-	n.endListing()
+	m.listings.end(n.id)
 	if keeps() {
 		t.Error("the kernel was not told to drop what the old listing brought")
 	}
 	if !keeps() {
 		t.Error("names are not kept though all is new")
 	}
-	n.endListing()
+	m.listings.end(n.id)
 }
 
 func TestMountPointCheck(t *testing.T) {

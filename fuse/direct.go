@@ -163,8 +163,7 @@ func (h *handle) begin(ctx context.Context, in *gofuse.OpenIn) error {
 }
 
 // descriptor returns the worker's file by which the node is open, or why an open has got none.
-func (n node) descriptor() (d *descriptor, why error) {
-	o := n.m.openNodes.find(n.id)
+func (o *openNode) descriptor() (d *descriptor, why error) {
 	if o == nil {
 		return nil, nil
 	}
@@ -176,7 +175,7 @@ func (n node) descriptor() (d *descriptor, why error) {
 // readMode tells how the file is read now or, if it is not open, would be.
 func (n node) readMode(ctx context.Context, info client.Info) string {
 	by := "passthrough"
-	d, why := n.descriptor()
+	d, why := n.opened().descriptor()
 	if n.m.passthrough.unable.Load() || !mayPass(info) || d != nil && d.noPassthrough.Load() {
 		by = "descriptor"
 	}

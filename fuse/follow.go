@@ -131,7 +131,7 @@ func (n node) moveTo(ctx context.Context, info client.Info) {
 		}
 		next := dir.child(name, above)
 		m.nodes.place(dir.id, name, next.id, syscall.S_IFDIR)
-		dir = next
+		dir = dirNode{next}
 	}
 	if !info.Dir && !m.kept.offer().Has(host.ExpireOnly) {
 		m.invalidator.placed.Store(dirEntry{dir.id, path.Base(info.Path)}, true)
@@ -161,7 +161,7 @@ func (n node) outlivesName(thread uint32) bool {
 // show is called before the kernel is told what a file is, and gives what it is to be told. It has those who have the file open read that
 // version, and the kernel drop the pages of another. It must not be called for a request during which the kernel holds pages or writes back.
 func (n node) show(info client.Info) client.Info {
-	o := n.m.openNodes.find(n.id)
+	o := n.opened()
 	if o == nil && n.m.withoutOpen() && info.Revision > 0 {
 		o = &n.m.readers.any
 	}
@@ -196,7 +196,7 @@ func (n node) showOpen(o *openNode, info *client.Info) *client.Info {
 	}
 	first := o.version.Load() == nil && f == nil // so nothing is being written
 	if o != &n.m.readers.any {
-		n.use(o, info, false)
+		o.use(info, false)
 	}
 	if o.misplaced.Swap(false) || outdated {
 		if !first {
@@ -223,7 +223,7 @@ func (n node) showLast() {
 // showLatest is showLast for a caller that holds no pages, so that it can wait until the kernel has a shorter length too.
 func (n node) showLatest() {
 	n.showLast()
-	n.showShorter()
+	n.opened().showShorter()
 }
 
 // certain says whether what is known of the node is sure to have all changes that have been answered.

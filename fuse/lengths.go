@@ -21,7 +21,7 @@ func (n node) length() int64 {
 	if f := n.draft(); f != nil {
 		return f.Info().Length
 	}
-	if o := n.m.openNodes.find(n.id); o != nil && o.version.Load() != nil {
+	if o := n.opened(); o != nil && o.version.Load() != nil {
 		return o.version.Load().Length
 	}
 	return -1
@@ -47,11 +47,11 @@ func (n node) showWritten(length int64) {
 	}
 }
 
-// showAttributes is [node.show] for an answer with attributes, which a read that holds pages may be waiting for: see [node.shorten] and
-// [node.passStretch]. Such an answer must not wait for a drop of pages. shown says whether the pages are up to date. If not, the answer cannot
+// showAttributes is [node.show] for an answer with attributes, which a read that holds pages may be waiting for: see [openNode.shorten] and
+// [openNode.passStretch]. Such an answer must not wait for a drop of pages. shown says whether the pages are up to date. If not, the answer cannot
 // make the file longer. thread is the caller of a stat, and entry says that there is none.
 func (n node) showAttributes(info client.Info, entry bool, thread uint32) (_ client.Info, shown bool) {
-	o := n.m.openNodes.find(n.id)
+	o := n.opened()
 	if o == nil {
 		return n.show(info), true
 	}
@@ -65,7 +65,7 @@ func (n node) showAttributes(info client.Info, entry bool, thread uint32) (_ cli
 		info = n.show(info)
 	}
 	if shown && !entry { // a reader waits here, before it locks pages
-		n.settleStretch(o)
+		o.settleStretch()
 	}
 	if !shown && info.Length >= believed || o.stretches.overshoots(info.Length).mayEnd() {
 		n.m.notifier.attributes(n.id, syscall.S_IFREG) // so the kernel drops those of this answer
@@ -80,13 +80,13 @@ type lengthNow struct {
 }
 
 // mayBeShorter says whether the kernel may take an open file for longer than it is.
-func (n node) mayBeShorter() (now lengthNow, may bool) {
-	p := n.m.pushes.of(n.id)
+func (o *openNode) mayBeShorter() (now lengthNow, may bool) {
+	p := o.n.m.pushes.of(o.n.id)
 	now.cuts = p.cuts
-	if f := n.draft(); f != nil {
+	if f := o.n.draft(); f != nil {
 		now.cuts += f.Cuts()
 	}
-	now.length = n.length()
+	now.length = o.n.length()
 	return now, now.length >= 0 && (now.cuts != p.shortened.cuts || now.length < p.shortened.length)
 }
 
@@ -99,35 +99,33 @@ var errUnconfirmed = fmt.Errorf("the file has become shorter, and the kernel doe
 
 // confirmEnd is called before a read into pages is answered short. It reports whether the kernel takes the file for no
 // longer than it is, and did so all along. Otherwise the read is repeated.
-func (n node) confirmEnd(off int64, size int) (confirmed bool, err error) {
-	o := n.m.openNodes.find(n.id)
+func (o *openNode) confirmEnd(off int64, size int) (confirmed bool, err error) {
 	if o == nil {
 		return true, nil
 	}
 	o.stretches.endReads.Add(1)
-	if p := o.stretches.overshoots(n.length()); p != nil {
-		return n.passStretch(o, p, off, size)
+	if p := o.stretches.overshoots(o.n.length()); p != nil {
+		return o.passStretch(p, off, size)
 	}
-	doubted, err := n.shorten(shortenWait)
+	doubted, err := o.shorten(shortenWait)
 	return !doubted, err
 }
 
 // shorten returns when the kernel takes an open file for no longer than it is, and fails if that takes too long. It says whether that was
 // in doubt. Only a stat makes the kernel ask. That sets the length, and then waits for the pages that are being read. So the caller may hold some.
-func (n node) shorten(wait time.Duration) (doubted bool, err error) {
-	o := n.m.openNodes.find(n.id)
-	if _, doubted = n.mayBeShorter(); !doubted || o == nil {
+func (o *openNode) shorten(wait time.Duration) (doubted bool, err error) {
+	if _, doubted = o.mayBeShorter(); !doubted {
 		return false, nil
 	}
 	o.shortening.Lock()
 	defer o.shortening.Unlock()
-	now, doubted := n.mayBeShorter()
+	now, doubted := o.mayBeShorter()
 	if !doubted { // another read has seen to it
 		return true, nil
 	}
 	defer o.overlong.Store(0)
 	o.overlong.Store(-1)
-	n.m.notifier.attributes(n.id, syscall.S_IFREG) // answers with an earlier length may be on their way
+	o.n.m.notifier.attributes(o.n.id, syscall.S_IFREG) // answers with an earlier length may be on their way
 	waiting, stop := context.WithTimeout(context.Background(), wait)
 	defer stop()
 	over := make(chan struct{})
@@ -137,7 +135,7 @@ func (n node) shorten(wait time.Duration) (doubted bool, err error) {
 	}
 	go func() { // a directory on the way may be locked
 		defer close(over)
-		n.askUntilShort(waiting, o, stop)
+		o.askUntilShort(waiting, stop)
 		if stop(); earlier != nil {
 			<-*earlier
 		}
@@ -145,21 +143,21 @@ func (n node) shorten(wait time.Duration) (doubted bool, err error) {
 	if <-waiting.Done(); waiting.Err() == context.DeadlineExceeded {
 		return true, errUnconfirmed
 	}
-	n.m.pushes.noteShortened(n.id, now)
+	o.n.m.pushes.noteShortened(o.n.id, now)
 	return true, nil
 }
 
 // askUntilShort calls short when the kernel has a length that is not too large, or an append is about to change it. The end of that append
 // raises the doubt again.
-func (n node) askUntilShort(ctx context.Context, o *openNode, short func()) {
+func (o *openNode) askUntilShort(ctx context.Context, short func()) {
 	believed := int64(-1)
 	var earlier *stretch // that was pending before the kernel's length was read
-	n.m.notifier.watchLength(ctx, n.hostPath(), n.ino(), func(length int64) (done, stat bool) {
-		p := o.stretches.overshoots(n.length())
+	o.n.m.notifier.watchLength(ctx, o.n.hostPath(), o.n.ino(), func(length int64) (done, stat bool) {
+		p := o.stretches.overshoots(o.n.length())
 		if p != nil && p == earlier && length >= p.to {
-			n.endStretch(o, p)
+			o.endStretch(p)
 		}
-		if earlier = p; p.mayEnd() && length < p.to || length <= n.length() ||
+		if earlier = p; p.mayEnd() && length < p.to || length <= o.n.length() ||
 			!o.overlong.CompareAndSwap(believed, length) { // which fails if nobody waits any more
 			short()
 			return true, false
@@ -169,16 +167,16 @@ func (n node) askUntilShort(ctx context.Context, o *openNode, short func()) {
 	})
 }
 
-// showShorter is [node.shorten] for a caller that holds no pages. It waits for the stats too.
-func (n node) showShorter() {
-	if o := n.m.openNodes.find(n.id); o != nil {
-		n.settleStretch(o)
-		_, _ = n.shorten(shortenWait) // or the next short read tries again
+// showShorter is [openNode.shorten] for a caller that holds no pages. It waits for the stats too.
+func (o *openNode) showShorter() {
+	if o != nil {
+		o.settleStretch()
+		_, _ = o.shorten(shortenWait) // or the next short read tries again
 		o.awaitStats()
 	}
 }
 
-// awaitStats waits for those of [node.shorten]. Each clears what is behind the length that it has set, even if the file has grown again by then.
+// awaitStats waits for those of [openNode.shorten]. Each clears what is behind the length that it has set, even if the file has grown again by then.
 func (o *openNode) awaitStats() {
 	if asked := o.asked.Load(); asked != nil {
 		select {
@@ -251,17 +249,17 @@ func (s *stretches) overshoots(length int64) *stretch {
 func (p *stretch) mayEnd() bool { return p != nil && p.heldUp.Load() == 0 }
 
 // endStretch notes that an append is no longer pending. p may be nil.
-func (n node) endStretch(o *openNode, p *stretch) {
-	if p != nil && p.to > n.length() {
-		n.m.pushes.noteCut(n.id)
+func (o *openNode) endStretch(p *stretch) {
+	if p != nil && p.to > o.n.length() {
+		o.n.m.pushes.noteCut(o.n.id)
 	}
 	o.stretches.pending.CompareAndSwap(p, nil)
 }
 
 // appendsEnded is for a request that the kernel sends only when no append is under way, and whose answer sets the length.
-func (n node) appendsEnded() {
-	if o := n.m.openNodes.find(n.id); o != nil {
-		n.endStretch(o, o.stretches.pending.Load())
+func (o *openNode) appendsEnded() {
+	if o != nil {
+		o.endStretch(o.stretches.pending.Load())
 	}
 }
 
@@ -270,7 +268,7 @@ const stretchWait = 10 * blockedAfter
 
 // awaitStretch waits for an append to end. It returns early, with stuck set, if blocked says so and the append is still pending afterwards.
 // blocked alone proves nothing: the append may have ended long ago, and its thread may wait in another call.
-func (n node) awaitStretch(o *openNode, p *stretch, wait time.Duration, blocked func() bool) (ended, stuck bool) {
+func (o *openNode) awaitStretch(p *stretch, wait time.Duration, blocked func() bool) (ended, stuck bool) {
 	waiting, stop := context.WithTimeout(context.Background(), wait)
 	defer stop()
 	var suspected, proven atomic.Bool
@@ -282,36 +280,36 @@ func (n node) awaitStretch(o *openNode, p *stretch, wait time.Duration, blocked 
 		return over() || waiting.Err() != nil
 	}, func() { // a directory on the way may be locked
 		taken, suspectedBefore := false, false
-		found := n.m.notifier.watchLength(waiting, n.hostPath(), n.ino(), func(length int64) (done, stat bool) {
+		found := o.n.m.notifier.watchLength(waiting, o.n.hostPath(), o.n.ino(), func(length int64) (done, stat bool) {
 			taken = length >= p.to
 			proven.Store(!taken && suspectedBefore)
 			suspectedBefore = suspected.Load()
 			return taken || over() || proven.Load(), false
 		})
 		if taken || !found { // without a path, the kernel's length cannot be seen
-			n.endStretch(o, p)
+			o.endStretch(p)
 		}
 	})
 	return over(), proven.Load()
 }
 
 // settleStretch gives an append that overshoots a moment to end.
-func (n node) settleStretch(o *openNode) {
-	if p := o.stretches.overshoots(n.length()); p != nil {
-		n.awaitStretch(o, p, stretchWait, func() bool { return false })
+func (o *openNode) settleStretch() {
+	if p := o.stretches.overshoots(o.n.length()); p != nil {
+		o.awaitStretch(p, stretchWait, func() bool { return false })
 	}
 }
 
-// passStretch is [node.confirmEnd] while an append overshoots. Readahead gives way soon: the kernel then asks again for each page that is needed.
-func (n node) passStretch(o *openNode, p *stretch, off int64, size int) (confirmed bool, err error) {
+// passStretch is [openNode.confirmEnd] while an append overshoots. Readahead gives way soon: the kernel then asks again for each page that is needed.
+func (o *openNode) passStretch(p *stretch, off int64, size int) (confirmed bool, err error) {
 	wait, readahead := shortenWait, size > os.Getpagesize()
 	if readahead {
 		wait = stretchWait
 	}
 	o.stretches.waiting.Add(1)
 	defer o.stretches.waiting.Add(-1)
-	ended, holdsUp := n.awaitStretch(o, p, wait, func() bool {
-		return off < p.to && p.from < off+int64(size) && n.m.callers.Blocked(p.thread)
+	ended, holdsUp := o.awaitStretch(p, wait, func() bool {
+		return off < p.to && p.from < off+int64(size) && o.n.m.callers.Blocked(p.thread)
 	})
 	switch {
 	case ended:
@@ -321,29 +319,29 @@ func (n node) passStretch(o *openNode, p *stretch, off int64, size int) (confirm
 	}
 	p.heldUp.Add(1)
 	defer p.heldUp.Add(-1)
-	n.m.pushes.noteCut(n.id)
-	_, err = n.shorten(shortenWait)
+	o.n.m.pushes.noteCut(o.n.id)
+	_, err = o.shorten(shortenWait)
 	return err == nil && o.stretches.pending.Load() == p, err
 }
 
 // dropAppended has the kernel drop the pages from an offset on, for a thread's append that the kernel believes to be in a range.
 // The caller holds o.following.
-func (n node) dropAppended(o *openNode, off, from, to int64, thread uint32) {
+func (o *openNode) dropAppended(off, from, to int64, thread uint32) {
 	s := &o.stretches
-	n.endStretch(o, s.pending.Load()) // the append before has ended, and a read that holds a page must not wait for this one
+	o.endStretch(s.pending.Load()) // the append before has ended, and a read that holds a page must not wait for this one
 	o.awaitStats()
 	for {
 		reads := s.endReads.Load()
-		drop := n.m.notifier.pagesFrom
+		drop := o.n.m.notifier.pagesFrom
 		if !o.read.Load() {
-			drop = n.m.notifier.idlePagesFrom
+			drop = o.n.m.notifier.idlePagesFrom
 		}
-		drop(n.id, max(0, min(off, n.length())))
-		if s.pending.Store(&stretch{from: from, to: to, thread: thread}); to <= n.length() {
+		drop(o.n.id, max(0, min(off, o.n.length())))
+		if s.pending.Store(&stretch{from: from, to: to, thread: thread}); to <= o.n.length() {
 			return
 		}
 		if s.endReads.Load() != reads {
-			n.endStretch(o, s.pending.Load())
+			o.endStretch(s.pending.Load())
 			continue
 		}
 		if reads != s.spared { // a reader inside the kernel looks at the length just after it has got its pages

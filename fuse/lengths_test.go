@@ -72,13 +72,13 @@ func TestShortenOutlastsASlowStat(t *testing.T) {
 	n.m.pushes.noteCut(n.id)
 	release := tree.hold("stat /d")
 	for range 2 { // a wait that runs out fails, and leaves the doubt
-		if _, err := n.shorten(blockedAfter); !errors.Is(err, syscall.EIO) {
+		if _, err := n.opened().shorten(blockedAfter); !errors.Is(err, syscall.EIO) {
 			t.Errorf("without the kernel's answer: %v", err)
 		}
 	}
 	doubted := make(chan bool, 1)
 	go func() {
-		was, err := n.shorten(shortenWait)
+		was, err := n.opened().shorten(shortenWait)
 		doubted <- was && err == nil
 	}()
 	time.Sleep(settleWait + settleWait/4)
@@ -127,7 +127,7 @@ func TestPendingAppendHoldsShortReads(t *testing.T) {
 		t.Errorf("the kernel has taken the length %d during the append", got)
 	}
 	m.notifier.lengthen(id, stretched) // as the end of the append does
-	wait.Until(t, "the end is confirmed", func() bool { confirmed, _ := n.confirmEnd(0, readahead); return confirmed })
+	wait.Until(t, "the end is confirmed", func() bool { confirmed, _ := n.opened().confirmEnd(0, readahead); return confirmed })
 	if got, _ := kernelLength(unix.AT_STATX_DONT_SYNC); got != 7 {
 		t.Errorf("the end is confirmed at the length %d", got)
 	}
@@ -138,12 +138,12 @@ func TestPendingAppendHoldsShortReads(t *testing.T) {
 func TestEndedAppendIsNotHeldUp(t *testing.T) {
 	t.Parallel()
 	tree, n := openUncached(t)
-	o := n.m.openNodes.find(n.id)
+	o := n.opened()
 	for to, wantEnded := range map[int64]bool{n.length(): true, n.length() + 1: false} {
 		p := &stretch{to: to}
 		o.stretches.pending.Store(p)
 		release, asked := tree.hold("stat /d"), 0 // as on a busy host, the kernel's length is seen late
-		ended, stuck := n.awaitStretch(o, p, shortenWait, func() bool {
+		ended, stuck := o.awaitStretch(p, shortenWait, func() bool {
 			if asked++; asked == 3 {
 				release()
 			}
@@ -162,13 +162,13 @@ func TestEndedAppendIsNotHeldUp(t *testing.T) {
 func TestShortReadDuringADropOfPages(t *testing.T) {
 	t.Parallel()
 	_, n := openUncached(t)
-	o := n.m.openNodes.find(n.id)
+	o := n.opened()
 	const stretched = 110
 	n.m.notifier.lengthen(n.id, stretched)
 	o.stretches.pending.Store(&stretch{from: 100, to: stretched})
 	o.following.Lock() // as [node.showOpen] does
 	defer o.following.Unlock()
-	if _, err := n.confirmEnd(0, os.Getpagesize()); err != nil || o.stretches.pending.Load() != nil {
+	if _, err := n.opened().confirmEnd(0, os.Getpagesize()); err != nil || o.stretches.pending.Load() != nil {
 		t.Errorf("the append is not seen to have ended: %v", err)
 	}
 }

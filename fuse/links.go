@@ -36,7 +36,7 @@ func (s *fileSystem) Symlink(cancel <-chan struct{}, header *gofuse.InHeader, ta
 }
 
 // makeLink makes a symbolic link in directory n, which may stand for a special file with a mode.
-func (n node) makeLink(ctx context.Context, op string, header *gofuse.InHeader, name, target string, mode uint32, out *gofuse.EntryOut) syscall.Errno {
+func (n dirNode) makeLink(ctx context.Context, op string, header *gofuse.InHeader, name, target string, mode uint32, out *gofuse.EntryOut) syscall.Errno {
 	at, err := n.byName(ctx, name, func(ctx context.Context, at string) error {
 		return n.m.changes.fs.Symlink(ctx, target, at, client.SymlinkOptions{Mode: mode})
 	})

@@ -20,7 +20,7 @@ import (
 
 // list calls each with the entries of directory n, or with the error that ends the listing, until it returns false. If the directory is
 // moved meanwhile, they begin again.
-func (n node) list(ctx context.Context, each func(listed) bool) {
+func (n dirNode) list(ctx context.Context, each func(listed) bool) {
 	err := n.byPath(ctx, func(ctx context.Context, at string) error {
 		return n.m.list(ctx, names.Dir{Path: at, Number: n.ino()}, names.Listed, each)
 	})
@@ -155,8 +155,8 @@ func (l kernelListing) usable(confirmed bool, age, attrTimeout time.Duration) bo
 }
 
 // beginListing says, in the flags of an answer to OPENDIR, if the kernel may keep the names read through a handle that is about to be
-// opened, and show those that it has. endListing must follow if so, when the handle is closed.
-func (n node) beginListing() (flags uint32) {
+// opened, and show those that it has. [kernelListings.end] must follow if so, when the handle is closed.
+func (n dirNode) beginListing() (flags uint32) {
 	now, last, forgotten := n.m.trust.now(), n.last(), n.m.pushes.of(n.id).entries()
 	n.m.listings.mu.Lock()
 	defer n.m.listings.mu.Unlock()
@@ -197,7 +197,7 @@ func (k *kernelListings) mayShow(dir uint64, attrTimeout time.Duration) bool {
 }
 
 // listingsDiffer reports whether several open handles use the kernel's cache of a directory that has changed since the first.
-func (n node) listingsDiffer() bool {
+func (n dirNode) listingsDiffer() bool {
 	changed := n.m.pushes.of(n.id).entries()
 	n.m.listings.mu.Lock()
 	defer n.m.listings.mu.Unlock()
@@ -205,10 +205,11 @@ func (n node) listingsDiffer() bool {
 	return l != nil && l.filling > 1 && (l.partly || l.asked < changed || !n.m.trust.confirmed(l.asked))
 }
 
-func (n node) endListing() {
-	n.m.listings.mu.Lock()
-	defer n.m.listings.mu.Unlock()
-	if l := n.m.listings.nodes[n.id]; l != nil {
+// end notes that a handle is closed from which the kernel has kept names.
+func (k *kernelListings) end(dir uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if l := k.nodes[dir]; l != nil {
 		l.filling--
 	}
 }

@@ -19,7 +19,7 @@ const nameMax = 255
 func (s *fileSystem) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, name string, out *gofuse.EntryOut) gofuse.Status {
 	ctx, stop := s.m.request(cancel, header)
 	defer stop()
-	dir, asked := node{s.m, header.NodeId}, s.m.trust.now()
+	dir, asked := s.m.dir(header.NodeId), s.m.trust.now()
 	var errno syscall.Errno
 	if s.m.retries.of(header.Pid) != nil {
 		errno = dir.lookupAgain(ctx, header.Pid, name, out)
@@ -38,7 +38,7 @@ func (s *fileSystem) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, nam
 
 // lookupStale answers a lookup in directory n that has failed with ESTALE. The kernel does not try mkdir again after that. So a directory
 // that is gone is empty, unless the kernel may have found it by a name that it should have forgotten.
-func (n node) lookupStale(thread uint32) syscall.Errno {
+func (n dirNode) lookupStale(thread uint32) syscall.Errno {
 	gone := n.path() == ""
 	if gone && n.m.leased() && n.m.invalidator.expiries.overdue.Load() == 0 {
 		return syscall.ENOENT
@@ -49,7 +49,7 @@ func (n node) lookupStale(thread uint32) syscall.Errno {
 // overtaken says whether something has been pushed about directory n since a moment.
 func (n node) overtaken(asked moment) bool { return asked < n.m.pushes.of(n.id).self }
 
-func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) syscall.Errno {
+func (n dirNode) lookup(ctx context.Context, name string, out *gofuse.EntryOut) syscall.Errno {
 	if len(name) > nameMax {
 		return syscall.ENAMETOOLONG
 	}
@@ -73,7 +73,7 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 }
 
 // askName asks the masters what has a name in directory n, and gives their answer to the table.
-func (n node) askName(ctx context.Context, name string) (e names.Entry, at string, err error) {
+func (n dirNode) askName(ctx context.Context, name string) (e names.Entry, at string, err error) {
 	n.m.stats.lookups.Add(1)
 	e.Asked = n.m.trust.now()
 	misses := 0
@@ -108,19 +108,19 @@ func earnsListing(misses int, entries int64) bool {
 
 // awaitsAdoption reports whether a name in directory n is that of a directory of an earlier history, see [inodes]. It keeps the name while
 // nothing is there: a new cluster may not have mounted its sources yet.
-func (n node) awaitsAdoption(name string) bool {
+func (n dirNode) awaitsAdoption(name string) bool {
 	known, ok := n.m.nodes.child(n.id, name)
 	return ok && known.kind == syscall.S_IFDIR && n.m.inodes.number(known.node) == 0
 }
 
 // tell tells the kernel of what was found as name in directory n, by a question asked at the moment asked, whose answer came at
 // learned.
-func (n node) tell(info client.Info, name string, asked moment, learned time.Time, out *gofuse.EntryOut) syscall.Errno {
+func (n dirNode) tell(info client.Info, name string, asked moment, learned time.Time, out *gofuse.EntryOut) syscall.Errno {
 	return n.tellAsOf(names.Entry{Info: info, Date: names.Date{Asked: asked, Learned: learned}}, name, asked, out)
 }
 
 // tellAsOf is tell for an entry that no push before the moment asOf has concerned, whatever else has changed in the directory.
-func (n node) tellAsOf(e names.Entry, name string, asOf moment, out *gofuse.EntryOut) syscall.Errno {
+func (n dirNode) tellAsOf(e names.Entry, name string, asOf moment, out *gofuse.EntryOut) syscall.Errno {
 	info := e.Info
 	child := n.child(name, info)
 	if f := child.draft(); f != nil {
@@ -178,9 +178,6 @@ func lengthInRow(info client.Info) int64 {
 
 // The table of names keeps what the masters have said. These functions decide what of it may be believed.
 
-// asDir is directory n as the table knows it.
-func (n node) asDir() names.Dir { return names.Dir{Path: n.path(), Number: n.ino()} }
-
 // nameTimeout is how long the mount believes names and listings. A writable one without an entry timeout asks for each of them.
 func (m *view) nameTimeout() time.Duration {
 	if m.opts.Writable && m.opts.EntryTimeout == 0 {
@@ -205,7 +202,7 @@ func (m *view) isListed(dir names.Dir) bool {
 
 // knownChild returns the node that has a name in directory n, its entry, and how much longer that may be believed. The entry must be by this
 // name, not by another one that the file has.
-func (n node) knownChild(name string) (child node, last *names.Entry, left time.Duration) {
+func (n dirNode) knownChild(name string) (child node, last *names.Entry, left time.Duration) {
 	known, ok := n.m.nodes.child(n.id, name)
 	if !ok || !n.m.inodes.current(known.node) || n.m.nameTimeout() == 0 {
 		return child, nil, 0
@@ -242,7 +239,7 @@ func (m *view) lacks(r names.Record) bool {
 }
 
 // lookupKnown answers a lookup from the table. It reports whether it could.
-func (n node) lookupKnown(name string, out *gofuse.EntryOut) (errno syscall.Errno, known bool) {
+func (n dirNode) lookupKnown(name string, out *gofuse.EntryOut) (errno syscall.Errno, known bool) {
 	child, last, left := n.knownChild(name)
 	if left > 0 && n.m.nodes.toldAgain(child.id) {
 		child.fillEntry(last.Info, left, left, out)

@@ -19,28 +19,22 @@ import (
 )
 
 // node is a file, a directory or a link that the kernel asks about. All that is known of it is found by its number.
+//
+// It has what holds for every kind of node: its place, what it was last known to be, and how to ask again. The rest belongs to three parts:
+//
+//   - [dirNode] has the operations on the names in a directory.
+//   - [openNode] is the state of a file while it is open. It also states the order of locks.
+//   - [draftNode] has the changes of a file that this mount writes.
 type node struct {
 	m  *view
 	id uint64
 }
-
-func (m *view) root() node { return node{m, rootIno} }
 
 // ino is the inode number of the file that the node stands for; 0 for a node of an earlier history that stands for none.
 func (n node) ino() uint64 { return n.m.inodes.number(n.id) }
 
 // numbered reports whether the masters can be asked for the node by its number. Other nodes have only their paths.
 func (n node) numbered() bool { return n.id != rootIno && n.ino() != 0 }
-
-// child returns the node for what was found under a name in directory n.
-func (n node) child(name string, info client.Info) node {
-	if info.Dir && n.m.inodes.history != 0 {
-		if known, ok := n.m.nodes.child(n.id, name); ok && known.kind == syscall.S_IFDIR {
-			n.m.inodes.adopt(known.node, inoOf(info))
-		}
-	}
-	return node{n.m, n.m.inodes.identity(inoOf(info))}
-}
 
 // kind is its type, as in a mode; 0: the kernel does not know the node.
 func (n node) kind() uint32 {
@@ -80,13 +74,6 @@ func (n node) forgotten() moment {
 	return own
 }
 
-// confirms says if an answer about what is in directory n, asked for at the moment asked, is confirmed:
-// nothing was pushed about the directory since and the stream watches over it.
-func (n node) confirms(asked moment) bool {
-	last := n.m.pushes.of(n.id)
-	return asked >= last.entries() && asked >= last.below && n.m.trust.confirmed(asked)
-}
-
 // last is the last answer about the node, however old; nil if there is none. Directories remember what was found in them.
 func (n node) last() *names.Entry {
 	a := n.lastEntry()
@@ -104,7 +91,7 @@ func (n node) lastEntry() *names.Entry {
 	if !ok || known.dir == 0 {
 		return nil
 	}
-	r := n.m.names.Find(node{n.m, known.dir}.asDir(), known.name)
+	r := n.m.names.Find(n.m.dir(known.dir).asDir(), known.name)
 	if r.State != names.Present || inoOf(r.Info) != n.ino() || !n.m.believes(r.Date, n.m.opts.AttrTimeout) { // as long as the kernel does
 		return nil
 	}

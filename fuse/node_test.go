@@ -82,7 +82,7 @@ func TestListedFilesAreForgotten(t *testing.T) {
 		t.Errorf("the open file reads %q", got)
 	}
 	d, _ := m.nodes.child(rootIno, "d")
-	if flags := (node{m, d.node}).beginListing(); flags&gofuse.FOPEN_KEEP_CACHE != 0 {
+	if flags := m.dir(d.node).beginListing(); flags&gofuse.FOPEN_KEEP_CACHE != 0 {
 		t.Error("the kernel may show names that it would have to ask for one by one")
 	}
 	list()

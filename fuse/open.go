@@ -191,12 +191,14 @@ func (s *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 	}
 }
 
-// openNode is all that the mount knows of a file because programs have it open.
+// openNode is all that the mount knows of a file because programs have it open. It owns the version that is read, and keeps the kernel's
+// length (lengths.go) and pages (pages.go) in step with that. Methods that check for nil may be called on the result of [node.opened].
 //
 // Locks are taken in this order: following, shortening, that of a handle, that of the file's draft, and last those of the tables (nodeTable,
 // answers and the like). Three tables are held while other locks are taken: openFiles comes before mode and the set of drafts, and the
 // table of file locks and openNodes come before the session and nodeTable. The session comes before nodeTable too.
 type openNode struct {
+	n       node                        // zero in [readers].any, which stands for many
 	number  int64                       // by which the masters hear that it is open
 	mode    openMode                    // how it is read
 	version atomic.Pointer[client.Info] // that is read, unless it has a draft; nil: not known yet. Its revision never falls
@@ -226,16 +228,19 @@ type openNode struct {
 	inherited  bool  // one of the opens stands for all by earlier processes of the mount
 }
 
+// opened returns the record of the node, or nil if it is not open.
+func (n node) opened() *openNode { return n.m.openNodes.find(n.id) }
+
 // use has a version of an open node read from now on, unless a later one is. Another of the same revision has the same bytes, and counts
 // only with again. Nobody changes info afterwards.
-func (n node) use(o *openNode, info *client.Info, again bool) {
+func (o *openNode) use(info *client.Info, again bool) {
 	for {
 		old := o.version.Load()
 		if old != nil && (info.Revision < old.Revision || info.Revision == old.Revision && !again) {
 			return
 		}
 		if old != nil && info.Length < old.Length {
-			n.m.pushes.noteCut(n.id)
+			o.n.m.pushes.noteCut(o.n.id)
 		}
 		if o.version.CompareAndSwap(old, info) {
 			return
@@ -278,7 +283,7 @@ func (n node) hold(ctx context.Context) *openNode {
 	t.mu.Lock()
 	o := t.nodes[n.id]
 	if o == nil {
-		o = &openNode{number: number}
+		o = &openNode{n: n, number: number}
 		setKey(&t.nodes, n.id, o)
 	}
 	o.opens++
@@ -383,4 +388,4 @@ func (n node) releaseInherited(forgotten bool) {
 }
 
 // isOpen says whether somebody has the file open, as far as it can be known.
-func (n node) isOpen() bool { return n.m.openNodes.find(n.id) != nil || n.m.readers.holds(n.id) }
+func (n node) isOpen() bool { return n.opened() != nil || n.m.readers.holds(n.id) }

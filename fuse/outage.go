@@ -149,7 +149,7 @@ func (t *outageTree) known(at string) (info client.Info, absent, known bool) {
 	}
 	if _, _, found := t.m.find(at); found.node != 0 {
 		n := node{t.m, found.node}
-		if a := t.m.names.Entries.Find(n.id); a != nil && a.Info.Path == at && !a.Info.Gone && pushed(a.Info) && a.Asked >= n.voided(a.Info.Dir) {
+		if a := t.m.names.Entries.Find(n.id); a != nil && a.Info.Path == at && !a.Info.Gone && pushed(a.Info) && a.Asked >= t.voided(n, a.Info.Dir) {
 			return a.Info, false, true
 		}
 	}
@@ -163,11 +163,11 @@ func (t *outageTree) known(at string) (info client.Info, absent, known bool) {
 }
 
 // voided is [node.forgotten], except that a change of a directory's entries does not count: no path through it would be known otherwise.
-func (n node) voided(dir bool) moment {
+func (t *outageTree) voided(n node, dir bool) moment {
 	if !dir {
 		return n.forgotten()
 	}
-	return max(n.m.pushes.of(n.id).below, n.m.pushes.of(n.m.nodes.parent(n.id)).below)
+	return max(t.m.pushes.of(n.id).below, t.m.pushes.of(t.m.nodes.parent(n.id)).below)
 }
 
 // listed returns the directory at a path, and reports whether there is an outage and the table has all of its names.

@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/draft"
 	"goosefs/internal/client"
 	"goosefs/internal/extent"
 	"goosefs/internal/host/pagecache"
@@ -29,7 +28,7 @@ func (m *view) sharePages(ctx context.Context, d client.Demand) {
 		return
 	}
 	var uncopied error
-	dropped := runUntil(f.Publishing, func() { m.nodeOf(d.File).dropPages(pages) }) // they wait for a publication, which may wait for the other host
+	dropped := runUntil(f.Publishing, func() { m.nodeOf(d.File).opened().dropPages(pages) }) // they wait for a publication, which may wait for the other host
 	if !dropped || !m.notifier.awaitsWriteback() {
 		uncopied = f.CopyPages(ctx, pages)
 	}
@@ -39,23 +38,23 @@ func (m *view) sharePages(ctx context.Context, d client.Demand) {
 }
 
 // noteMappable is called before an open for writing is answered.
-func (n node) noteMappable(f *draft.File, flags uint32) {
+func (n draftNode) noteMappable(flags uint32) {
 	if flags&syscall.O_ACCMODE != syscall.O_RDWR {
 		return
 	}
 	known, _ := n.m.nodes.get(n.id)
 	// With O_TRUNC the kernel drops all pages by itself, and writes none back meanwhile.
-	if shared := f.MayBeMapped(known.used); flags&syscall.O_TRUNC == 0 {
-		n.dropPages(shared)
+	if shared := n.f.MayBeMapped(known.used); flags&syscall.O_TRUNC == 0 {
+		n.opened().dropPages(shared)
 	}
 }
 
 // dropPages has the kernel write pages back, and drop them.
-func (n node) dropPages(pages []client.Span) {
-	if o := n.m.openNodes.find(n.id); o != nil && len(pages) > 0 {
+func (o *openNode) dropPages(pages []client.Span) {
+	if o != nil && len(pages) > 0 {
 		o.refills.dropping(math.MaxInt64)
 		for _, s := range pages {
-			n.m.notifier.pagesIn(n.id, s.From, s.To-s.From)
+			o.n.m.notifier.pagesIn(o.n.id, s.From, s.To-s.From)
 		}
 	}
 }
@@ -105,15 +104,15 @@ func (r *refills) written(from, to int64) bool {
 
 // dropRefilled is for a write that has stored its bytes. It does not wait long if the write itself may hold a page: one that it fills in
 // part, or any on older kernels.
-func (n node) dropRefilled(off, length int64) {
-	if o := n.m.openNodes.find(n.id); o == nil || !o.refills.written(off, off+length) {
+func (o *openNode) dropRefilled(off, length int64) {
+	if o == nil || !o.refills.written(off, off+length) {
 		return
 	}
 	wait := blockedAfter
-	if (off|length)%int64(os.Getpagesize()) == 0 && n.m.notifier.expires() {
+	if (off|length)%int64(os.Getpagesize()) == 0 && o.n.m.notifier.expires() {
 		wait = settleWait
 	}
-	runFor(context.Background(), wait, func() { n.m.notifier.pagesIn(n.id, off, length) })
+	runFor(context.Background(), wait, func() { o.n.m.notifier.pagesIn(o.n.id, off, length) })
 }
 
 // dropBypassed is for a write that has stored its bytes without the kernel's pages. Linux before 6.6 keeps the old ones. Some later versions

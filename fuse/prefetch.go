@@ -230,7 +230,7 @@ type walkedDir struct {
 
 // listing is told of each directory that a program lists. It has the next ones listed for the table of names, as [prefetch.Walk] decides.
 // That hides the call to the leader, which takes longer than a small directory's other requests. How to ask the source is the leader's decision.
-func (p *prefetcher) listing(n node) {
+func (p *prefetcher) listing(n dirNode) {
 	if p.tree == nil {
 		return
 	}
@@ -238,7 +238,7 @@ func (p *prefetcher) listing(n node) {
 	if known.dir == 0 {
 		return
 	}
-	parent := node{n.m, known.dir}
+	parent := n.m.dir(known.dir)
 	if !n.m.isListed(parent.asDir()) {
 		return
 	}
@@ -255,7 +255,7 @@ func (p *prefetcher) listing(n node) {
 }
 
 // nextDirs notes that a subdirectory is listed, and returns those that are to be listed now.
-func (p *prefetcher) nextDirs(parent node, name string) []names.Dir {
+func (p *prefetcher) nextDirs(parent dirNode, name string) []names.Dir {
 	p.walks.Lock()
 	defer p.walks.Unlock()
 	i := slices.IndexFunc(p.walks.recent, func(w *walkedDir) bool { return w.node == parent.id })
@@ -282,7 +282,7 @@ func (w *walkedDir) listed(name string) (next []names.Dir) {
 }
 
 // subdirs returns those that the table has of directory n. It leaves out mount points: another source is another tree.
-func (n node) subdirs() []names.Dir {
+func (n dirNode) subdirs() []names.Dir {
 	var cursor ufs.Cursor
 	dirs, parent := []names.Dir{}, n.asDir()
 	for {

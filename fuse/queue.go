@@ -108,7 +108,7 @@ func (c *changes) fills(dir string) bool {
 }
 
 // queueable returns a name in directory n for the holder, and reports whether that may take a request to change it. header may be nil.
-func (n node) queueable(header *gofuse.InHeader, name string) (queue.HeldName, bool) {
+func (n dirNode) queueable(header *gofuse.InHeader, name string) (queue.HeldName, bool) {
 	if n.m.changes == nil || header != nil && repeated(header) { // the masters know whether it has been carried out
 		return queue.HeldName{}, false
 	}
@@ -126,7 +126,7 @@ func (n node) queueable(header *gofuse.InHeader, name string) (queue.HeldName, b
 }
 
 // restore gives the table an entry that only its node has, as after a change by a call. Under a grant no other host's change can cross that.
-func (n node) restore(at queue.HeldName) {
+func (n dirNode) restore(at queue.HeldName) {
 	if held, _ := n.m.changes.queue.Holds(at.In.Path); !held {
 		return
 	}
@@ -140,7 +140,7 @@ func (n node) restore(at queue.HeldName) {
 }
 
 // closedChild returns the number of what has a name in directory n, or 0, and reports whether no program here has that open.
-func (n node) closedChild(name string) (number int64, closed bool) {
+func (n dirNode) closedChild(name string) (number int64, closed bool) {
 	known, ok := n.m.nodes.child(n.id, name)
 	if !ok {
 		return 0, true
@@ -163,7 +163,7 @@ func (n node) withDraft(info client.Info) client.Info {
 }
 
 // queueNew has make add a name to directory n through the queue, and reports whether that has taken the change.
-func (n node) queueNew(header *gofuse.InHeader, op, name string, mode uint32, out *gofuse.EntryOut,
+func (n dirNode) queueNew(header *gofuse.InHeader, op, name string, mode uint32, out *gofuse.EntryOut,
 	make func(queue.HeldName, queue.NewEntry) (names.Entry, error),
 ) (errno syscall.Errno, queued bool) {
 	at, ok := n.queueable(header, name)
@@ -180,15 +180,15 @@ func (n node) queueNew(header *gofuse.InHeader, op, name string, mode uint32, ou
 	return n.tellAsOf(e, name, e.Asked, out), true
 }
 
-// removedInTable is [node.removed] for a change that the table has.
-func (n node) removedInTable(when time.Time) {
+// removedInTable is [dirNode.removed] for a change that the table has.
+func (n dirNode) removedInTable(when time.Time) {
 	n.retime(n.lastEntry(), when)
 	n.m.pushes.noteNames(n.id, n.m.trust.tick())
 }
 
 // refuseQueued answers a change of names in directory n that the holder has not made, and reports whether it had taken it. Then it may
 // still happen.
-func (n node) refuseQueued(op string, thread uint32, err error, changed ...queue.HeldName) (errno syscall.Errno, queued bool) {
+func (n dirNode) refuseQueued(op string, thread uint32, err error, changed ...queue.HeldName) (errno syscall.Errno, queued bool) {
 	if err == queue.ErrNotQueued {
 		return 0, false
 	}
@@ -210,7 +210,7 @@ func (q queuedFiles) Publish(ctx context.Context, p client.Publication) (client.
 	if dir == 0 {
 		return client.Info{}, false, nil
 	}
-	at, ok := node{q.m, dir}.queueable(nil, name)
+	at, ok := q.m.dir(dir).queueable(nil, name)
 	if !ok || at.Path() != p.Path || p.Over == client.OverNothing && p.Directory != at.Dir.ID {
 		return client.Info{}, false, nil
 	}

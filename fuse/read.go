@@ -42,7 +42,7 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 			return result, status(errno)
 		}
 		// The kernel fills the rest with zeros. They must be behind the end, for the kernel as for the version that is read by now.
-		confirmed, err := n.confirmEnd(off, len(buf))
+		confirmed, err := n.opened().confirmEnd(off, len(buf))
 		if confirmed && n.length() <= off+int64(result.Size()) {
 			return result, gofuse.OK
 		}
@@ -60,7 +60,7 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 func (n node) read(ctx context.Context, h *handle, readOnly bool, buf []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
 	for try := 0; ; try++ {
 		if f := n.draft(); f != nil {
-			return n.readDraft(ctx, f, buf, off, readOnly)
+			return n.with(f).readDraft(ctx, buf, off, readOnly)
 		}
 		version := n.readable(ctx)
 		if version == nil {
@@ -79,7 +79,7 @@ func (n node) read(ctx context.Context, h *handle, readOnly bool, buf []byte, of
 
 // readable is the version that is to be read; nil if none is known.
 func (n node) readable(ctx context.Context) *client.Info {
-	o := n.m.openNodes.find(n.id)
+	o := n.opened()
 	if o != nil && o.version.Load() != nil {
 		return o.version.Load()
 	}
@@ -93,7 +93,7 @@ func (n node) readable(ctx context.Context) *client.Info {
 	case o == nil:
 		return &info
 	}
-	n.use(o, &info, false)
+	o.use(&info, false)
 	return o.version.Load()
 }
 
@@ -109,8 +109,8 @@ func (n node) reload(ctx context.Context, failed *client.Info, try int) bool {
 	if err != nil || info.ID == failed.ID && try > 0 {
 		return false
 	}
-	if o := n.m.openNodes.find(n.id); o != nil {
-		n.use(o, &info, true)
+	if o := n.opened(); o != nil {
+		o.use(&info, true)
 	}
 	go n.show(info) // the kernel holds the pages that are being read
 	return true
@@ -125,7 +125,7 @@ func (h *handle) read(ctx context.Context, version *client.Info, want []byte, of
 
 // fill reads all of want.
 func (k *nodeReader) fill(ctx context.Context, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	result, err := k.n.answerRead(ctx, k.File, want, off)
+	result, err := k.answer(ctx, want, off)
 	if err == nil {
 		return result, 0
 	}
@@ -147,21 +147,21 @@ func (r viewResult) Bytes(p []byte) ([]byte, gofuse.Status) { return p[:copy(p, 
 func (r viewResult) Size() int                              { return len(r.data) }
 func (r viewResult) Done()                                  { r.release() }
 
-// answerRead reads len(want) bytes. It uses want only if it has no better memory.
-func (n node) answerRead(ctx context.Context, from File, want []byte, off int64) (gofuse.ReadResult, error) {
+// answer reads len(want) bytes. It uses want only if it has no better memory.
+func (k *nodeReader) answer(ctx context.Context, want []byte, off int64) (gofuse.ReadResult, error) {
 	if len(want) == 0 {
 		return gofuse.ReadResultData(nil), nil
 	}
 	var r viewResult
-	r.data, r.release = from.View(ctx, off, len(want))
+	r.data, r.release = k.View(ctx, off, len(want))
 	done := len(r.data)
 	if r.data == nil {
-		if r.data, r.release = n.m.buffers.Get(len(want)); r.data == nil {
+		if r.data, r.release = k.n.m.buffers.Get(len(want)); r.data == nil {
 			r.data, r.release = want, func() {}
 		}
 	}
 	for done < len(want) {
-		got, err := from.ReadAt(ctx, r.data[done:], off+int64(done))
+		got, err := k.ReadAt(ctx, r.data[done:], off+int64(done))
 		if err == nil && got == 0 || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
@@ -170,7 +170,7 @@ func (n node) answerRead(ctx context.Context, from File, want []byte, off int64)
 			return nil, err
 		}
 	}
-	n.m.stats.bytes.Add(int64(len(want)))
+	k.n.m.stats.bytes.Add(int64(len(want)))
 	return r, nil
 }
 

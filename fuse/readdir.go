@@ -23,7 +23,7 @@ import (
 // little: it may not have taken all of the last answer. It may also come with an offset that another handle or process has given, from its
 // cache or from seekdir. Then a new reading begins at that place.
 type dirHandle struct {
-	n         node
+	n         dirNode
 	fills     bool // the kernel may keep the names it reads here
 	inherited bool // another process has opened it, so the kernel may do that too
 
@@ -45,7 +45,7 @@ const dots = 2
 
 // OpenDir opens a directory. The listing begins when it is read: the kernel may know it already.
 func (s *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
-	h := &dirHandle{n: node{s.m, in.NodeId}}
+	h := &dirHandle{n: s.m.dir(in.NodeId)}
 	ctx, stop := s.m.request(cancel, &in.InHeader)
 	defer stop()
 	if _, err := h.n.placed(ctx); err != nil && !h.n.retried(in.Pid) {
@@ -78,7 +78,7 @@ func (s *fileSystem) ReadDir(cancel <-chan struct{}, in *gofuse.ReadIn, out *gof
 
 // ReadDirPlus lists names and attributes, so that ls -l needs no more.
 func (s *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out *gofuse.DirEntryList) gofuse.Status {
-	dir := node{s.m, in.NodeId}
+	dir := s.m.dir(in.NodeId)
 	return s.readDir(cancel, in, func(one *listed, e gofuse.DirEntry) bool {
 		entry := out.AddDirLookupEntry(e)
 		if entry == nil {
@@ -92,7 +92,7 @@ func (s *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 }
 
 func (s *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func(*listed, gofuse.DirEntry) bool) gofuse.Status {
-	n := node{s.m, in.NodeId}
+	n := s.m.dir(in.NodeId)
 	h := s.m.handles.dir(in.Fh, func() *dirHandle { return &dirHandle{n: n, inherited: true} })
 	ctx, stop := s.m.request(cancel, &in.InHeader)
 	defer stop()
@@ -223,14 +223,14 @@ func (h *dirHandle) close() {
 	defer h.mu.Unlock()
 	h.reader.close()
 	if h.fills {
-		h.n.endListing()
+		h.n.m.listings.end(h.n.id)
 	}
 }
 
 // dirReader brings the entries of a directory behind a place: from the table of names while that has them, and else from a listing of the
 // masters. That begins with the first name, so that the table gets all of it. The caller leaves out the names that have come.
 type dirReader struct {
-	n node
+	n dirNode
 
 	cursor ufs.Cursor // behind page
 	page   []listed

@@ -15,7 +15,7 @@ import (
 
 // Rename gives a name in one directory to another, over what has that. The two cannot be exchanged.
 func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName, newName string) gofuse.Status {
-	to := node{s.m, in.Newdir}
+	to := s.m.dir(in.Newdir)
 	from, errno := s.changeable(in.NodeId, oldName, in.Pid)
 	if errno == 0 {
 		_, errno = s.changeable(in.Newdir, newName, in.Pid)
@@ -49,7 +49,7 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	}
 	asked, info := s.m.trust.now(), client.Info{}
 	var src, dst string
-	err := s.m.byPaths(ctx, []node{from, to}, func(ctx context.Context, dirs []string) error {
+	err := s.m.byPaths(ctx, []node{from.node, to.node}, func(ctx context.Context, dirs []string) error {
 		src, dst = names.Child(dirs[0], oldName), names.Child(dirs[1], newName)
 		if err := s.m.subscribe(ctx, dirs...); err != nil {
 			return err
@@ -84,7 +84,7 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 }
 
 // queueRename moves a name of directory n through the queue, and reports whether that has taken the change.
-func (n node) queueRename(ctx context.Context, header *gofuse.InHeader, oldName string, to node, newName string, replace bool) (errno syscall.Errno, queued bool) {
+func (n dirNode) queueRename(ctx context.Context, header *gofuse.InHeader, oldName string, to dirNode, newName string, replace bool) (errno syscall.Errno, queued bool) {
 	known, _ := n.m.nodes.child(n.id, oldName)
 	moved := node{n.m, known.node}
 	replaced, closed := to.closedChild(newName)
@@ -115,7 +115,7 @@ func (n node) queueRename(ctx context.Context, header *gofuse.InHeader, oldName 
 }
 
 // moveName notes that this mount has moved a node from a name in directory n to another one.
-func (n node) moveName(moved uint64, oldName string, to node, newName string) {
+func (n dirNode) moveName(moved uint64, oldName string, to dirNode, newName string) {
 	if replaced, ok := n.m.nodes.child(to.id, newName); ok && replaced.node != moved {
 		n.m.pushes.note(replaced.node, n.m.trust.tick(), false)
 	}
@@ -135,7 +135,7 @@ func (c *changes) rename(ctx context.Context, src, dst string, replace, file boo
 }
 
 // learnRenamed takes note of what a file is that this mount has renamed into directory n. It is false if info is not about that file.
-func (n node) learnRenamed(file node, info client.Info, asked moment) bool {
+func (n dirNode) learnRenamed(file node, info client.Info, asked moment) bool {
 	if info.ID == 0 || info.Changed.IsZero() || inoOf(info) != file.ino() {
 		return false
 	}
@@ -186,7 +186,7 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 }
 
 // queueRemoval removes a name in directory n through the queue, and reports whether that has taken the change.
-func (n node) queueRemoval(ctx context.Context, header *gofuse.InHeader, name string) (errno syscall.Errno, queued bool) {
+func (n dirNode) queueRemoval(ctx context.Context, header *gofuse.InHeader, name string) (errno syscall.Errno, queued bool) {
 	number, closed := n.closedChild(name)
 	at, ok := n.queueable(header, name)
 	if !ok || number == 0 || !closed {
@@ -202,7 +202,7 @@ func (n node) queueRemoval(ctx context.Context, header *gofuse.InHeader, name st
 }
 
 // unlink notes that this mount has removed a name in directory n.
-func (n node) unlink(name string) {
+func (n dirNode) unlink(name string) {
 	if known, ok := n.m.nodes.child(n.id, name); ok {
 		n.m.pushes.note(known.node, n.m.trust.tick(), false)
 	}
@@ -211,7 +211,7 @@ func (n node) unlink(name string) {
 
 // losingName is called before a name is removed or replaced, so that programs here that have the file open can go on. done follows when the
 // call is over, and what is known of the name has been forgotten.
-func (s *fileSystem) losingName(ctx context.Context, dir node, name string) (call context.Context, done func(lost bool)) {
+func (s *fileSystem) losingName(ctx context.Context, dir dirNode, name string) (call context.Context, done func(lost bool)) {
 	known, ok := s.m.nodes.child(dir.id, name)
 	n := node{s.m, known.node}
 	if !ok || known.kind != syscall.S_IFREG {

@@ -209,7 +209,7 @@ func (n node) again(thread uint32, errno syscall.Errno, gone bool) syscall.Errno
 }
 
 // lookupAgain is lookup for a thread that tries again.
-func (n node) lookupAgain(ctx context.Context, thread uint32, name string, out *gofuse.EntryOut) syscall.Errno {
+func (n dirNode) lookupAgain(ctx context.Context, thread uint32, name string, out *gofuse.EntryOut) syscall.Errno {
 	for try := 1; ; try++ {
 		if errno := n.lookup(ctx, name, out); errno != 0 {
 			return errno

@@ -9,7 +9,6 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/draft"
 	"goosefs/internal/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -186,8 +185,8 @@ func (q *quotas) ask(ctx context.Context, path string, unpublished int64) (quota
 }
 
 // mayGrow is why a file cannot reach up to an offset. Holes take no room in the cache, but a bucket has to get their zeros.
-func (n node) mayGrow(f *draft.File, end int64) error {
-	more, unpublished := end-f.Info().Length, end-f.Published().Length
+func (n draftNode) mayGrow(end int64) error {
+	more, unpublished := end-n.f.Info().Length, end-n.f.Published().Length
 	at := n.path()
 	if more <= 0 || unpublished <= 0 || at == "" {
 		return nil
@@ -204,8 +203,8 @@ func (n node) mayGrow(f *draft.File, end int64) error {
 }
 
 // resize makes a file so long, if it may be.
-func (n node) resize(f *draft.File, length int64, set func(int64) error) syscall.Errno {
-	err := n.mayGrow(f, length)
+func (n draftNode) resize(length int64, set func(int64) error) syscall.Errno {
+	err := n.mayGrow(length)
 	if err == nil {
 		err = set(length)
 	}

@@ -209,7 +209,7 @@ func (n node) follow(ctx context.Context) {
 	f := n.draft()
 	if f == nil {
 		n.show(info)
-		n.showShorter()
+		n.opened().showShorter()
 		n.showPath(ctx)
 		return
 	}

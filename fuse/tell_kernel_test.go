@@ -112,7 +112,7 @@ func TestExpiries(t *testing.T) {
 
 func TestOtherHostsWaitForAListing(t *testing.T) {
 	m := &view{handles: &handles{}, changes: &changes{}}
-	m.handles.addDir(&dirHandle{n: node{m, 7}})
+	m.handles.addDir(&dirHandle{n: m.dir(7)})
 	if m.skipsLocked(7) || !m.skipsLocked(8) {
 		t.Error("they do not wait for a directory that is open, or wait for another one")
 	}

@@ -35,7 +35,7 @@ type lastChange struct {
 // noteChange is called before a thread changes an open file. The handle and the lock owner are 0 if the request has none.
 func (n node) noteChange(fh uint64, thread uint32, owner uint64) {
 	n.m.handles.writers.of(fh).authors.Add(authorCaller{Thread: thread, Table: owner})
-	if o := n.m.openNodes.find(n.id); o != nil && n.m.locks != nil {
+	if o := n.opened(); o != nil && n.m.locks != nil {
 		o.changed.thread.Store(thread)
 		o.changed.at.Store(n.m.locks.taken.Load())
 	}
@@ -109,7 +109,7 @@ func (m *view) openDrafts() (nodes []node) {
 
 // wrote says whether a file counts as written under the holder's lock.
 func (h holder) wrote(n node) bool {
-	o, f := n.m.openNodes.find(n.id), n.draft()
+	o, f := n.opened(), n.draft()
 	if o == nil || f == nil || o.changed.at.Load() < h.since {
 		return false
 	}

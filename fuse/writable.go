@@ -5,15 +5,12 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"path"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
-	"unicode/utf8"
 
 	"goosefs/fuse/draft"
-	"goosefs/fuse/names"
 	"goosefs/fuse/queue"
 	"goosefs/internal/client"
 
@@ -89,7 +86,7 @@ func (c *changes) shown(info client.Info) client.Info {
 func (m *view) published(f *draft.File) {
 	n := node{m, m.inodes.identity(uint64(f.Number()))}
 	n.outdateName()
-	if n.learnDraft(f); m.pushes.of(n.id).pages < f.Foreign() {
+	if n.with(f).learnDraft(); m.pushes.of(n.id).pages < f.Foreign() {
 		m.notifier.attributes(n.id, syscall.S_IFREG)
 		go n.showLast() // the kernel may hold back the writing of pages until the request has its answer
 	}
@@ -151,150 +148,13 @@ func (n node) draft() *draft.File {
 }
 
 // learnDraft takes note of what a file is that this mount writes.
-func (n node) learnDraft(f *draft.File) {
+func (n draftNode) learnDraft() {
 	if last := n.last(); last != nil {
 		info := last.Info
-		now := f.Info()
+		now := n.f.Info()
 		info.Length, info.Modified = now.Length, now.Modified
 		n.learn(info, last.Asked, last.Learned)
 	}
-}
-
-// changeable is the directory of a name that is to be changed, or why that cannot be.
-func (s *fileSystem) changeable(dir uint64, name string, thread uint32) (node, syscall.Errno) {
-	switch {
-	case s.m.changes == nil:
-		return node{}, syscall.EROFS
-	case len(name) > nameMax:
-		return node{}, syscall.ENAMETOOLONG
-	case !utf8.ValidString(name): // no call to the masters can carry it
-		return node{}, syscall.EINVAL
-	}
-	n := node{s.m, dir}
-	return n, n.sendBack(thread)
-}
-
-// changed notes that this mount has changed a name in directory n.
-func (n node) changed(at string) {
-	n.m.names.Invalidate(at)
-	n.m.pushes.note(n.id, n.m.trust.tick(), false)
-}
-
-// refuseChange answers a change of a name in directory n that has failed. It may have happened, and nothing is pushed about that.
-func (n node) refuseChange(op string, thread uint32, at string, err error) syscall.Errno {
-	if at != "" {
-		n.changed(at)
-	}
-	return n.again(thread, n.m.failed(op, at, err), err == syscall.ESTALE)
-}
-
-// created notes that this mount has made a file or a directory in directory n.
-func (n node) created(at string, when time.Time) {
-	n.m.names.Touch(at)
-	n.modified(path.Dir(at), when)
-}
-
-// removed notes that this mount has taken a name from a file in directory n. A listing under way may still show that.
-func (n node) removed(at string, when time.Time) {
-	n.modified(path.Dir(at), when)
-	n.m.pushes.noteNames(n.id, n.m.trust.tick())
-}
-
-// modified notes the time that directory n, at a path, has from a change of its names by this mount. The masters push nothing about that, and
-// need not be asked what the directory is now: the kernel wants to know before each new file.
-func (n node) modified(at string, when time.Time) {
-	last := n.lastEntry()
-	n.m.names.Touch(at)
-	n.retime(last, when)
-}
-
-// retime is [node.modified] for a change that the table has. last is the directory's entry from before.
-func (n node) retime(last *names.Entry, when time.Time) {
-	n.m.listings.forgotten(map[uint64]bool{n.id: true})
-	if last != nil {
-		info := last.Info
-		info.StampNames(when)
-		n.learn(info, last.Asked, last.Learned)
-	}
-}
-
-// removing makes a call that takes its name from a path in directory n, and tells the table.
-func (n node) removing(at string, call func() error) error {
-	question := n.m.names.Ask(at)
-	defer question.End()
-	err := call()
-	if err == nil {
-		question.Removed(n.ino())
-	}
-	return err
-}
-
-// tellNew tells the kernel of what was just made at a path.
-func (n node) tellNew(ctx context.Context, at, name string, caller gofuse.Caller, mode uint32, out *gofuse.EntryOut) syscall.Errno {
-	n.changed(at)
-	asked := n.m.trust.now()
-	info, _, err := n.statName(ctx, name)
-	if err != nil {
-		return n.refuse("stat", caller.Pid, err)
-	}
-	info, asked = n.owned(ctx, name, info, asked, caller, mode)
-	return n.tell(info, name, asked, time.Now(), out)
-}
-
-// ownerFor is the owner and the group of what a caller makes in directory n. Empty is what the masters choose.
-func (n node) ownerFor(caller gofuse.Caller) (owner, group string) {
-	if !n.m.owners.isDefault(caller.Uid, caller.Gid) {
-		owner, group = n.m.owners.names(caller.Uid, caller.Gid)
-	}
-	if dir := n.last(); dir != nil && dir.Info.Mode&syscall.S_ISGID != 0 {
-		group = dir.Info.Group
-	}
-	return owner, group
-}
-
-// owned gives what was made in directory n to who made it, where that is another than the user of the mount and the masters allow it. It
-// has the mode that was asked for, which masters take for none if it is 0. A directory with the set-group-ID bit hands on its group, and
-// to directories the bit. It takes and returns what the file is as of a moment.
-func (n node) owned(ctx context.Context, name string, info client.Info, asked moment, caller gofuse.Caller, mode uint32) (client.Info, moment) {
-	var change client.Attributes
-	owner, group := n.ownerFor(caller)
-	if owner, group = cmp.Or(owner, info.Owner), cmp.Or(group, info.Group); owner != info.Owner || group != info.Group {
-		change.Owner, change.Group = &owner, &group
-	}
-	if dir := n.last(); info.Dir && dir != nil {
-		mode |= dir.Info.Mode & syscall.S_ISGID
-	}
-	if mode != 0 {
-		mode = mode&^0o777 | info.Mode&0o777 // an access control list may have its say in these
-	}
-	if typeOf(info) != syscall.S_IFLNK && info.Mode != mode {
-		change.Mode = &mode
-	}
-	if change == (client.Attributes{}) {
-		return info, asked
-	}
-	var after names.Entry
-	at, err := n.byName(ctx, name, func(ctx context.Context, at string) (err error) {
-		after, err = n.m.changeAttributes(ctx, at, change)
-		return err
-	})
-	if errno := errnoOf(err); errno != syscall.EPERM && errno != syscall.EACCES {
-		n.m.pushes.noteNames(n.id, after.Asked) // a listing under way may have it as it was made
-	}
-	if err != nil {
-		n.m.log.Debug("cannot set the owner and mode of a new file", "path", at, "err", err)
-		return info, asked
-	}
-	if after.Info.ID != 0 && inoOf(after.Info) == inoOf(info) {
-		return after.Info, after.Asked
-	}
-	if change.Owner != nil {
-		info.Owner, info.Group = *change.Owner, *change.Group
-	}
-	if change.Mode != nil {
-		info.Mode = mode
-	}
-	return info, asked
 }
 
 // repeated says that a request comes again because the process that read it died: it may have been carried out.
@@ -338,23 +198,23 @@ const (
 // trustedSources has, by the id of a source, until when it is not asked about.
 type trustedSources struct{ until sync.Map }
 
-// checkSource returns EACCES if the source of a file is known to refuse a write of it, and EROFS if no source would get that.
-func (n node) checkSource(ctx context.Context) error {
-	c, last := n.m.changes, n.last()
+// check returns EACCES if the source of a file is known to refuse a write of it, and EROFS if no source would get that.
+func (t *trustedSources) check(ctx context.Context, n node) error {
+	last := n.last()
 	if last == nil || n.m.opts.WriteType == client.MustCache {
 		return nil
 	}
-	if until, found := c.trusted.until.Load(last.Info.MountID); found && time.Now().Before(until.(time.Time)) {
+	if until, found := t.until.Load(last.Info.MountID); found && time.Now().Before(until.(time.Time)) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, refusalWait)
 	defer cancel()
-	doubted, err := c.fs.CheckWrite(ctx, n.path())
+	doubted, err := n.m.changes.fs.CheckWrite(ctx, n.path())
 	if errnoOf(err) == syscall.EACCES && doubted || errnoOf(err) == syscall.EROFS {
 		return err
 	}
 	if !doubted && last.Info.MountID != 0 { // outside all sources the answer depends on the directory
-		c.trusted.until.Store(last.Info.MountID, time.Now().Add(trustedFor))
+		t.until.Store(last.Info.MountID, time.Now().Add(trustedFor))
 	}
 	return nil
 }

@@ -19,6 +19,15 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
+// draftNode is a node with the draft that has what this mount writes to it. Its methods keep the kernel, the quota and the other hosts in
+// step with a change of that draft.
+type draftNode struct {
+	node
+	f *draft.File
+}
+
+func (n node) with(f *draft.File) draftNode { return draftNode{n, f} }
+
 // openForWriting opens a file that is there. One that the kernel reads by itself gets another inode: an inode is open one way only.
 func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out *gofuse.OpenOut) syscall.Errno {
 	if s.m.changes == nil {
@@ -31,7 +40,7 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 	if n.needsLookup(in.Pid) {
 		return n.refuse("open", in.Pid, syscall.ESTALE)
 	}
-	if err := n.checkSource(ctx); err != nil {
+	if err := s.m.changes.trusted.check(ctx, n); err != nil {
 		return n.refuse("open", in.Pid, err)
 	}
 	info, err := n.enterAsWriter(ctx, in)
@@ -39,7 +48,7 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 		return n.refuse("open", in.Pid, err)
 	}
 	f := s.openDraft(*info, in.Unique)
-	if err = n.prepareWriter(ctx, f, in); err != nil {
+	if err = n.with(f).prepareWriter(ctx, in); err != nil {
 		f.Close()
 		n.release()
 		return n.refuse("open", in.Pid, err)
@@ -49,11 +58,11 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 	return 0
 }
 
-func (n node) prepareWriter(ctx context.Context, f *draft.File, in *gofuse.OpenIn) error {
+func (n draftNode) prepareWriter(ctx context.Context, in *gofuse.OpenIn) error {
 	if n.givenUp() { // which it may be only now that it has a draft
 		return syscall.ESTALE
 	}
-	n.refreshDraft(ctx, f) // a change that came just before there was a draft has not reached it
+	n.refreshDraft(ctx) // a change that came just before there was a draft has not reached it
 	if in.Flags&syscall.O_TRUNC == 0 {
 		return nil
 	}
@@ -63,38 +72,38 @@ func (n node) prepareWriter(ctx context.Context, f *draft.File, in *gofuse.OpenI
 		}
 	}
 	n.noteChange(0, in.Pid, 0)
-	n.appendsEnded()
-	empty := f.Info().Length == 0
-	err := f.Truncate(0)
+	n.opened().appendsEnded()
+	empty := n.f.Info().Length == 0
+	err := n.f.Truncate(0)
 	if err == nil && empty {
-		n.touchEmpty(ctx, f)
+		n.touchEmpty(ctx)
 	}
 	return err
 }
 
 // refreshDraft has a draft observe the latest version, if the masters answer. Otherwise its next publication does.
-func (n node) refreshDraft(ctx context.Context, f *draft.File) {
+func (n draftNode) refreshDraft(ctx context.Context) {
 	if !n.certain() {
 		_, _ = n.locate(ctx)
 	}
-	if last := n.lastEntry(); last != nil && last.Info.Revision > f.Published().Revision {
-		f.Observe(last.Info)
+	if last := n.lastEntry(); last != nil && last.Info.Revision > n.f.Published().Revision {
+		n.f.Observe(last.Info)
 	}
 }
 
 // refreshLength is called before a change whose effect depends on the length of an open file. Another host's write may have returned
 // while this mount was still following it, see [settleWait].
-func (n node) refreshLength(ctx context.Context, f *draft.File) {
+func (n draftNode) refreshLength(ctx context.Context) {
 	if last := n.lastEntry(); n.m.leased() && (last == nil || last.Asked < n.forgotten()) {
-		n.refreshDraft(ctx, f)
+		n.refreshDraft(ctx)
 	}
 }
 
 // touchEmpty gives the present time to a file that was empty before it was truncated. That makes no new version of it. Masters that
 // enforce permissions let only the owner do it.
-func (n node) touchEmpty(ctx context.Context, f *draft.File) {
+func (n draftNode) touchEmpty(ctx context.Context) {
 	now := time.Now()
-	if f.SetTime(now) {
+	if n.f.SetTime(now) {
 		return
 	}
 	if _, err := n.setAttributes(ctx, client.Attributes{Modified: &now}); err != nil {
@@ -127,7 +136,7 @@ func (s *fileSystem) writer(id, fh uint64) *draft.File {
 }
 
 func (s *fileSystem) openWriter(n node, f *draft.File, flags, thread uint32, out *gofuse.OpenOut) {
-	n.noteMappable(f, flags)
+	n.with(f).noteMappable(flags)
 	s.m.stats.opens.Add(1)
 	s.m.stats.openNow.Add(1)
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE // see [node.show]
@@ -160,10 +169,10 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	}
 	var err error
 	if appends {
-		err = n.append(f, data, off, &in.InHeader, direct)
+		err = n.with(f).append(data, off, &in.InHeader, direct)
 	} else if mapped {
 		err = f.WriteInside(data, off)
-	} else if err = n.mayGrow(f, off+int64(len(data))); err == nil {
+	} else if err = n.with(f).mayGrow(off + int64(len(data))); err == nil {
 		_, err = f.WriteAt(data, off)
 	}
 	switch {
@@ -172,7 +181,7 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	case mapped:
 		f.Mapped()
 	case !direct:
-		n.dropRefilled(off, int64(len(data)))
+		n.opened().dropRefilled(off, int64(len(data)))
 	case !appends:
 		n.dropBypassed(off, int64(len(data)))
 	}
@@ -181,36 +190,36 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 
 // append writes at the end of a file. The kernel believes that to be at an offset. Unless direct is set, it has put the bytes into its
 // pages there.
-func (n node) append(f *draft.File, data []byte, believed int64, request *gofuse.InHeader, direct bool) error {
-	o := n.m.openNodes.find(n.id)
-	if err := n.mayGrow(f, f.Info().Length+int64(len(data))); err != nil || o == nil {
+func (n draftNode) append(data []byte, believed int64, request *gofuse.InHeader, direct bool) error {
+	o := n.opened()
+	if err := n.mayGrow(n.f.Info().Length + int64(len(data))); err != nil || o == nil {
 		return cmp.Or(err, error(syscall.EBADF))
 	}
 	if direct { // the kernel holds no page, and is told of no new length until it has dropped the last one
 		o.following.Lock()
 		defer o.following.Unlock()
 	}
-	off, err := f.Append(data, request.Unique&^resentBit)
+	off, err := n.f.Append(data, request.Unique&^resentBit)
 	switch {
 	case err != nil:
 	case direct:
-		if n.dropAppended(o, off, believed, believed+int64(len(data)), request.Pid); off > believed { // by itself the kernel would take too small a length
+		if o.dropAppended(off, believed, believed+int64(len(data)), request.Pid); off > believed { // by itself the kernel would take too small a length
 			n.lengthen(o, off+int64(len(data)))
 		}
 	case off != believed:
 		o.misplaced.Store(true)
 		runFor(context.Background(), blockedAfter, n.showLatest) // a page that this write holds is not shown to anybody
 	default:
-		n.placeCached(f, off+int64(len(data)))
+		n.placeCached(off + int64(len(data)))
 	}
 	return err
 }
 
 // placeCached publishes appended bytes that a follower of the file would get from the kernel's pages, without asking the mount. It leaves
 // those that end with a page: there the kernel may have split a record.
-func (n node) placeCached(f *draft.File, end int64) {
-	if n.m.open.has(n.id) && end%int64(os.Getpagesize()) != 0 && n.m.leased() && f.WorthPlacing(end) {
-		_ = n.publish(f, f.Share) // the writer hears of that when it syncs or closes
+func (n draftNode) placeCached(end int64) {
+	if n.m.open.has(n.id) && end%int64(os.Getpagesize()) != 0 && n.m.leased() && n.f.WorthPlacing(end) {
+		_ = n.f.Share(context.Background(), n.path()) // the writer hears of that when it syncs or closes
 	}
 }
 
@@ -226,10 +235,10 @@ func (s *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) g
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	n := node{s.m, in.NodeId}
-	n.refreshLength(ctx, f)
+	n.with(f).refreshLength(ctx)
 	if end := int64(in.Offset + in.Length); end > f.Info().Length {
 		n.noteChange(in.Fh, in.Pid, 0)
-		return status(n.resize(f, end, f.Extend))
+		return status(n.with(f).resize(end, f.Extend))
 	}
 	return gofuse.OK
 }
@@ -260,7 +269,7 @@ func (s *fileSystem) publish(id, fh uint64, thread uint32, final bool) gofuse.St
 	case f == nil:
 		return gofuse.OK // it is only read
 	}
-	n := node{s.m, id}
+	n := node{s.m, id}.with(f)
 	flush := func(ctx context.Context, path string) error {
 		last := func() bool { return n.isLastClose(thread) }
 		switch through := s.m.opts.WriteType == client.CacheThrough || s.m.opts.WriteType == client.Through; {
@@ -271,8 +280,8 @@ func (s *fileSystem) publish(id, fh uint64, thread uint32, final bool) gofuse.St
 		}
 		return f.FlushCopy(ctx, path, last)
 	}
-	err := n.publish(f, flush)
-	if err != nil && s.m.opts.AwaitSource { // a shell ignores the error
+	err := flush(context.Background(), n.path()) // the path is empty if another host has moved the file
+	if err != nil && s.m.opts.AwaitSource {      // a shell ignores the error
 		s.m.log.Warn("a close has failed: waiting for the source", "path", n.path(), "err", err)
 		s.m.awaitSource(context.Background(), n.path())
 	}
@@ -282,13 +291,9 @@ func (s *fileSystem) publish(id, fh uint64, thread uint32, final bool) gofuse.St
 // share publishes what this mount has written to a file, if anything, without a wait for the under file system.
 func (n node) share() error {
 	if f := n.draft(); f != nil {
-		return n.publish(f, f.Share)
+		return f.Share(context.Background(), n.path())
 	}
 	return nil
-}
-
-func (n node) publish(f *draft.File, do func(ctx context.Context, path string) error) error {
-	return do(context.Background(), n.path()) // which is empty if another host has moved it
 }
 
 // closeWriter ends a file that was opened for writing. Pages that were mapped may have been written after its close.
@@ -306,9 +311,7 @@ func (s *fileSystem) closeWriter(in *gofuse.ReleaseIn) {
 		n.forgetWritten()
 		return
 	}
-	err := n.publish(f, func(ctx context.Context, path string) error {
-		return f.Release(ctx, path, func() { s.m.kept.carryOut(in.Unique) })
-	})
+	err := f.Release(context.Background(), n.path(), func() { s.m.kept.carryOut(in.Unique) })
 	if err != nil {
 		s.m.log.Warn("cannot publish the changes of a file that was closed", "path", n.path(), "err", err)
 		n.forgetWritten()
@@ -325,20 +328,20 @@ func (n node) forgetWritten() {
 }
 
 // readDraft reads what is written here, whether others see it yet or not. A program that only reads may be following a log.
-func (n node) readDraft(ctx context.Context, f *draft.File, buf []byte, off int64, onlyReads bool) (gofuse.ReadResult, syscall.Errno) {
+func (n draftNode) readDraft(ctx context.Context, buf []byte, off int64, onlyReads bool) (gofuse.ReadResult, syscall.Errno) {
 	if onlyReads {
-		n.m.awaitLease(ctx, func() bool { return f.WorthPlacing(off + int64(len(buf))) })
+		n.m.awaitLease(ctx, func() bool { return n.f.WorthPlacing(off + int64(len(buf))) })
 	}
-	if f.Lags() && n.m.leased() {
-		if err := f.CatchUp(ctx); err != nil {
+	if n.f.Lags() && n.m.leased() {
+		if err := n.f.CatchUp(ctx); err != nil {
 			return nil, n.m.failed("read", n.path(), err)
 		}
 	}
-	read := f.ReadAt
+	read := n.f.ReadAt
 	if !onlyReads {
-		f.ReadByWriter()
+		n.f.ReadByWriter()
 	} else if n.m.leased() {
-		read = f.ReadPlaced
+		read = n.f.ReadPlaced
 	}
 	got, err := read(ctx, buf, off)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -364,7 +367,7 @@ func (s *fileSystem) Fsync(cancel <-chan struct{}, in *gofuse.FsyncIn) gofuse.St
 	if !f.IsOpen() {
 		do = f.Publish
 	}
-	if err := n.publish(f, do); err != nil {
+	if err := do(context.Background(), n.path()); err != nil {
 		return status(n.outcome("write", err))
 	}
 	return status(n.outcome("fsync", s.m.makeDurable(cancel, &in.InHeader, n.number())))

@@ -17,7 +17,7 @@ import (
 
 // A file with an access control list has the mask where its mode has the rights of the group (POSIX 1003.1e). The kernel, which
 // checks modes only, would give those to every member of the group. So a mount shows what the list gives the group itself: users
-// and groups that the list names then have the rights of others at most, see denials.go. With Options.ACL the kernel is given the lists
+// and groups that the list names then have the rights of others at most, see [view.denies]. With Options.ACL the kernel is given the lists
 // and obeys them, for a request for each file that somebody else than its owner uses.
 
 // modeOf is the mode that the kernel is told.

@@ -11,30 +11,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FORMERLY Package apart runs system calls on threads that do not share the descriptors of their process.
+// idleFor is how long a thread waits for another call.
+const idleFor = 10 * time.Second
+
+// apartThreads runs system calls on threads that do not share the descriptors of their process, one for each call that is under way.
+// It is safe for concurrent use.
 //
 // A mount's own thread may wait in the kernel for an answer of that mount, and SIGKILL does not end such a wait. A table of descriptors is
 // closed only when its last thread has exited. So with the usual table that thread would keep /dev/fuse open, and all programs that use the
 // mount would hang with it. With a table of its own, the death of the other threads closes /dev/fuse, and the kernel fails the request.
-
-// idleFor is how long a thread waits for another call.
-const idleFor = 10 * time.Second
-
-// Threads has a thread for each call that is under way. It is safe for concurrent use.
-type Threads struct {
+type apartThreads struct {
 	passed int   // the descriptor that the calls get; -1: none
 	kept   []int // ascending; nil: the threads share the process's table
 	calls  chan func(fd int)
 	closed chan struct{}
 }
 
-// New returns threads that have a copy of one descriptor, or none if that is -1. It must stay open until [Threads.Close]. Before Linux 5.9,
-// and where a filter forbids close_range or pidfd_getfd, they share the table all the same.
+// newApartThreads returns threads that have a copy of one descriptor, or none if that is -1. It must stay open until [apartThreads.Close].
+// Before Linux 5.9, and where a filter forbids close_range or pidfd_getfd, they share the table all the same.
 //
 // Each new thread closes copies of the process's first descriptors, which flushes those files. A process that writes through a mount of
-// its own must use [Ordinary].
-func New(passed int) *Threads {
-	t := Ordinary(passed)
+// its own must use [newSharingThreads].
+func newApartThreads(passed int) *apartThreads {
+	t := newSharingThreads(passed)
 	fd, err := fetch(passed)
 	if err == nil {
 		t.kept = runtimeDescriptors()
@@ -45,16 +44,16 @@ func New(passed int) *Threads {
 	return t
 }
 
-// Ordinary is [New] for threads that share the table.
-func Ordinary(passed int) *Threads {
-	return &Threads{passed: passed, calls: make(chan func(int)), closed: make(chan struct{})}
+// newSharingThreads is [newApartThreads] for threads that share the table.
+func newSharingThreads(passed int) *apartThreads {
+	return &apartThreads{passed: passed, calls: make(chan func(int)), closed: make(chan struct{})}
 }
 
 // Close lets the threads end, each after its call.
-func (t *Threads) Close() { close(t.closed) }
+func (t *apartThreads) Close() { close(t.closed) }
 
 // Do returns when call has. That must use no descriptor but the one that it gets, and those that it opens itself: so it must not log.
-func (t *Threads) Do(call func(fd int)) {
+func (t *apartThreads) Do(call func(fd int)) {
 	done := make(chan struct{})
 	run := func(fd int) {
 		defer close(done)
@@ -69,7 +68,7 @@ func (t *Threads) Do(call func(fd int)) {
 }
 
 // serve is the life of a thread. The runtime ends one that is still locked when its goroutine returns, and starts no thread from it.
-func (t *Threads) serve(call func(fd int)) {
+func (t *apartThreads) serve(call func(fd int)) {
 	runtime.LockOSThread()
 	if !dispensable() { // while it is locked, the next try gets another
 		defer runtime.UnlockOSThread()
@@ -97,7 +96,7 @@ func dispensable() bool {
 }
 
 // leaveTable gives the thread its own table, and returns the passed descriptor.
-func (t *Threads) leaveTable() int {
+func (t *apartThreads) leaveTable() int {
 	if t.kept == nil {
 		return t.passed
 	}

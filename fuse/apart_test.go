@@ -24,7 +24,7 @@ func pipe(t *testing.T) (r, w *os.File) {
 func TestThreadsHaveOnlyTheirDescriptor(t *testing.T) {
 	otherEnd, other := pipe(t)
 	passedEnd, passed := pipe(t)
-	threads := New(int(passed.Fd()))
+	threads := newApartThreads(int(passed.Fd()))
 	const calls = 8
 	var running, callers sync.WaitGroup
 	running.Add(calls)

@@ -23,7 +23,7 @@ import (
 type attachment struct {
 	point  string
 	helper string // fusermount3; empty: mount(2) and umount(2)
-	dead   bool   // the mount of a process that was killed is there; see replace.go
+	dead   bool   // the mount of a process that was killed is there; see [attachment.replace]
 }
 
 // attach mounts with the given options and returns the connection to the kernel.

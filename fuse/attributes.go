@@ -102,7 +102,7 @@ func (s *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 	if err != nil {
 		return status(n.refuse("stat", in.Pid, err))
 	}
-	if s.m.deniable(info) != 0 { // see denials.go
+	if s.m.deniable(info) != 0 { // see acl.go
 		if left = 0; in.Flags()&gofuse.FUSE_GETATTR_FH == 0 && s.m.denies(info, in.Pid, s.m.withoutRequest(info)) {
 			return gofuse.EACCES
 		}

@@ -15,14 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FORMERLY Package authors decides which close of a written file publishes it.
-//
-// The kernel reports the close of every copy of a descriptor. A child process closes its copies when it starts a program or exits, which
-// may be in the middle of its parent's checkpoint. So a close counts only in a process that has opened the file, or has changed it.
-//
-// Such a close need not be the end of the file either. A shell closes a copy before it starts COMMAND > FILE, and each command of a script
-// closes another. Only the first close is taken for the last one, if the process that has opened the file makes it after a change.
-
 // authorCaller is what a request of the kernel says about its sender.
 type authorCaller struct {
 	Thread uint32 // 0 outside the mount's PID namespace, as in a pod
@@ -32,8 +24,14 @@ type authorCaller struct {
 // maxAuthors bounds the memory of a log that short-lived processes write for months.
 const maxAuthors = 4096
 
-// authorSet holds the authors of one open file description. If it does not know them all, every close counts. The zero value is empty, and a nil
-// Set stays so. It is safe for concurrent use.
+// authorSet holds the authors of one open file description, and decides which close publishes the file. If it does not know them all,
+// every close counts. The zero value is empty, and a nil set stays so. It is safe for concurrent use.
+//
+// The kernel reports the close of every copy of a descriptor. A child process closes its copies when it starts a program or exits, which
+// may be in the middle of its parent's checkpoint. So a close counts only in a process that has opened the file, or has changed it.
+//
+// Such a close need not be the end of the file either. A shell closes a copy before it starts COMMAND > FILE, and each command of a script
+// closes another. Only the first close is taken for the last one, if the process that has opened the file makes it after a change.
 type authorSet struct {
 	mu         sync.Mutex
 	callers    map[authorCaller]authorCaller // their processes. Each has one field: a thread, the first thread of its process, or a table

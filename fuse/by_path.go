@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/wire/paths"
 )
 
 // The kernel asks about nodes, and most calls to the masters take paths. A node may be moved while such a call is on its way. So the call
@@ -43,7 +44,7 @@ func (n node) relocate(ctx context.Context) error {
 
 // shows says whether something has a name below the mount's root.
 func (m *view) shows(info client.Info) bool {
-	return !info.Gone && info.Path != m.opts.Root && below(info.Path, m.opts.Root)
+	return !info.Gone && info.Path != m.opts.Root && paths.Within(info.Path, m.opts.Root)
 }
 
 // byPaths makes a call with the paths of some nodes, in their order. A bare ESTALE says that one of them has none any more.
@@ -91,7 +92,7 @@ func (n node) changeByPath(ctx context.Context, call func(ctx context.Context, a
 }
 
 // While a slow call holds a directory, the kernel cannot be told that a directory in it has been moved or removed, and other hosts go on
-// (see expiries.go). A path with the old name would then lead into it, and a program would overwrite files that it does not mean. So
+// (see [expiries]). A path with the old name would then lead into it, and a program would overwrite files that it does not mean. So
 // requests that reach such a directory are sent back, and the kernel looks their whole path up again.
 
 // movedFor outlasts the time for which the kernel believes the name of a directory.

@@ -11,13 +11,12 @@ import (
 
 	"goosefs/fuse/names"
 	"goosefs/internal/client"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
-
-// FORMERLY Package callers ends the FUSE requests of programs that are killed, and no others. It also tells who a caller is.
 
 const (
 	// pollEvery is how often the caller of a waiting request is inspected. Most requests are answered before the first time.
@@ -52,7 +51,8 @@ type callerRequest struct {
 	Interrupted <-chan struct{} // closed at the caller's first signal, or when the connection ends
 }
 
-// callerWatcher cancels the requests of one mount. It is safe for concurrent use.
+// callerWatcher cancels those requests of one mount whose programs are killed, and no others. It also tells who a caller is.
+// It is safe for concurrent use.
 //
 // The kernel interrupts a request once, for any signal, and does not say for which. The caller then stays blocked until the answer, even
 // if it is killed. So from the interrupt on, the watcher polls the caller's pending signals.
@@ -107,10 +107,7 @@ func (w *callerWatcher) wait(ctx context.Context, r callerRequest) {
 				return
 			}
 		}
-		select {
-		case <-time.After(pollEvery):
-		case <-ctx.Done():
-		}
+		retry.Sleep(ctx, pollEvery)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"goosefs/fuse/draft"
@@ -69,12 +68,8 @@ func (m *view) freeAbandonedDrafts() {
 	if m.changes == nil || m.handles.process > 1 {
 		return
 	}
-	dir := m.draftsFolder()
-	left, _ := os.ReadDir(dir)
-	for _, e := range left {
-		if strings.HasPrefix(e.Name(), draft.FolderPrefix) {
-			m.changes.files.FreeAbandoned(filepath.Join(dir, e.Name()))
-		}
+	for _, dir := range draft.Folders(m.draftsFolder(), draft.FolderPrefix) {
+		m.changes.files.FreeAbandoned(dir)
 	}
 }
 
@@ -90,11 +85,9 @@ func (m *view) abandonOutdatedDrafts() {
 	} else if m.inodes.history == 0 {
 		return
 	}
-	dir := m.draftsFolder()
-	left, _ := os.ReadDir(dir)
-	for _, e := range left {
-		if e.Name() != name && strings.HasPrefix(e.Name(), outdated) {
-			draft.Abandon(filepath.Join(dir, e.Name()))
+	for _, dir := range draft.Folders(m.draftsFolder(), outdated) {
+		if filepath.Base(dir) != name {
+			draft.Abandon(dir)
 		}
 	}
 }

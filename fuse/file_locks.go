@@ -17,7 +17,7 @@ import (
 )
 
 // Locks of files, by flock and fcntl, hold for the programs of all mounts: the leading master has them. It may revoke those of a mount that
-// does not tell of them any more, see lost_locks.go. The mount remembers them for the next leader, and for its own next process.
+// does not tell of them any more, see under_lock.go. The mount remembers them for the next leader, and for its own next process.
 
 type fileLocks struct {
 	m       *view

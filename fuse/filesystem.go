@@ -64,7 +64,7 @@ const (
 	handlePassed  = 1 << 40 // the kernel reads the file itself
 	handleWritten = 1 << 41 // the file is open for writing
 	handleDirect  = 1 << 42 // and bypasses the kernel's pages
-	handleCounted = 1 << 43 // the directory counts in the shared memory, see places.go
+	handleCounted = 1 << 43 // the directory counts in the shared memory, see readdir.go
 )
 
 func (h *handles) addFile(f *handle, passed bool) (number uint64) {

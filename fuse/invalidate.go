@@ -24,7 +24,7 @@ type invalidator struct {
 	nodes, names *stage
 	expiries     *expiries
 
-	// See verify_names.go.
+	// See [view.verify].
 	doubts *stage
 	placed sync.Map // of dirEntry: a file has been moved there, and the kernel may know another one by the name
 }

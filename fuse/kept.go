@@ -47,7 +47,7 @@ type kept struct {
 	rows     atomic.Uint64 // where they begin and end
 	session  atomic.Uint64 // the mount, to masters who keep its locks
 	locks    [lockSlots]keptLock
-	device   [proc.DeviceSize]byte // see device.go
+	device   [proc.DeviceSize]byte // see [recordDevice]
 	_        atomic.Bool           // release 0.7 uses it
 
 	histories atomic.Uint32 // that have ended
@@ -57,9 +57,9 @@ type kept struct {
 	noOpenAfter atomic.Int32 // not 0: the kernel keeps the locks
 	noOpen      atomic.Bool  // it sends no more OPEN requests
 
-	openDirs atomic.Int64 // see places.go
+	openDirs atomic.Int64 // see readdir.go
 
-	lostLeases atomic.Uint64 // session plus this names the lease of the locks, see lost_locks.go
+	lostLeases atomic.Uint64 // session plus this names the lease of the locks, see under_lock.go
 }
 
 // presentHistory returns the number and the name of the history that the mount is in.

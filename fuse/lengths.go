@@ -176,7 +176,8 @@ func (o *openNode) showShorter() {
 	}
 }
 
-// awaitStats waits for those of [openNode.shorten]. Each clears what is behind the length that it has set, even if the file has grown again by then.
+// awaitStats waits for those of [openNode.shorten]. Each clears what is behind the length that it has set, even if the file has grown again
+// by then.
 func (o *openNode) awaitStats() {
 	if asked := o.asked.Load(); asked != nil {
 		select {
@@ -300,7 +301,8 @@ func (o *openNode) settleStretch() {
 	}
 }
 
-// passStretch is [openNode.confirmEnd] while an append overshoots. Readahead gives way soon: the kernel then asks again for each page that is needed.
+// passStretch is [openNode.confirmEnd] while an append overshoots. Readahead gives way soon: the kernel then asks again for each
+// page that is needed.
 func (o *openNode) passStretch(p *stretch, off int64, size int) (confirmed bool, err error) {
 	wait, readahead := shortenWait, size > os.Getpagesize()
 	if readahead {

@@ -26,7 +26,7 @@ import (
 type Mounted struct {
 	opts        Options
 	log         *slog.Logger
-	maxListed   int // nodes, see forget.go
+	maxListed   int // nodes, see [maxNodes]
 	maxUsed     int
 	crowded     atomic.Bool // programs have read more files than that
 	at          attachment
@@ -167,7 +167,7 @@ func (m *Mounted) serve(fd int) (server *gofuse.Server, err error) {
 	return server, nil
 }
 
-// serverOptions decide the reply to INIT. A capability that a release has negotiated must stay available to its successors, see negotiated.go.
+// serverOptions decide the reply to INIT. A capability that a release has negotiated must stay available to its successors, see connection.go.
 func (m *Mounted) serverOptions(locks bool) *gofuse.MountOptions {
 	o := &gofuse.MountOptions{
 		MaxBackground: m.opts.MaxBackground,
@@ -184,7 +184,7 @@ func (m *Mounted) serverOptions(locks bool) *gofuse.MountOptions {
 	}
 	if !m.opts.ReadOnly {
 		o.ExtraCapabilities |= gofuse.CAP_ATOMIC_O_TRUNC // or it comes like truncate(2), which others see at once
-		// Or the kernel asks for security.capability before each write. See privileges.go.
+		// Or the kernel asks for security.capability before each write. See [node.dropPrivileges].
 		o.ExtraCapabilities |= gofuse.CAP_HANDLE_KILLPRIV_V2
 	}
 	if m.opts.Passthrough < 0 {

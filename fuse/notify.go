@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/internal/retry"
+
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
@@ -17,15 +19,15 @@ import (
 // notifier tells the kernel what has changed, and has it ask.
 //
 // The kernel may hold up either until this mount has answered a request, which a killed process never does. So such calls run on threads that
-// do not keep the connection open (package apart). Notices need the connection, and use a clone of it: when the original is closed, the
+// do not keep the connection open (see [apartThreads]). Notices need the connection, and use a clone of it: when the original is closed, the
 // kernel fails the requests that were read from that, and the notice goes on.
 type notifier struct {
 	*gofuse.Server
 	fd      int     // see [cloneConnection]
 	backing Backing // nil: this process may do that itself
 
-	telling *Threads // have fd
-	asking  *Threads
+	telling *apartThreads // have fd
+	asking  *apartThreads
 	senders sync.Map // the node of each notice that is under way, by its thread
 	askers  sync.Map // the threads of [notifier.ask]
 
@@ -44,9 +46,9 @@ func newNotifier(connection int, o Options) (*notifier, error) {
 		unix.Close(fd)
 		return nil, &fs.PathError{Op: "mount", Path: "/dev/fuse", Err: fmt.Errorf("cannot map a page: %w", err)}
 	}
-	threads := Ordinary
+	threads := newSharingThreads
 	if o.OnlyServes {
-		threads = New
+		threads = newApartThreads
 	}
 	return &notifier{fd: fd, backing: o.Backing, telling: threads(fd), asking: threads(-1), unreadable: unreadable}, nil
 }
@@ -231,10 +233,8 @@ func (n *notifier) waitsFor(node uint64) bool {
 func (m *Mounted) Hush(ctx context.Context) {
 	// Lock would hold up new readers, and the answer that an old one waits for may need one.
 	for !m.notifier.busy.TryLock() {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 100*time.Microsecond) {
 			return
-		case <-time.After(100 * time.Microsecond):
 		}
 	}
 	context.AfterFunc(ctx, m.notifier.busy.Unlock)

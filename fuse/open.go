@@ -208,8 +208,8 @@ type openNode struct {
 	misplaced atomic.Bool // the kernel has put appended bytes into other pages than they are in
 
 	changed   lastChange   // see under_lock.go
-	changing  atomic.Int32 // requests under way, see lost_locks.go
-	stretches stretches    // see stretch.go
+	changing  atomic.Int32 // requests under way, see under_lock.go
+	stretches stretches    // see lengths.go
 
 	read    atomic.Bool // the kernel has asked for bytes
 	refills refills

@@ -28,7 +28,8 @@ func (m *view) sharePages(ctx context.Context, d client.Demand) {
 		return
 	}
 	var uncopied error
-	dropped := runUntil(f.Publishing, func() { m.nodeOf(d.File).opened().dropPages(pages) }) // they wait for a publication, which may wait for the other host
+	// The pages wait for a publication, which may wait for the other host.
+	dropped := runUntil(f.Publishing, func() { m.nodeOf(d.File).opened().dropPages(pages) })
 	if !dropped || !m.notifier.awaitsWriteback() {
 		uncopied = f.CopyPages(ctx, pages)
 	}

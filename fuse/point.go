@@ -10,13 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
 	"goosefs/fuse/draft"
 	"goosefs/internal/client"
 	"goosefs/internal/proc"
+	"goosefs/internal/wire/paths"
 
 	"golang.org/x/sys/unix"
 )
@@ -258,16 +258,11 @@ func onlyReadIn(mounts []client.MountPoint, path string) bool {
 	var in client.MountPoint // the deepest mount that has the path
 	for _, m := range mounts {
 		switch {
-		case m.Path != path && below(m.Path, path) && !m.ReadOnly:
+		case m.Path != path && paths.Within(m.Path, path) && !m.ReadOnly:
 			return false
-		case below(path, m.Path) && len(m.Path) > len(in.Path):
+		case paths.Within(path, m.Path) && len(m.Path) > len(in.Path):
 			in = m
 		}
 	}
 	return in.ReadOnly
-}
-
-// below says whether a path is another one or in it.
-func below(path, dir string) bool {
-	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
 }

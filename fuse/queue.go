@@ -19,7 +19,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Each change is first offered to package exclusive, which keeps the table of names up to date for those that it takes. This file has what
+// Each change is first offered to [queue.Holder], which keeps the table of names up to date for those that it takes. This file has what
 // the requests share for that, and keeps the nodes in step.
 
 // newQueue orders the view's client behind a new queue.
@@ -40,7 +40,7 @@ func (m *view) newQueue(fs *client.FS) (*queue.Queue, *queue.Holder) {
 		o.Policy = queue.Synced
 	}
 	q := queue.New(fs, o)
-	return q, queue.NewHolder(queue.HolderOptions{Table: m.names, Queue: q, Reserve: fs.Reserve, Tick: m.trust.tick, Believes: m.believesComplete})
+	return q, &queue.Holder{Table: m.names, Queue: q, Reserve: fs.Reserve, Tick: m.trust.tick, Believes: m.believesComplete}
 }
 
 // undo makes the mount and the kernel forget changes that have not happened.

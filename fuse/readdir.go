@@ -19,7 +19,7 @@ import (
 
 // dirHandle is an open directory.
 //
-// Its offsets are 1 and 2 behind "." and "..", and then those of package places. The kernel mostly reads on where it was, or goes back a
+// Its offsets are 1 and 2 behind "." and "..", and then those of a [names.Trail]. The kernel mostly reads on where it was, or goes back a
 // little: it may not have taken all of the last answer. It may also come with an offset that another handle or process has given, from its
 // cache or from seekdir. Then a new reading begins at that place.
 type dirHandle struct {

@@ -32,12 +32,12 @@ type retries struct {
 	used  atomic.Int64 // nodes in users
 
 	mu     sync.Mutex
-	latest map[uint32]*retry         // by thread. It ends after all others of anyThread, but for those of moved directories
+	latest map[uint32]*secondTry     // by thread. It ends after all others of anyThread, but for those of moved directories
 	users  map[uint64]map[uint32]int // by node and thread: how many retries have the node
 }
 
-// retry is guarded by the lock of the retries.
-type retry struct {
+// secondTry is guarded by the lock of the retries.
+type secondTry struct {
 	thread uint32
 	nodes  map[node]bool // true: it is held
 	file   node          // that was found last
@@ -57,7 +57,7 @@ func (t *retries) begin(thread uint32, n node) {
 	}
 	if thread == anyThread && len(moved) > 0 {
 		// The second try of a change queues for its directory's lock, behind calls that may be slow. Only these names pay for the longer time.
-		long := &retry{thread: thread, nodes: map[node]bool{}}
+		long := &secondTry{thread: thread, nodes: map[node]bool{}}
 		long.end = time.AfterFunc(retryWithin, func() { t.drop(long) })
 		for _, dir := range moved {
 			t.addLocked(long, dir)
@@ -65,11 +65,11 @@ func (t *retries) begin(thread uint32, n node) {
 	}
 }
 
-func (t *retries) beginLocked(thread uint32) *retry {
+func (t *retries) beginLocked(thread uint32) *secondTry {
 	if t.latest == nil {
-		t.latest, t.users = map[uint32]*retry{}, map[uint64]map[uint32]int{}
+		t.latest, t.users = map[uint32]*secondTry{}, map[uint64]map[uint32]int{}
 	}
-	r, within := &retry{thread: thread, nodes: map[node]bool{}}, retryWithin
+	r, within := &secondTry{thread: thread, nodes: map[node]bool{}}, retryWithin
 	if thread == anyThread {
 		within = anyRetryWithin
 	}
@@ -78,7 +78,7 @@ func (t *retries) beginLocked(thread uint32) *retry {
 	return r
 }
 
-func (t *retries) addLocked(r *retry, n node) {
+func (t *retries) addLocked(r *secondTry, n node) {
 	if _, has := r.nodes[n]; has {
 		return
 	}
@@ -91,7 +91,7 @@ func (t *retries) addLocked(r *retry, n node) {
 }
 
 // removeLocked says whether the caller has to release the node.
-func (t *retries) removeLocked(r *retry, n node) (held bool) {
+func (t *retries) removeLocked(r *secondTry, n node) (held bool) {
 	held, users := r.nodes[n], t.users[n.id]
 	if users[r.thread]--; users[r.thread] == 0 {
 		delete(users, r.thread)
@@ -140,7 +140,7 @@ func (t *retries) end(thread uint32) {
 	}
 }
 
-func (t *retries) drop(r *retry) {
+func (t *retries) drop(r *secondTry) {
 	var held []node
 	t.mu.Lock()
 	r.end.Stop()
@@ -160,7 +160,7 @@ func (t *retries) drop(r *retry) {
 }
 
 // of gives the retry of a thread; nil: it is at its first try.
-func (t *retries) of(thread uint32) *retry {
+func (t *retries) of(thread uint32) *secondTry {
 	if t.count.Load() == 0 {
 		return nil
 	}

@@ -196,7 +196,8 @@ func (n draftNode) mayGrow(end int64) error {
 			return fmt.Errorf("a hole up to byte %d is too large: %w", end, syscall.EFBIG)
 		}
 	}
-	if held, _ := n.m.changes.queue.Holds(path.Dir(at)); !held && !n.m.quotas.allow(path.Dir(at), more, unpublished) { // no tree with a quota is granted
+	dir := path.Dir(at)
+	if held, _ := n.m.changes.queue.Holds(dir); !held && !n.m.quotas.allow(dir, more, unpublished) { // no tree with a quota is granted
 		return syscall.EDQUOT
 	}
 	return nil

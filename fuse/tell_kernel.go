@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
+
 	"golang.org/x/sync/errgroup"
 )
 
@@ -146,9 +148,7 @@ func (f *invalidator) run(ctx context.Context) {
 
 // repeat tells the kernel of paths and moved directories once more, after a while.
 func (f *invalidator) repeat(ctx context.Context, b batch) {
-	select {
-	case <-time.After(repeatAfter):
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, repeatAfter) {
 		return
 	}
 	for _, p := range b.paths {

@@ -125,7 +125,7 @@ func mayBelongTo(thread, process uint32) bool {
 // loss names the descriptors of a file that fail with EIO, because the mount has lost a lock of it: those that took a lock, and all that
 // could write by then. Their writes were in one draft. As in NFS 4, other files are not affected.
 //
-// The leader refuses the draft from the moment of the loss, see draft/under_lock.go. When the mount hears of it, it goes through these steps:
+// The leader refuses the draft from the moment of the loss, see draft/changes.go. When the mount hears of it, it goes through these steps:
 //
 //  1. It admits no more changes of the file, and waits for those under way.
 //  2. It drops the draft's changes.

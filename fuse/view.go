@@ -10,6 +10,7 @@ import (
 
 	"goosefs/fuse/names"
 	"goosefs/internal/client"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire/history"
 )
 
@@ -129,10 +130,7 @@ func (m *view) start() {
 // awaitEnd has the view replaced as soon as its history ends. The kernel may serve programs from its caches without a request.
 func (m *view) awaitEnd() {
 	for m.learnHistory(m.serving) != nil && m.serving.Err() == nil {
-		select {
-		case <-time.After(time.Second):
-		case <-m.serving.Done():
-		}
+		retry.Sleep(m.serving, time.Second)
 	}
 	select {
 	case <-m.binding.Done():
@@ -317,10 +315,8 @@ func (m *view) succeed(ctx context.Context) {
 	unknown := m.notifyAll(false)
 	m.notifyAll(true)
 	m.log.Info("took over the mount", "at", m.at.point, "process", m.handles.process, "took", time.Since(began))
-	select {
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, lostAfter) {
 		return
-	case <-time.After(lostAfter):
 	}
 	for _, node := range unknown {
 		if known, ok := m.nodes.get(node); ok && !m.notifier.attributes(node, known.kind) && m.nodes.lost(node) {

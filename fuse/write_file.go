@@ -243,7 +243,7 @@ func (s *fileSystem) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) g
 	return gofuse.OK
 }
 
-// Flush is asked at each close of a file. What was written is there for all when it has answered one of the [authors].
+// Flush is asked at each close of a file. What was written is there for all when it has answered an author, see [authorSet].
 //
 // A mount without writes and locks is asked once at most: the kernel remembers the answer.
 func (s *fileSystem) Flush(_ <-chan struct{}, in *gofuse.FlushIn) gofuse.Status {

@@ -32,9 +32,9 @@ type changes struct {
 	Anew   bool  `json:",omitempty"`
 	AnewAt int64 `json:",omitempty"`
 
-	Lease uint64 `json:",omitempty"` // of the locks under which they were made, see under_lock.go
+	Lease uint64 `json:",omitempty"` // of the locks under which they were made, see [File.underLock]
 
-	emptying emptying // not in the journal, see overtaken.go
+	emptying emptying // not in the journal
 
 	Released extent.Spans `json:",omitempty"` // of Written: only an upload has them, see through.go
 

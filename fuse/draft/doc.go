@@ -3,30 +3,30 @@
 // A [File] is a published version, and the changes that nobody else sees yet. Their bytes are in a folder of this host. [File.Publish] sends
 // those to workers, or along if they are few, and has the masters apply them in one step to whichever version the file has by then.
 //
-//	changes.go, write.go   what programs have done, and when they have to wait; undo.go takes back a write that fails
-//	truncate.go            changes of the length; superseded.go and overtaken.go are for those that come late
-//	under_lock.go          changes that need a lock of their file
+//	files.go, file.go      the files of a mount, and one of them; new files, and open ones that are published without being asked
+//	changes.go, write.go   what programs have done, also late or under a lock, and when they have to wait
+//	truncate.go            changes of the length
+//	read.go                reads of the version and the changes together
 //	rival.go               two hosts that each write all of a file
-//	create.go, queue.go    new files; small ones go into the mount's queue of changes with their bytes
-//	publish.go, patch.go   one publication at a time; apply.go has its conditions, and replace.go is for a file that its source has replaced
-//	transfer.go, spill.go  the way to the workers, and files that fit nowhere; fillings.go gives back what a dead process has left there
-//	segments.go            the bytes on this host, which its worker adopts; data_file.go names the files
-//	upload.go, through.go  the upload to a bucket while a file is written, also past a full cache
-//	room.go                the wait for room in the cache
-//	copy_stored.go         copies that a bucket makes
+//	publish.go             one publication at a time, which versions the source gets, and small files that go into the mount's queue
+//	patch.go               the call that applies the changes, its conditions, and a file that its source has replaced
+//	transfer.go, spill.go  the way to the workers, and files that fit nowhere
+//	segments.go            the bytes on this host, which its worker adopts; checksums.go guards them
+//	upload.go              the upload to a bucket while a file is written; upload_run.go sends its parts
+//	through.go             when a file has such an upload, and how it goes past a full cache
+//	rewrite.go             files that are copied: by the mount, or by their bucket
 //	follow.go              versions that others have published
-//	mapped.go              what mappings write; shared_pages.go and unclear.go are for pages that other hosts write too
-//	timer.go, yield.go     open files that are published without being asked
-//	withhold.go, stage.go  which versions the source gets
-//	journal.go, resume.go  what outlives the process; read_journal.go finds damage, and old_journal.go what it cannot take over
-//	save.go, recover.go    what outlives the mount and its host; park.go keeps what cannot be published
+//	mapped.go              what mappings write; shared_pages.go is for pages that other hosts write too
+//	dropped.go             the reports of writes that are lost
+//	journal.go, resume.go  what outlives the process
+//	save.go, recover.go    what outlives the mount and its host, and what is parked because it cannot be published
 //
 // # Decisions
 //
 //   - What if two hosts have emptied one file? The first publication removes the old bytes, and later ones are merged. Only a program that
-//     has written all of the file, with other bytes, cuts off the rest at its last close (superseded.go, rival.go, fuse/last_close.go).
+//     has written all of the file, with other bytes, cuts off the rest at its last close (changes.go, rival.go, fuse/authors.go).
 //   - What if two hosts map one page? The leader names a patch's ranges before it applies it. The file's other writers then compare those
-//     pages with what the kernel was given, and publish the difference (shared_pages.go, fuse/shared_pages.go).
+//     pages with what the kernel was given, and publish the difference (shared_pages.go, fuse/pages.go).
 //
 // # Terms
 //

@@ -32,7 +32,7 @@ type File struct {
 	turn    *turn  // under way; nil: none
 	doubt   *doubt // see patch.go; nil: none
 
-	closedAt        time.Time // of a close that keeps the file's place, see withhold.go; zero: none does
+	closedAt        time.Time // of a close that keeps the file's place, see publish.go; zero: none does
 	withholdingSent bool      // a call of [File.sendWithholding] is under way
 
 	info    client.Info         // of the published version
@@ -58,21 +58,21 @@ type File struct {
 
 	cached   cached
 	given    given       // of the pages that other hosts write too
-	dropped  bool        // some of them were not published, see unclear.go
+	dropped  bool        // some of them were not published, see shared_pages.go
 	mappable atomic.Bool // see [File.MayBeMapped]; changed with mu held, at least for reading
 
 	rewriting *rewriting // see rival.go; nil: no program writes all of the file
 
 	copied storedCopy // by the last [File.CopyFrom]
 
-	followers int // reads during which nothing is appended, see read_placed.go
+	followers int // reads during which nothing is appended, see read.go
 
 	transfer *transfer // to the cache, under way; nil: none
 	upload   *upload   // to the bucket; nil: none has begun since the last version
 	fillings fillings
 	space    space
 
-	// See replace.go.
+	// See patch.go.
 	whole bool  // nothing of what others wrote is in it
 	sent  int64 // id that was to be published, if it is not known whether that was done; 0: none
 }

@@ -42,7 +42,7 @@ type Files struct {
 		numbers  map[int64]*File // by the number that programs see
 		versions map[int64]*File // by both parts of their identity
 		open     map[*File]bool
-		spares   map[int64]*os.File // by the number of the file that had them, see data_file.go
+		spares   map[int64]*os.File // by the number of the file that had them, see segments.go
 	}
 }
 
@@ -152,7 +152,7 @@ func (x *Files) Excess(most int) (numbers []int64) {
 }
 
 // identity is what the masters know a file by. The number differs from the one that programs see if the file has replaced another, see
-// replace.go.
+// patch.go.
 type identity struct{ number, version int64 }
 
 func identityOf(info client.Info) identity { return identity{info.FileNumber(), info.ID} }

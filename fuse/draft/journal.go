@@ -32,7 +32,7 @@ const (
 )
 
 // journal notes each change of a file, after the bytes were written and before anybody is told. Its methods do nothing if it is nil.
-// read_journal.go has the form of its lines.
+// [entry.line] has the form of its lines.
 type journal struct {
 	path string
 	dir  *os.File // locked, so that nobody removes it for its age
@@ -48,7 +48,7 @@ type journal struct {
 type entry struct {
 	File      int64        // its number
 	Now       *state       `json:",omitempty"` // all but Opens
-	New       *state       `json:",omitempty"` // see old_journal.go
+	New       *state       `json:",omitempty"` // see [state.isOld]
 	Opens     *int         `json:",omitempty"`
 	Written   *extent.Span `json:",omitempty"` // and so the last change was at Time
 	Appended  bool         `json:",omitempty"` // by Request

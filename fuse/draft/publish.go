@@ -57,7 +57,7 @@ const (
 	closing    occasion = iota // a program closes it
 	syncing                    // a program wants it durable, and keeps it open
 	placing                    // the mount needs that before it can go on: no program waits for the under file system
-	shortening                 // a program has cut off published bytes. This and timed replace no other file, see replace.go
+	shortening                 // a program has cut off published bytes. This and timed replace no other file, see patch.go
 	timed                      // it has been appended to for a while, and programs go on with that meanwhile
 )
 

@@ -16,6 +16,7 @@ import (
 
 	"goosefs/fuse/salvage"
 	"goosefs/internal/client"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/history"
 )
@@ -48,19 +49,20 @@ func Abandon(dir string) {
 
 // AbandonAll is [Abandon] for all such folders in another.
 func AbandonAll(parent string) {
-	for _, dir := range folders(parent, FolderPrefix) {
+	for _, dir := range Folders(parent, FolderPrefix) {
 		Abandon(dir)
 	}
 }
 
 // HasAbandoned reports whether [Files.Recover] has work in a folder.
-func HasAbandoned(parent string) bool { return len(folders(parent, abandonedPrefix)) > 0 }
+func HasAbandoned(parent string) bool { return len(Folders(parent, abandonedPrefix)) > 0 }
 
 func abandon(dir string) error {
 	return os.Rename(dir, filepath.Join(filepath.Dir(dir), abandonedPrefix+strings.TrimPrefix(filepath.Base(dir), FolderPrefix)))
 }
 
-func folders(parent, prefix string) (dirs []string) {
+// Folders lists the entries of a folder whose names have a prefix.
+func Folders(parent, prefix string) (dirs []string) {
 	entries, _ := os.ReadDir(parent) // there may be none yet
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), prefix) {
@@ -107,7 +109,7 @@ func readAfterCrash(dir string) contents {
 // Recover publishes or parks the saved drafts of the abandoned folders in parent. It goes on trying until ctx ends, and reports the drafts
 // as dropped meanwhile. root is the directory that the mount shows. published is told of each file.
 func (x *Files) Recover(ctx context.Context, parent, root string, published func(path string)) {
-	for _, dir := range folders(parent, abandonedPrefix) {
+	for _, dir := range Folders(parent, abandonedPrefix) {
 		if lock, err := lockAbandoned(dir); err == nil {
 			x.recoverFolder(ctx, dir, root, published)
 			lock.Close()
@@ -199,7 +201,8 @@ func (x *Files) recoverFile(ctx context.Context, number int64, s *state, names [
 			f.closeRecovered()
 		}
 	}()
-	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
+	pauses := retry.Backoff{First: time.Second, Most: time.Minute}
+	for {
 		var now client.Info
 		if now, err = x.fs.Find(ctx, s.Published.info().FileNumber()); err == nil && now.Gone {
 			return "", nil
@@ -220,10 +223,8 @@ func (x *Files) recoverFile(ctx context.Context, number int64, s *state, names [
 			return now.Path, err
 		}
 		failed(err)
-		select {
-		case <-ctx.Done():
+		if !pauses.Wait(ctx) {
 			return "", err
-		case <-time.After(pause):
 		}
 	}
 }

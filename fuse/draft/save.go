@@ -3,12 +3,12 @@ package draft
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"goosefs/internal/extent"
+	"goosefs/internal/host"
 	"goosefs/internal/wire/history"
 )
 
@@ -100,7 +100,7 @@ func (f *File) save() (err error) {
 	f.next = f.sums.digest(f.local())
 	data, j := f.data, f.files.journal
 	f.unlocked(func() {
-		err = errors.Join(data.sync(), syncPath(f.files.opts.Dir), syncPath(filepath.Dir(f.files.opts.Dir)))
+		err = errors.Join(data.sync(), host.SyncDir(f.files.opts.Dir), host.SyncDir(filepath.Dir(f.files.opts.Dir)))
 	})
 	if err == nil && f.begun { // or they have been published meanwhile
 		f.Saved, f.OnDisk, f.Digest = true, f.syncing, f.next
@@ -130,14 +130,6 @@ func (f *File) withdrawDigest(from, to int64) error {
 	}
 	f.Digest = digest{}
 	return f.note()
-}
-
-func syncPath(path string) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(file.Sync(), file.Close())
 }
 
 // sync returns when the disk has all that was written before. It opens the segments anew, so that a worker which syncs a lent one still

@@ -35,7 +35,7 @@ type dataFile struct {
 
 	mu       sync.RWMutex
 	segments []*segment
-	split    bool  // the names of segments have their offsets, see data_file.go
+	split    bool  // the names of segments have their offsets, see [dataFile.nameOf]
 	synced   bool  // see [dataFile.sync]
 	unsynced error // of a sync: what the disk has is not known from then on
 	torn     error // a failed write could not be undone, so nothing is read any more

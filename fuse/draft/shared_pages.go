@@ -21,9 +21,9 @@ import (
 //
 //  1. The mount has the kernel write the pages back and drop them, while the version that they came from can still be read. If it cannot wait
 //     for that, it copies them.
-//  2. [File.Separate] compares them with that version, and notes the unchanged bytes: unchanged.go.
-//  3. The version is about to go. So what the kernel gets of those pages from now on is copied, to be compared later: given.go.
-//  4. A patch with whole pages is applied only if no other has come first, or none of the pages has become shared: apply.go.
+//  2. [File.Separate] compares them with that version, and notes the unchanged bytes: mapped.go.
+//  3. The version is about to go. So what the kernel gets of those pages from now on is copied, to be compared later: [given].
+//  4. A patch with whole pages is applied only if no other has come first, or none of the pages has become shared: patch.go.
 
 // mostShared bounds the spans that are noted for a file. Beyond it the pages between them count too.
 const mostShared = 4096
@@ -135,7 +135,7 @@ type given struct {
 	copies *os.File // at their offsets; nil: there are none
 	have   extent.Spans
 
-	missed   extent.Spans // could not be copied, see unclear.go
+	missed   extent.Spans // could not be copied, see [File.miss]
 	missedAt int64        // the revision when the first of them was
 }
 

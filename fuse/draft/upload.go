@@ -15,8 +15,6 @@ import (
 	"goosefs/ufs/uploads"
 )
 
-// FORMERLY Package upload brings a file into its bucket while the file is written.
-
 // uploadState is how far an [upload] is.
 //
 //	from        to       when
@@ -61,7 +59,8 @@ type uploadedFile interface {
 	Refused(error) bool
 }
 
-// upload is a list of numbered parts that a bucket gets before their file is published. It knows the file by its number, so no name matters.
+// upload brings a file into its bucket while the file is written, as a list of numbered parts that come before the publication.
+// It knows the file by its number, so no name matters.
 //
 // Workers make the parts, of bytes that are on their way to the cache anyway, of the published version, or of a staged copy that is dropped
 // afterwards. Invariants:
@@ -70,7 +69,7 @@ type uploadedFile interface {
 //   - [upload.Pin] succeeds only if the masters keep the upload able to become the file. Before that, the file keeps all its bytes.
 //   - It is aborted when it ends, and what it has staged is discarded.
 //
-// Its lock is taken after that of its file. The methods that wait are called without that. A nil Upload is [uploadEnded].
+// Its lock is taken after that of its file. The methods that wait are called without that. A nil upload is [uploadEnded].
 type upload struct {
 	cluster uploadCluster
 	file    uploadedFile

@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FORMERLY Package places gives the offsets of readdir their meaning.
+// Places give the offsets of readdir their meaning.
 //
-// A place in a directory is a [listing.Cursor]: the names that have come. Its offset is a hash of that cursor, so it means the same to every
+// A place in a directory is a [ufs.Cursor]: the names that have come. Its offset is a hash of that cursor, so it means the same to every
 // handle and process, and in the kernel's cache. While the name before the place exists, a listing finds the place again. For the time after,
-// a [Journal] has the names that were given out.
+// a [TrailJournal] has the names that were given out.
 
 // placeBit is set in the offsets of places. Those of "." and ".." are counts.
 const placeBit = 1 << 62

@@ -1,5 +1,5 @@
-// Package names is what a mount knows of names: which are in a directory, and what each stands for. It does no I/O, and has no clock.
-// All that it returns is dated, and the caller decides how long to believe that.
+// Package names is what a mount knows of names: which are in a directory, and what each stands for. Its [Table] does no I/O, and has no clock.
+// All that it returns is dated, and the caller decides how long to believe that. A [Trail] gives each place in a listing an offset for readdir.
 package names
 
 import (
@@ -44,7 +44,7 @@ const (
 	Listed                // all names of one listing, until something in it changes. The source may have others by now
 	Complete              // all names: the masters have granted that, and changes are applied in place
 	// Exclusive is for a complete directory without rules of its own. While the mount holds a tree around it, nobody else looks at it or
-	// changes it, and the mount's changes enter the table before the masters have them. See edits.go.
+	// changes it, and the mount's changes enter the table before the masters have them. See questions.go.
 	Exclusive
 )
 

@@ -10,6 +10,7 @@ import (
 
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/paths"
 )
 
 var errClosed = fmt.Errorf("the mount has ended before the masters had its changes: %w", syscall.EIO)
@@ -32,7 +33,7 @@ func (q *Queue) AwaitVersion(ctx context.Context, id int64) error {
 func shows(c *Change, p string) bool {
 	return slices.ContainsFunc(pathsOf(c), func(changed string) bool {
 		dir := path.Dir(changed)
-		return within(p, changed) || p == dir || p == path.Dir(dir) // which lists the time of that directory
+		return paths.Within(p, changed) || p == dir || p == path.Dir(dir) // which lists the time of that directory
 	})
 }
 
@@ -41,11 +42,6 @@ func pathsOf(c *Change) []string {
 		return []string{c.GetAt().GetPath(), c.GetTo().GetPath()}
 	}
 	return []string{c.GetAt().GetPath()}
-}
-
-func within(p, dir string) bool {
-	_, is := wire.RelativePath(p, dir)
-	return is
 }
 
 // awaitLast returns when the masters have answered the last change that matters.
@@ -178,7 +174,7 @@ func (q *Queue) Acquire(ctx context.Context, dir string) bool {
 		return false
 	}
 	for other, inner := range q.trees {
-		if inner != t && within(other, dir) {
+		if inner != t && paths.Within(other, dir) {
 			t.files += inner.files
 			q.recallLocked(inner)
 		}

@@ -10,6 +10,7 @@ import (
 	"goosefs/fuse/names"
 	"goosefs/internal/client"
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/paths"
 )
 
 // NewEntry says what is made. An empty owner or group is that of the mount's user.
@@ -128,7 +129,7 @@ func (h *Holder) Rename(ctx context.Context, from, to HeldName, number, replaced
 
 func (c change) movable(src, dst slot) bool {
 	const write = 0o200 // of a directory that gets another parent
-	return !within(dst.Path(), src.Path()) && !src.Unsettled(true) && (!src.Info.Dir || c.Superuser || c.owns(src.Info) && src.Info.Mode&write != 0)
+	return !paths.Within(dst.Path(), src.Path()) && !src.Unsettled(true) && (!src.Info.Dir || c.Superuser || c.owns(src.Info) && src.Info.Mode&write != 0)
 }
 
 func (h *Holder) replaceable(src, dst slot) bool {

@@ -11,42 +11,29 @@ import (
 	"goosefs/fuse/names"
 	"goosefs/internal/client"
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/paths"
 	"goosefs/ufs"
 )
 
-// FORMERLY Package exclusive checks and applies a mount's changes in the directories that it holds, as the masters would, and adds them to its queue.
+// Holder checks and applies a mount's changes in the directories that it holds, as the masters would, and adds them to its queue.
 //
-// It takes a change only if it is sure that the masters will, and what they will make of it. For any other it returns [queue.ErrNotQueued],
+// It takes a change only if it is sure that the masters will, and what they will make of it. For any other it returns [ErrNotQueued],
 // and the mount asks them. So every error that a program gets is theirs.
 //
-//	holder.go       what each change needs of its directory
-//	earn.go         when a tree is asked for
-//	names.go        mkdir, symlink, rename, remove
-//	files.go        new files and their bytes
-//	attributes.go   modes, owners and times
-
-// HolderOptions are what a [Holder] needs of its mount.
-type HolderOptions struct {
+// The caller keeps changes of one name apart, as the kernel does, apart from closes. It registers those that it asks the masters for by
+// [names.Table.Change]. All exported fields must be set before the first change.
+type Holder struct {
 	Table   *names.Table
 	Queue   *Queue
 	Reserve func(context.Context) (client.Info, error)
 	// Tick begins a new moment. Believes reports whether the mount's lease stands behind a listing. Neither waits.
 	Tick     func() names.Moment
 	Believes func(names.Date) bool
-}
-
-// Holder makes the changes of one mount. The caller keeps changes of one name apart, as the kernel does, apart from closes. It registers
-// those that it asks the masters for by [names.Table.Change].
-type Holder struct {
-	HolderOptions
 
 	mu     sync.Mutex // nothing waits with it held
 	earner earner
 	spare  []client.Info // reserved ids that were not used
 }
-
-// NewHolder returns a holder.
-func NewHolder(o HolderOptions) *Holder { return &Holder{HolderOptions: o} }
 
 // HeldName is a name in a directory.
 type HeldName struct {
@@ -274,7 +261,7 @@ func (e *earner) noteAnswer(tree string, granted bool, now time.Time) {
 func commonAncestor(dirs ...string) string {
 	common := dirs[0]
 	for _, dir := range dirs[1:] {
-		for !within(dir, common) {
+		for !paths.Within(dir, common) {
 			common = path.Dir(common)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 
 	"goosefs/fuse/salvage"
 	"goosefs/internal/client"
+	"goosefs/internal/host"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/history"
 
@@ -138,15 +139,7 @@ func allocate(file *os.File, from int64) error {
 		}
 	}
 	dir := filepath.Dir(file.Name())
-	return errors.Join(file.Sync(), syncDir(dir), syncDir(filepath.Dir(dir)))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return errors.Join(file.Sync(), host.SyncDir(dir), host.SyncDir(filepath.Dir(dir)))
 }
 
 // append writes a record, and returns its size.

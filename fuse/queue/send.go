@@ -10,6 +10,7 @@ import (
 
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/history"
+	"goosefs/internal/wire/paths"
 
 	"google.golang.org/protobuf/proto"
 )
@@ -108,7 +109,7 @@ func (q *Queue) nextListLocked(now time.Time) (*clusterpb.ChangeList, time.Durat
 // isLateLocked reports whether the tree of a change has been revoked.
 func (q *Queue) isLateLocked(e *entry) bool {
 	for dir, t := range q.trees {
-		if t.confirmed && !slices.ContainsFunc(pathsOf(e.Change), func(p string) bool { return !within(p, dir) }) {
+		if t.confirmed && !slices.ContainsFunc(pathsOf(e.Change), func(p string) bool { return !paths.Within(p, dir) }) {
 			return false
 		}
 	}
@@ -116,7 +117,7 @@ func (q *Queue) isLateLocked(e *entry) bool {
 }
 
 func changesIn(pending []*entry, dir string) bool {
-	return slices.ContainsFunc(pending, func(e *entry) bool { return within(e.GetAt().GetPath(), dir) })
+	return slices.ContainsFunc(pending, func(e *entry) bool { return paths.Within(e.GetAt().GetPath(), dir) })
 }
 
 // submitLocked sends a list without the lock, and reports whether that has achieved something.
@@ -296,7 +297,7 @@ func (v View) Amendable(number int64) (c *Change, tentative bool) {
 	at := c.GetAt().GetPath()
 	for _, other := range later {
 		for _, p := range pathsOf(other.Change) {
-			if within(at, p) {
+			if paths.Within(at, p) {
 				return nil, false
 			}
 			if path.Dir(p) == path.Dir(at) && changesNames(other.Change) { // the directory keeps the time that programs have seen

@@ -56,7 +56,7 @@ func (w *world) startHost(policy queue.Policy, folder string) *host {
 	h.queue = queue.New(fs, queue.Options{
 		Policy: policy, Dir: folder, Subscribe: h.session.SubscribeTree, CatchUp: h.session.Sync, Undo: h.forget, Parked: h.noteParked,
 	})
-	h.holder = queue.NewHolder(queue.HolderOptions{Table: h.table, Queue: h.queue, Reserve: fs.Reserve, Tick: h.tick, Believes: h.believes})
+	h.holder = &queue.Holder{Table: h.table, Queue: h.queue, Reserve: fs.Reserve, Tick: h.tick, Believes: h.believes}
 	h.files = draft.New(fs, draft.Options{Dir: w.t.TempDir(), Queue: queuedFiles{h.queue, h}})
 	h.files.UseSession(h.session)
 	h.session.Declare(client.Interest{Root: w.top, Recalled: func(dir string) {

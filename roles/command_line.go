@@ -9,20 +9,13 @@ import (
 	"path/filepath"
 	"slices"
 
+	"goosefs/blockcache"
 	"goosefs/internal/secrets"
-	"goosefs/roles/apply"
-	"goosefs/roles/bench"
-	"goosefs/roles/certs"
-	"goosefs/roles/check"
 	"goosefs/roles/cmdline"
-	"goosefs/roles/csi"
 	"goosefs/roles/daemon"
+	"goosefs/roles/master"
 	"goosefs/roles/mount"
 	"goosefs/roles/shell"
-	"goosefs/roles/systemd"
-	"goosefs/roles/up"
-	"goosefs/ufs/s3"
-	"goosefs/ufs/scheme"
 
 	"github.com/urfave/cli/v2"
 )
@@ -67,15 +60,15 @@ func Run(build daemon.Build, args []string, stdin io.Reader, stdout, stderr io.W
 	return 2
 }
 
-// NewApp is the command line: the commands of roles and shell. properties are the -Dkey=value of the arguments, and their short forms.
+// NewApp is the command line. properties are the -Dkey=value of the arguments, and their short forms.
 func NewApp(build daemon.Build, properties []string, stdin io.Reader, stdout, stderr io.Writer) *cli.App {
-	version, release, commit, date := build.Version, build.Release, build.Commit, build.Date
-	env := Env{Properties: properties, Version: version, Release: release, Commit: commit}
+	// The program reads all formats of what it stores, and writes the newest.
+	build.Formats = fmt.Sprintf("journal 1 to %d, cache %d", master.Format, blockcache.FileFormat)
 	app := &cli.App{
 		Name:      "goosefs",
 		Usage:     "a distributed cache file system",
 		UsageText: "goosefs COMMAND [-Dkey=value]... [ARGUMENTS]",
-		Version:   release + " (compatible with GooseFS " + version + ")",
+		Version:   build.Release + " (compatible with GooseFS " + build.Version + ")",
 		Suggest:   true,
 		// A comma is part of a file name, and fuse splits its mount options itself.
 		DisableSliceFlagSeparator: true,
@@ -83,10 +76,8 @@ func NewApp(build daemon.Build, properties []string, stdin io.Reader, stdout, st
 		Writer:                    stdout,
 		ErrWriter:                 stderr,
 		ExitErrHandler:            func(*cli.Context, error) {},
-		Commands: slices.Concat([]*cli.Command{up.Command(version, properties), up.GetCommand(), up.DownCommand(), apply.Command(env.Open), apply.CreateCommand(env.Open), systemd.Command(env.Load), certs.Command(env.Conf), certs.TokenCommand(env.Conf),
-			bench.Command(bench.Deps{Open: env.Open, Properties: properties, Version: version}), csi.Command(release)}, env.Commands(),
-			shell.Commands(shell.Deps{HostMounts: hostMounts(env), Open: env.Open, Conf: env.Conf, FormatMaster: env.FormatMaster, MountOptions: scheme.Help(), WithCredentials: s3.WithOwnCredentials, Properties: properties, Version: version, Release: release, Commit: commit, Date: date, Formats: Formats()}), check.Commands(check.Deps{Open: scheme.Open, Options: env.UFSOptions}), shell.ReferenceCommands()),
-		Action: noCommand,
+		Commands:                  commands(daemon.Env{Build: build, Properties: properties}),
+		Action:                    noCommand,
 	}
 	app.CustomAppHelpTemplate = helpTemplate(app.Commands)
 	for _, c := range app.Commands {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/roles/daemon"
+
 	"github.com/urfave/cli/v2"
 )
 
@@ -15,7 +17,7 @@ import (
 // does what the script does.
 const EntryPointScript = "entrypoint.sh"
 
-func (e Env) entryPointCommand() *cli.Command {
+func entryPointCommand(e daemon.Env) *cli.Command {
 	return &cli.Command{
 		Name:      "entrypoint",
 		Hidden:    true,
@@ -45,9 +47,9 @@ func (e Env) entryPointCommand() *cli.Command {
 			}
 			program, err := os.Executable()
 			if err != nil {
-				return exit(err)
+				return daemon.Exit(err)
 			}
-			return exit(syscall.Exec(program, slices.Concat([]string{"goosefs"}, words, e.Properties), os.Environ()))
+			return daemon.Exit(syscall.Exec(program, slices.Concat([]string{"goosefs"}, words, e.Properties), os.Environ()))
 		},
 	}
 }

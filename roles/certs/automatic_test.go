@@ -14,6 +14,7 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/enroll"
+	"goosefs/roles/daemon"
 	"goosefs/test/wait"
 )
 
@@ -73,8 +74,8 @@ func TestMasterWithoutQuorumIssuesNothing(t *testing.T) {
 		"a worker's request":  func() bool { return s.ask("m2:9200", token, "w1", pki.Worker).State == enroll.Behind },
 		"a listed master's":   func() bool { return s.ask("m2:9202", token, "m0", pki.Master).State == enroll.Behind },
 		"a wrong token":       func() bool { return s.ask("m2:9200", s.token("m0"), "w1", pki.Worker).State == enroll.Refused },
-		"a worker's renewal":  func() bool { return Renew(t.Context(), s.networks["w0"], s.masters) != nil },
-		"its own renewal":     func() bool { return Renew(t.Context(), s.networks["m2"], s.masters) != nil },
+		"a worker's renewal":  func() bool { return daemon.RenewCertificate(t.Context(), s.networks["w0"], s.masters) != nil },
+		"its own renewal":     func() bool { return daemon.RenewCertificate(t.Context(), s.networks["m2"], s.masters) != nil },
 		"token --valid":       func() bool { return refusal(s.token("m2", "--valid", "1h")) },
 		"tls issue":           func() bool { return refusal(s.run("m2", "", "issue", "--out", s.folder("a"), "alice")) },
 		"tls token, far away": func() bool { return refusal(s.run("m0", "", "token", "master")) },
@@ -121,7 +122,7 @@ func TestCallsFollowALeaderThatIsNotListed(t *testing.T) {
 	due, err := s.own("m0").Issue(s.own("w0").Name, s.own("w0").Own.Leaf.PublicKey, time.Now().Add(-4*time.Minute), 5*time.Minute+50*time.Second)
 	s.check(err)
 	s.check(pki.Files{pki.CertificateFile: pki.EncodeCertificates(due)}.Write(s.folder("w0")))
-	if s.check(Renew(t.Context(), s.networks["w0"], s.masters)); s.own("w0").Own.Leaf.Equal(due) {
+	if s.check(daemon.RenewCertificate(t.Context(), s.networks["w0"], s.masters)); s.own("w0").Own.Leaf.Equal(due) {
 		t.Error("the certificate is not renewed")
 	}
 	if got := s.token(follower, "--revoke"); !strings.Contains(got, "token is revoked") {

@@ -22,9 +22,11 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/pki"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/daemon"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
 	"goosefs/test/clitest"
@@ -113,7 +115,7 @@ func (s *site) check(err error) {
 func (s *site) folder(host string) string { return filepath.Join(s.dir, host, "tls") }
 
 func (s *site) conf(host, mode string) *conf.Conf {
-	args := []string{modeProperty + "=" + mode, folderProperty + "=" + s.folder(host), "goosefs.master.journal.folder=" + filepath.Join(s.dir, host, "journal")}
+	args := []string{daemon.TLSModeProperty + "=" + mode, daemon.TLSFolderProperty + "=" + s.folder(host), "goosefs.master.journal.folder=" + filepath.Join(s.dir, host, "journal")}
 	args = append(args, "goosefs.master.rpc.addresses="+strings.Join(s.masters, ","))
 	c, _, err := conf.Load(conf.Input{Args: args, Env: func(string) string { return "" }, EtcDir: "/nonexistent"})
 	s.check(err)
@@ -162,7 +164,7 @@ func (s *site) join(host string) {
 
 func (s *site) network(host, mode string, role pki.Role) wire.Network {
 	s.t.Helper()
-	n, err := Secure(s.conf(host, mode), s.net, role, nil)
+	n, err := daemon.Secure(s.conf(host, mode), s.net, role, nil)
 	s.check(err)
 	s.networks[host] = n
 	return n
@@ -239,7 +241,7 @@ func (s *site) load(f *client.FS) (goesOn, stop func()) {
 	var rounds atomic.Int64
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for pause(ctx, 5*time.Millisecond) {
+		for retry.Sleep(ctx, 5*time.Millisecond) {
 			err := s.read(ctx, f)
 			if err == nil {
 				err = f.Mkdir(ctx, fmt.Sprintf("/%p-%d", f, rounds.Load()), client.MkdirOptions{})
@@ -302,7 +304,7 @@ func TestMoveToTLSAndRenewUnderLoad(t *testing.T) {
 		s.age(host, pki.Life*3/4)
 		ctx, cancel := context.WithCancel(t.Context())
 		var keeping sync.WaitGroup
-		keeping.Go(func() { Keep(ctx, s.networks[host], s.masters, slog.Default()) })
+		keeping.Go(func() { daemon.KeepCertificate(ctx, s.networks[host], s.masters, slog.Default()) })
 		wait.Until(s.t, host+" renews", func() bool { return !pki.Due(s.own(host).Own.Leaf, time.Now()) })
 		cancel()
 		keeping.Wait()
@@ -373,7 +375,7 @@ func TestRevoke(t *testing.T) {
 	if _, err := f.Stat(t.Context(), "/", client.StatOptions{}); !wire.CertificateRefused(err) {
 		t.Errorf("a call of a revoked user: %v", err)
 	}
-	s.check(s.witness("w0").learn(t.Context()))
+	s.check(s.witness("w0").Learn(t.Context()))
 	refused := func(addr string) {
 		t.Helper()
 		if _, err := f.Process(t.Context(), addr); err == nil || !strings.Contains(err.Error(), "which is revoked") {
@@ -403,16 +405,16 @@ func TestExpired(t *testing.T) {
 	s.says("worker/w0", "w0", s.run("m0", "", "token", "worker"), "join", "--replace", "--name", "w0")
 	s.age("w0", 2*pki.Life)
 	s.fails("worker/w0 expired on", "w0", "", "status")
-	if err := Renew(t.Context(), s.networks["w0"], s.masters); err == nil || !strings.Contains(err.Error(), "has expired: get a new one") {
+	if err := daemon.RenewCertificate(t.Context(), s.networks["w0"], s.masters); err == nil || !strings.Contains(err.Error(), "has expired: get a new one") {
 		t.Errorf("an expired certificate is renewed: %v", err)
 	}
 	s.age("m0", 2*pki.Life)
 	from := s.own("m0").Own.Leaf.NotBefore
-	s.check(Renew(t.Context(), s.networks["m0"], nil))
+	s.check(daemon.RenewCertificate(t.Context(), s.networks["m0"], nil))
 	if extended := s.own("m0").Own.Leaf; !extended.NotBefore.Equal(from) { // or it would escape a revocation that its master has missed
 		t.Errorf("a master has issued itself a certificate from %v on", extended.NotBefore)
 	}
-	s.check(Renew(t.Context(), s.networks["m0"], s.masters))
+	s.check(daemon.RenewCertificate(t.Context(), s.networks["m0"], s.masters))
 	if renewed := s.own("m0").Own.Leaf; renewed.NotAfter.Sub(renewed.NotBefore) != pki.Life || pki.Due(renewed, time.Now()) {
 		t.Errorf("the extended certificate is renewed from %v until %v", renewed.NotBefore, renewed.NotAfter)
 	}
@@ -443,10 +445,10 @@ func TestMistakes(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(s.folder("w0"), pki.AuthorityKeyFile)); err == nil {
 		t.Error("a worker has the authority's key")
 	}
-	if _, err := Secure(s.conf("w0", "REQUIRED"), s.net, pki.Master, nil); err == nil || !strings.Contains(err.Error(), "a master needs a master's certificate") {
+	if _, err := daemon.Secure(s.conf("w0", "REQUIRED"), s.net, pki.Master, nil); err == nil || !strings.Contains(err.Error(), "a master needs a master's certificate") {
 		t.Errorf("a master with a worker's certificate: %v", err)
 	}
-	err := masters{s.net, s.masters}.ask(t.Context(), func(ctx context.Context, c clusterpb.CertificatesClient) error {
+	err := daemon.Issuers{s.net, s.masters}.Ask(t.Context(), func(ctx context.Context, c clusterpb.CertificatesClient) error {
 		_, err := c.Join(ctx, &clusterpb.JoinWithTokenRequest{Token: token, Host: "w"})
 		return err
 	})

@@ -1,3 +1,5 @@
+// Package certs is goosefs tls and goosefs token, by which people make, hand out and revoke certificates. What certificates are is in
+// package pki, and how a process uses and renews its own is in package daemon.
 package certs
 
 import (
@@ -14,9 +16,11 @@ import (
 
 	"goosefs/internal/conf"
 	"goosefs/internal/pki"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/enroll"
+	"goosefs/roles/daemon"
 
 	"github.com/urfave/cli/v2"
 )
@@ -65,7 +69,7 @@ func tlsCommand(load func(*cli.Context) (setup, error)) *cli.Command {
 		Name:      "tls",
 		Usage:     "create, hand out and revoke the certificates of a cluster",
 		UsageText: "goosefs tls init|token|join|issue|revoke|status [options]",
-		Description: "A host keeps its certificates in " + folderProperty + ". Masters get theirs by themselves, and other hosts with a token:\n" +
+		Description: "A host keeps its certificates in " + daemon.TLSFolderProperty + ". Masters get theirs by themselves, and other hosts with a token:\n" +
 			"see goosefs token. init, join and issue do that by hand.\n\nExample:\n  goosefs tls status",
 		Subcommands: []*cli.Command{{
 			Name: "init", Usage: "create the authority of a cluster, and a master's certificate for this host", UsageText: "goosefs tls init [--name NAME]",
@@ -144,7 +148,7 @@ func runInit(c *cli.Context, cfg setup) error {
 	if err != nil {
 		return err
 	}
-	return writeNew(c, cfg.String(folderProperty), files)
+	return writeNew(c, cfg.String(daemon.TLSFolderProperty), files)
 }
 
 func runIssue(c *cli.Context, cfg setup) error {
@@ -189,12 +193,12 @@ func runJoin(c *cli.Context, cfg setup) error {
 	if err != nil {
 		return err
 	}
-	dir := cfg.String(folderProperty)
+	dir := cfg.String(daemon.TLSFolderProperty)
 	if err := checkReplaceable(dir, token); err != nil && !c.Bool("replace") {
 		return fmt.Errorf("%w; --replace replaces it", err)
 	}
 	files, err := Join(c.Context, cfg.network, cfg.MasterAddresses(), token, hostName(c))
-	if errors.Is(err, errNoAnswer) && token.Name.Role == pki.Master {
+	if errors.Is(err, daemon.ErrNoIssuer) && token.Name.Role == pki.Master {
 		return fmt.Errorf("%w. A new cluster answers only when most of its masters run: give those a folder of goosefs tls issue --role master", err)
 	}
 	if err != nil {
@@ -233,15 +237,15 @@ func checkReplaceable(dir string, token pki.Token) error {
 // Join makes a key and has the masters certify it. It returns the files of a folder.
 func Join(ctx context.Context, network wire.Network, addresses []string, token pki.Token, host string) (files pki.Files, err error) {
 	h := enroll.Host{Network: network, Masters: addresses, Token: token, Name: host}
-	for end := time.Now().Add(answerWithin); ; {
+	for end := time.Now().Add(daemon.IssuerTimeout); ; {
 		files, answers, err := h.Ask(ctx)
 		switch {
 		case files != nil || err != nil:
 			return files, err
 		case answers.Count(enroll.Refused) > 0:
 			return nil, errors.New(answers.String())
-		case time.Now().After(end) || !pause(ctx, answerWithin/10):
-			return nil, fmt.Errorf("%w: %s", errNoAnswer, answers)
+		case time.Now().After(end) || !retry.Sleep(ctx, daemon.IssuerTimeout/10):
+			return nil, fmt.Errorf("%w: %s", daemon.ErrNoIssuer, answers)
 		}
 	}
 }
@@ -260,11 +264,11 @@ func runRevoke(c *cli.Context, cfg setup) error {
 
 // revoke has the leader revoke a name. It returns the roles with which its user was connected.
 func revoke(ctx context.Context, cfg setup, name pki.Name) (connected []string, err error) {
-	folder, err := pki.Open(cfg.String(folderProperty), nil)
+	folder, err := pki.Open(cfg.String(daemon.TLSFolderProperty), nil)
 	if err != nil {
 		return nil, err
 	}
-	err = mastersOf(cfg, folder).insist(ctx, func(ctx context.Context, certificates clusterpb.CertificatesClient) error {
+	err = mastersOf(cfg, folder).Insist(ctx, func(ctx context.Context, certificates clusterpb.CertificatesClient) error {
 		role, user := name.Stored()
 		reply, err := certificates.Revoke(ctx, &clusterpb.RevokeCertificatesRequest{Role: role, User: user})
 		if err != nil {
@@ -295,8 +299,8 @@ func doubts(name pki.Name, connected []string) (text string) {
 
 func runStatus(c *cli.Context, cfg setup) error {
 	w := c.App.Writer
-	fmt.Fprintf(w, "Mode:        %s\nFolder:      %s\n", cfg.String(modeProperty), cfg.String(folderProperty))
-	folder, err := pki.Open(cfg.String(folderProperty), nil)
+	fmt.Fprintf(w, "Mode:        %s\nFolder:      %s\n", cfg.String(daemon.TLSModeProperty), cfg.String(daemon.TLSFolderProperty))
+	folder, err := pki.Open(cfg.String(daemon.TLSFolderProperty), nil)
 	if err != nil {
 		return err
 	}
@@ -308,7 +312,7 @@ func runStatus(c *cli.Context, cfg setup) error {
 		fmt.Fprintf(w, "Revoked:     %s\n", line)
 	}
 	if has.Own == nil {
-		return noKey(folder.Dir())
+		return daemon.NoKey(folder.Dir())
 	}
 	fmt.Fprintf(w, "Certificate: %s, until %s\n", has.Name, has.Own.Leaf.NotAfter.Format(time.DateOnly))
 	return has.Check(time.Now())

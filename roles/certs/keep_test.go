@@ -11,12 +11,13 @@ import (
 	"goosefs/internal/pki"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
+	"goosefs/roles/daemon"
 	"goosefs/test/wait"
 )
 
 // witness is that of a process that has just started on a host.
-func (s *site) witness(host string) *witness {
-	return newWitness(s.networks[host].(*wire.TLS), s.masters, slog.New(slog.DiscardHandler))
+func (s *site) witness(host string) *daemon.Witness {
+	return daemon.NewWitness(s.networks[host].(*wire.TLS), s.masters, slog.New(slog.DiscardHandler))
 }
 
 func TestRestoreKeepsWhatAHostKnowsToBeRevoked(t *testing.T) {
@@ -31,7 +32,7 @@ func TestRestoreKeepsWhatAHostKnowsToBeRevoked(t *testing.T) {
 	s.check(err)
 	s.says("are revoked", "m0", "", "revoke", "bob")
 	s.check(admin.RevokeAccessKey(ctx, gone.ID))
-	s.check(s.witness("w0").learn(ctx))
+	s.check(s.witness("w0").Learn(ctx))
 
 	s.check(s.running["m0"].Close())
 	delete(s.running, "m0")
@@ -54,7 +55,7 @@ func TestRestoreKeepsWhatAHostKnowsToBeRevoked(t *testing.T) {
 		t.Errorf("the hints are %q (%v)", hints, err)
 	}
 
-	wait.NoError(t, "the worker returns what it knows", func() error { return s.witness("w0").learn(ctx) })
+	wait.NoError(t, "the worker returns what it knows", func() error { return s.witness("w0").Learn(ctx) })
 	if left := keys(); len(left) != 1 || left[0].ID != stays.ID {
 		t.Errorf("the keys are %v", left)
 	}

@@ -8,13 +8,14 @@ import (
 
 	"goosefs/internal/conf"
 	"goosefs/internal/pki"
+	"goosefs/roles/daemon"
 )
 
 const permissionsProperty = "goosefs.security.authorization.permission.enabled"
 
 // settings are the configuration of a host's process that starts now.
 func (s *site) settings(host string) *conf.Conf {
-	args := []string{folderProperty + "=" + s.folder(host), "goosefs.master.journal.folder=" + s.dir + "/" + host + "/journal"}
+	args := []string{daemon.TLSFolderProperty + "=" + s.folder(host), "goosefs.master.journal.folder=" + s.dir + "/" + host + "/journal"}
 	if s.permissions != "" {
 		args = append(args, permissionsProperty+"="+s.permissions)
 	}

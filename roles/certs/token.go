@@ -2,18 +2,17 @@ package certs
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"sync"
 	"time"
 
 	"goosefs/internal/conf"
 	"goosefs/internal/pki"
 	"goosefs/internal/secrets"
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
+	"goosefs/internal/wire/enroll"
 	"goosefs/roles/daemon"
 
 	"github.com/urfave/cli/v2"
@@ -100,70 +99,51 @@ func printSecret(w io.Writer, secret string) error {
 	return err
 }
 
-// Vouch hands a [pki.Voucher] to each user of this host who asks, until ctx ends. nameOf names the user that the kernel says is asking;
-// empty: that one gets none. A process with a user's own certificate vouches for nobody.
-func Vouch(ctx context.Context, network wire.Network, nameOf func(uid int) string, log *slog.Logger) {
-	n, ok := network.(*wire.TLS)
-	if !ok || !n.Folder.Load().Name.Vouches() {
-		return
+// authority opens the folder of a host that has the authority's key.
+func authority(cfg setup) (*pki.Folder, error) {
+	folder, err := pki.Open(cfg.String(daemon.TLSFolderProperty), nil)
+	if err == nil && folder.Load().Authority == nil {
+		err = fmt.Errorf("%s: %w: run this as root on a master", folder.Dir(), pki.ErrNoAuthority)
 	}
-	stop, err := daemon.Vouchers.Serve(func(uid int) []byte {
-		user := nameOf(uid)
-		if user == "" {
-			return nil
-		}
-		text, err := n.Folder.Load().Vouch(user, time.Now())
-		if err != nil {
-			log.Warn("cannot vouch for a user", "user", user, "err", err)
-		}
-		return text
-	})
+	return folder, err
+}
+
+// mastersOf are the masters as a command with the certificate of a folder reaches them.
+func mastersOf(cfg setup, folder *pki.Folder) daemon.Issuers {
+	return daemon.Issuers{wire.NewTLS(cfg.network, folder, wire.Required, nil), cfg.MasterAddresses()}
+}
+
+// errNotCurrent says that a host may not know all that its cluster has revoked.
+var errNotCurrent = errors.New("this host cannot learn what the cluster has revoked, so it issues nothing: see goosefs fsadmin doctor masters")
+
+// issuer returns this host's credentials in order to issue something, with the revocations of a current master. A cluster that has
+// never had a quorum has none.
+func issuer(ctx context.Context, cfg setup) (*pki.Credentials, error) {
+	folder, err := authority(cfg)
 	if err != nil {
-		log.Warn("this process cannot vouch for the users of this host, so their commands may need sudo", "err", err)
-		return
+		return nil, err
 	}
-	context.AfterFunc(ctx, stop)
-}
-
-// UseVouchers has a client without a certificate show the voucher of its host. It takes one only from a process of a trusted user.
-func UseVouchers(network wire.Network, trusted func(uid int) bool) {
-	if n, ok := network.(*wire.TLS); ok {
-		n.Voucher = (&voucher{folder: n.Folder, trusted: trusted}).get
+	if folder.Load().Own == nil { // an authority that is kept apart from the hosts
+		return folder.Load(), nil
 	}
-}
-
-// voucherKept is how long a voucher is used before the host is asked again. It is valid for much longer.
-const voucherKept = 5 * time.Minute
-
-// voucher is that of the user of this process.
-type voucher struct {
-	folder  *pki.Folder
-	trusted func(uid int) bool
-
-	mu struct {
-		sync.Mutex
-		held *tls.Certificate
-		got  time.Time
-	}
-}
-
-// get returns nil if no process vouches. While the host's processes restart, the last voucher serves.
-func (v *voucher) get() *tls.Certificate {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	now := time.Now().Round(0) // by the wall clock, which goes on while the host is suspended
-	if v.mu.held != nil && now.After(v.mu.held.Leaf.NotAfter) {
-		v.mu.held = nil
-	}
-	if v.mu.held != nil && now.Sub(v.mu.got).Abs() < voucherKept {
-		return v.mu.held
-	}
-	own := v.folder.Load()
-	for text := range daemon.Vouchers.Ask(v.trusted) { // several clusters may run here
-		if given, err := own.ParseVoucher(text, now); err == nil {
-			v.mu.held, v.mu.got = given, now
-			break
+	established := enroll.Established(cfg.String("goosefs.master.journal.folder"), folder.Load())
+	learn := func(ctx context.Context, c clusterpb.CertificatesClient) error {
+		reply, err := c.ListRevoked(ctx, &clusterpb.ListRevokedRequest{})
+		if err != nil {
+			_, behind := wire.LeaderHint(err)
+			established = established || behind || wire.CertificateRefused(err)
+			return err
 		}
+		revoked, err := pki.ParseRevoked(reply.GetList())
+		folder.Revoke(revoked)
+		return err
 	}
-	return v.mu.held
+	m := mastersOf(cfg, folder)
+	if err = m.Ask(ctx, learn); err == nil || !established {
+		return folder.Load(), nil
+	}
+	if err := m.Insist(ctx, learn); err != nil {
+		return nil, fmt.Errorf("%w (%w)", errNotCurrent, err)
+	}
+	return folder.Load(), nil
 }

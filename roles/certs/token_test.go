@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/enroll"
@@ -151,7 +152,7 @@ func TestClusterToken(t *testing.T) {
 		t.Fatal(got)
 	}
 	for _, host := range []string{"m0", "m1", "m2"} {
-		for s.own(host).HasClusterToken() && pause(t.Context(), 10*time.Millisecond) {
+		for s.own(host).HasClusterToken() && retry.Sleep(t.Context(), 10*time.Millisecond) {
 		}
 	}
 	s.refused("the cluster token is revoked", s.process("w1", pki.Worker, token))

@@ -2,7 +2,6 @@ package certs
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"log/slog"
 	"os"
@@ -10,13 +9,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"goosefs/internal/client"
 	"goosefs/internal/pki"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/clusterpb"
+	"goosefs/roles/daemon"
 	"goosefs/test/pkitest"
 	"goosefs/test/wait"
 )
@@ -32,10 +31,10 @@ func keyless(t *testing.T, below wire.Network, authority *pki.Credentials) *wire
 func (s *site) userOf(host, user string) *wire.TLS {
 	ctx, stop := context.WithCancel(s.t.Context())
 	defer stop()
-	Vouch(ctx, s.network(host, "REQUIRED", pki.Client), func(int) string { return user }, slog.New(slog.DiscardHandler))
+	daemon.Vouch(ctx, s.network(host, "REQUIRED", pki.Client), func(int) string { return user }, slog.New(slog.DiscardHandler))
 	n := keyless(s.t, s.net, s.own(host))
 	wait.Until(s.t, host+" vouches for "+user, func() bool { // the socket of the last call may still be open
-		UseVouchers(n, everybody)
+		daemon.UseVouchers(n, everybody)
 		given := n.Voucher()
 		return given != nil && given.Leaf.Subject.CommonName == user
 	})
@@ -78,7 +77,7 @@ func TestHostsVouchForTheirUsers(t *testing.T) {
 		if _, err := alice.Backup(ctx, t.TempDir()); !errors.Is(err, syscall.EPERM) {
 			t.Errorf("%s: she makes a backup: %v", host, err)
 		}
-		if _, err := askRenewal(ctx, masters{network: n, addresses: s.masters}); err == nil {
+		if _, err := daemon.AskRenewal(ctx, daemon.Issuers{Network: n, Addresses: s.masters}); err == nil {
 			t.Errorf("%s: she gets a certificate", host)
 		}
 	}
@@ -125,7 +124,7 @@ func TestWhoseVoucherIsTaken(t *testing.T) {
 	} {
 		authority := pkitest.New(t)
 		host := wire.NewTLS(wire.TCP{}, authority.Folder(c.role, "h"), wire.Required, nil)
-		Vouch(t.Context(), host, func(uid int) string {
+		daemon.Vouch(t.Context(), host, func(uid int) string {
 			if uid != os.Geteuid() { // another user's tests run here, too
 				return ""
 			}
@@ -135,31 +134,9 @@ func TestWhoseVoucherIsTaken(t *testing.T) {
 			authority = pkitest.New(t)
 		}
 		n := keyless(t, wire.TCP{}, authority.Credentials)
-		UseVouchers(n, func(int) bool { return c.trusted })
+		daemon.UseVouchers(n, func(int) bool { return c.trusted })
 		if got := n.Voucher() != nil; got != c.want {
 			t.Errorf("%s: taken=%v", name, got)
-		}
-	}
-}
-
-func TestVoucherOutlastsARestartOfTheHost(t *testing.T) {
-	t.Parallel()
-	authority := pkitest.New(t)
-	for age, want := range map[time.Duration]bool{2 * voucherKept: true, 24 * time.Hour: false} {
-		then := time.Now().Add(-age)
-		host, err := authority.Files(pki.Worker, "h", 48*time.Hour).Parse()
-		if err != nil {
-			t.Fatal(err)
-		}
-		text, _ := host.Vouch("alice", then)
-		old, err := tls.X509KeyPair(text, text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		v := &voucher{folder: keyless(t, wire.TCP{}, authority.Credentials).Folder, trusted: everybody}
-		v.mu.held, v.mu.got = &old, then
-		if got := v.get() != nil; got != want {
-			t.Errorf("after %v: shown=%v", age, got)
 		}
 	}
 }

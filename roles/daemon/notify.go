@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -242,5 +243,86 @@ func (r *NotifyRelay) Silent() bool {
 func (r *NotifyRelay) Excuse(pause time.Duration) {
 	if heard := r.heard.Load(); heard != 0 {
 		r.heard.CompareAndSwap(heard, min(heard+int64(pause), int64(time.Since(r.began))))
+	}
+}
+
+// Notifier tells systemd how a service is doing, if systemd runs it.
+type Notifier struct {
+	Manager
+	log *slog.Logger
+
+	mu    sync.Mutex // one message after the other
+	ready bool       // the manager was told so
+}
+
+func NewNotifier(log *slog.Logger) *Notifier {
+	return &Notifier{Manager: ManagerFromEnv(os.Getenv, os.Getpid()), log: log}
+}
+
+// follow says when the service does its job, and from then on that it lives, until ctx ends or end is called.
+func (m *Notifier) follow(ctx context.Context, d Duty) (end func()) {
+	if m.Manager == (Manager{}) {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var working sync.WaitGroup
+	working.Go(func() {
+		if d.Await != nil {
+			m.Tell(m.Waiting(d.Needs))
+			if d.Await(ctx) != nil {
+				return
+			}
+		}
+		if !m.announce(ctx) {
+			return
+		}
+		if d.Alive == nil {
+			d.Alive = func() {}
+		}
+		go m.Watch(ctx, d.Alive) // not waited for: it may be stuck
+	})
+	return func() {
+		cancel()
+		working.Wait()
+	}
+}
+
+// announce says that the service does its job, unless it is stopping.
+func (m *Notifier) announce(ctx context.Context) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if ctx.Err() != nil {
+		return false
+	}
+	m.ready = true
+	m.Tell(m.Ready())
+	return true
+}
+
+// reloading says that the configuration is read again, until done is called. A service that is not ready yet does not say so:
+// the end of the reload would say that it is.
+func (m *Notifier) reloading() (done func()) {
+	m.mu.Lock()
+	if !m.ready {
+		return m.mu.Unlock
+	}
+	m.Tell(m.Reloading())
+	return func() {
+		m.Tell(m.Ready())
+		m.mu.Unlock()
+	}
+}
+
+// Stopping says that the service ends, after which a reload is not mentioned.
+func (m *Notifier) Stopping() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.ready = false
+	m.Tell(m.Manager.Stopping())
+}
+
+func (m *Notifier) Tell(err error) {
+	if err != nil {
+		m.log.Warn("cannot tell the service manager how the service is doing", "err", err)
 	}
 }

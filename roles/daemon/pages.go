@@ -10,12 +10,16 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"os"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"goosefs/internal/conf"
+	"goosefs/internal/host/hostcheck"
+	"goosefs/internal/wire"
 	"goosefs/roles/daemon/metrics"
 )
 
@@ -304,4 +308,129 @@ func isOwnHost(header string, names []string) bool {
 	host = strings.TrimSuffix(host, ".")
 	same := func(name string) bool { return name != "" && strings.EqualFold(strings.TrimSuffix(name, "."), host) }
 	return net.ParseIP(host) != nil || same("localhost") || slices.ContainsFunc(names, same)
+}
+
+// Site is where a process serves its pages.
+type Site struct {
+	role       string
+	Port, bind string                  // properties
+	Host       func(*conf.Conf) string // unless there is an address to bind to
+}
+
+// SiteOf is that of a process of the given role.
+func SiteOf(role conf.Role) Site {
+	outward := func(c *conf.Conf) string {
+		host, _ := OwnAddress(wire.TCP{Hosts: c.HostTable()}, c.MasterAddresses())
+		return host
+	}
+	switch role {
+	case conf.RoleMaster:
+		return Site{"master", "goosefs.master.web.port", "goosefs.master.web.bind.host", func(c *conf.Conf) string { return c.String("goosefs.master.hostname") }}
+	case conf.RoleProxy:
+		return Site{"proxy", "goosefs.proxy.metrics.port", "goosefs.proxy.web.bind.host", outward}
+	case conf.RoleWorker:
+		return Site{"worker", "goosefs.worker.web.port", "goosefs.worker.web.bind.host", func(c *conf.Conf) string {
+			if host := c.String("goosefs.worker.hostname"); host != "" {
+				return host
+			}
+			return outward(c)
+		}}
+	}
+	return Site{"mount", "goosefs.fuse.web.port", "goosefs.fuse.web.bind.host", outward}
+}
+
+// openPages serves the pages of a process, unless its port is 0. Nothing depends on them: if they cannot be served, that is a
+// warning.
+func openPages(e Env, role conf.Role, cfg *conf.Conf, log *slog.Logger) *PageServer {
+	site := SiteOf(role)
+	port := cfg.Int(site.Port)
+	if port == 0 {
+		return nil
+	}
+	host := cfg.String(site.bind)
+	if host == "" {
+		host = site.Host(cfg)
+	}
+	l, err := network(cfg, wire.TCP{Hosts: cfg.HostTable()}).Listen(wire.HostPort(host, port))
+	if listensElsewhere(err) {
+		log.Warn("cannot serve metrics and health checks: the address is not one of this host", "err", err)
+		return nil
+	}
+	if err != nil {
+		log.Warn("cannot serve metrics and health checks; choose another "+site.Port+", or 0 for none", "err", err)
+		return nil
+	}
+	log.Debug("metrics and health checks are served", "address", l.Addr())
+	return ServePages(l, PageOptions{Role: site.role, Version: e.Version, Release: e.Release, Profiles: cfg.Bool("goosefs.web.profile.enabled"), Log: log})
+}
+
+// WithCertificates adds the state of a process's certificates to its metrics, which may be nil.
+func WithCertificates(others func(*metrics.Page), cfg *conf.Conf, role conf.Role) func(*metrics.Page) {
+	return func(p *metrics.Page) {
+		if others != nil {
+			others(p)
+		}
+		p.Gauge("goosefs_certificate_problems", "Certificates of this process that cannot be used, or are near their end and were not renewed.",
+			float64(len(hostcheck.CertificateFindings(cfg, role, time.Now()))))
+	}
+}
+
+// ConsoleURL is where a browser finds a master's console. A browser does not know the names of goosefs.network.hosts.
+func ConsoleURL(cfg *conf.Conf) string {
+	site := SiteOf(conf.RoleMaster)
+	host := cfg.String(site.bind)
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		host = site.Host(cfg)
+	}
+	return "http://" + wire.TCP{Hosts: cfg.HostTable()}.Resolve(wire.HostPort(host, cfg.Int(site.Port))) + "/"
+}
+
+// consoleHosts are the names under which browsers may reach a master's console.
+func consoleHosts(cfg *conf.Conf) []string {
+	site := SiteOf(conf.RoleMaster)
+	own, _ := os.Hostname() // without it, the other names do
+	return append([]string{own, site.Host(cfg), cfg.String(site.bind)}, cfg.List("goosefs.master.web.hosts")...)
+}
+
+const profileProperty = "goosefs.profile.address"
+
+// profile serves the profiles of the Go runtime (net/http/pprof) at the configured address, if there is one. Only this host
+// may read them, because they show names and addresses. stop ends it.
+func profile(cfg *conf.Conf, log *slog.Logger) (stop func(), err error) {
+	addr := cfg.String(profileProperty)
+	if addr == "" {
+		return func() {}, nil
+	}
+	if err := loopback(addr); err != nil {
+		return nil, err
+	}
+	l, err := Admitting(cfg, wire.TCP{}).Listen(addr)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", profileProperty, err)
+	}
+	mux := http.NewServeMux()
+	Profiles(mux)
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			log.Warn("cannot serve profiles any longer", "err", err)
+		}
+	}()
+	log.Info("profiles are served", "address", l.Addr())
+	return func() {
+		server.Close() // of the listener: nothing depends on it
+		<-ended
+	}, nil
+}
+
+// loopback refuses addresses that other hosts can reach.
+func loopback(addr string) error {
+	host, _, err := net.SplitHostPort(addr)
+	ip := net.ParseIP(host)
+	if err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		return fmt.Errorf("%s=%s: want a loopback address, such as 127.0.0.1:6060", profileProperty, addr)
+	}
+	return nil
 }

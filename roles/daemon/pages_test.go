@@ -8,12 +8,16 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"goosefs/internal/conf"
+	"goosefs/internal/host"
 	"goosefs/roles/daemon/metrics"
+	"goosefs/test/program"
 )
 
 func servePages(t *testing.T, o PageOptions) (s *PageServer, get func(path string) (int, string)) {
@@ -146,5 +150,141 @@ func TestS3ClientIsSentToTheProxy(t *testing.T) {
 	new(PageServer).others(w, r)
 	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "goosefs proxy") {
 		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}
+
+// freePort reserves a port until the test ends.
+func freePort(t *testing.T) (port string) {
+	t.Helper()
+	return strconv.Itoa(host.ReservePort(t))
+}
+
+// runPaged runs a service whose web port is set, calls do while it runs, and returns the log.
+func runPaged(t *testing.T, role conf.Role, do func(), properties ...string) string {
+	t.Helper()
+	t.Setenv("GOOSEFS_CONF_DIR", t.TempDir())
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var log program.Output
+	err := Env{Version: "test", Properties: properties}.Run(ctx, role, &log, func(context.Context, *conf.Conf, *slog.Logger) (Service, error) {
+		return Service{Ready: func() { do(); cancel() }, Stop: func() error { return nil }}, nil
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	return log.String()
+}
+
+// Each role answers at its own port, on the address where it is reached.
+func TestPagesOfRoles(t *testing.T) {
+	for role, properties := range map[conf.Role][]string{
+		conf.RoleMaster: {"goosefs.master.hostname=127.0.0.1", "goosefs.master.web.port="},
+		conf.RoleWorker: {"goosefs.master.rpc.addresses=127.0.0.1:9200", "goosefs.worker.web.port="},
+		conf.RoleFuse:   {"goosefs.master.rpc.addresses=127.0.0.1:9200", "goosefs.fuse.web.port="},
+	} {
+		port := freePort(t)
+		properties[1] += port
+		log := runPaged(t, role, func() {
+			reply, err := http.Get("http://127.0.0.1:" + port + "/healthz")
+			if err != nil {
+				t.Errorf("%v: %v", role, err)
+				return
+			}
+			defer reply.Body.Close()
+			if text, err := io.ReadAll(reply.Body); err != nil || string(text) != "ok\n" {
+				t.Errorf("%v: %s, %v", role, text, err)
+			}
+		}, properties...)
+		if strings.Contains(log, "level=WARN") {
+			t.Errorf("%v: %s", role, log)
+		}
+		if c, err := net.Dial("tcp", "127.0.0.1:"+port); err == nil {
+			c.Close()
+			t.Errorf("%v: it still listens", role)
+		}
+	}
+}
+
+// A port that is taken costs the pages and nothing else; the log says which property chooses another.
+func TestTakenWebPort(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	_, port, _ := net.SplitHostPort(l.Addr().String())
+	ran := false
+	log := runPaged(t, conf.RoleWorker, func() { ran = true }, "goosefs.worker.web.port="+port, "goosefs.worker.web.bind.host=127.0.0.1")
+	if !ran || !strings.Contains(log, "choose another goosefs.worker.web.port") || !strings.Contains(log, "address already in use") {
+		t.Errorf("ran: %t, log %s", ran, log)
+	}
+}
+
+func TestNoWebPort(t *testing.T) {
+	log := runPaged(t, conf.RoleWorker, func() {}, "goosefs.worker.web.port=0", "goosefs.worker.web.bind.host=no-such-host.invalid")
+	if strings.Contains(log, "metrics") {
+		t.Error(log)
+	}
+}
+
+func TestConsoleURL(t *testing.T) {
+	t.Setenv("GOOSEFS_CONF_DIR", t.TempDir())
+	for want, properties := range map[string][]string{
+		"http://localhost:9201/": nil,
+		"http://m1:80/":          {"goosefs.master.hostname=m1", "goosefs.master.bind.host=0.0.0.0", "goosefs.master.web.port=80"},
+		"http://10.0.0.5:9201/":  {"goosefs.master.hostname=m1", "goosefs.network.hosts=m1=10.0.0.5"},
+		"http://[::1]:9201/":     {"goosefs.master.hostname=m1", "goosefs.master.web.bind.host=::1"},
+	} {
+		cfg, err := Env{Properties: properties}.Load(conf.RoleMaster, io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := ConsoleURL(cfg); got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
+func TestProfile(t *testing.T) {
+	serve := func(addr string) (log string, stop func(), err error) {
+		t.Helper()
+		cfg, _, err := conf.Load(conf.Input{EtcDir: t.TempDir(), Env: func(string) string { return "" }, Args: []string{profileProperty + "=" + addr}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var lines strings.Builder
+		stop, err = profile(cfg, slog.New(slog.NewTextHandler(&lines, nil)))
+		return lines.String(), stop, err
+	}
+	for addr, want := range map[string]string{
+		"0.0.0.0:6060": "want a loopback address", ":6060": "want a loopback address", "127.0.0.1": "want a loopback address",
+		"example.org:6060": "want a loopback address", "127.0.0.1:99999": "invalid port",
+	} {
+		if _, _, err := serve(addr); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", addr, err, want)
+		}
+	}
+	if log, stop, err := serve(""); err != nil || log != "" {
+		t.Errorf("not wanted: %q, %v", log, err)
+	} else {
+		stop()
+	}
+	log, stop, err := serve(host.ReservedAddress(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, addr, _ := strings.Cut(strings.TrimSpace(log), "address=")
+	reply, err := http.Get("http://" + addr + "/debug/pprof/goroutine?debug=1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reply.Body.Close()
+	if text, err := io.ReadAll(reply.Body); err != nil || !strings.Contains(string(text), "goroutine profile") {
+		t.Errorf("%.100s, %v", text, err)
+	}
+	stop()
+	if c, err := net.Dial("tcp", addr); err == nil {
+		c.Close()
+		t.Error("it still listens")
 	}
 }

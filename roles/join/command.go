@@ -1,38 +1,43 @@
 // Package join is goosefs join and goosefs leave, which make a host part of a cluster under systemd, and take it out again.
 //
-//	setup.go       what the flags ask of this host, and the checks of it
-//	stored.go      the checks against journal, cache and cluster
-//	ports.go       the check of ports
-//	site.go        the block of the properties file that belongs to join
-//	files.go       the units, and which of them a change concerns
-//	tls.go         the host's certificate, and its mode of TLS
-//	mend.go        certificates that a wrong token or list has left
-//	clock.go       clocks that differ
-//	restore.go     starting the masters from a backup
-//	obstacles.go   why masters that run do not come together
-//	foreground.go  the processes that were started by hand
-//	join.go        the order of all that
-//	start.go       starting units, and saying what they wait for
-//	quorum.go      adding this host's master, in place of a dead one
-//	leave.go       the reverse
+//	setup.go        what the flags ask of this host, and the block of the properties file that belongs to join
+//	stored.go       the checks against journal, cache and cluster
+//	preflight.go    the checks of names, ports and clocks, and why masters that run do not come together
+//	files.go        the units, and which of them a change concerns
+//	tls.go          the host's certificate, and its mode of TLS
+//	mend.go         certificates that a wrong token or list has left, and a master that replaces a dead one
+//	restore.go      starting the masters from a backup
+//	mount_point.go  mount points, and the processes that were started by hand
+//	join.go         the order of all that
+//	start.go        starting units, and saying what they wait for
+//	leave.go        the reverse
+//	pending.go      the pending changes that leave waits for
 //
 // All checks come before the first change. Every later step can be repeated, so running the command again completes one that was interrupted.
 package join
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
+	"goosefs/blockcache"
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
+	"goosefs/roles/daemon"
+	"goosefs/roles/master"
 	"goosefs/roles/master/offline"
+	"goosefs/roles/worker"
 
 	"github.com/urfave/cli/v2"
 )
@@ -47,14 +52,9 @@ const (
 	recordPath = confDir + "/join.json"
 )
 
-// Deps is what the commands need of the program.
-type Deps struct {
-	Properties []string // the -D pairs and the flags of conf, as [conf.Input] takes them
-
-	Open     func(*conf.Conf, wire.Network) (*client.FS, error) // a nil network is the configured one
-	FindSelf func(c *conf.Conf) (name string, err error)        // this host's name in the list of masters; empty if it is not there
-	IsLocal  func(host string) bool
-	SetAside func(journal, cluster string) error // has a stopped master start with an empty journal, and deletes nothing
+// checks are what a command asks of this host and of its roles. Tests replace them.
+type checks struct {
+	FindSelf func(c *conf.Conf) (name string, err error) // this host's name in the list of masters; empty if it is not there
 	Resolves func(host string) bool
 
 	// The checks of a process's start. They change nothing, and the process may be running.
@@ -66,7 +66,7 @@ type Deps struct {
 
 // localHost is one run of a command.
 type localHost struct {
-	Deps
+	checks
 	out  io.Writer
 	wait time.Duration // for one step
 }
@@ -74,7 +74,7 @@ type localHost struct {
 func (h *localHost) say(format string, args ...any) { fmt.Fprintf(h.out, format+"\n", args...) }
 
 // Commands returns goosefs join and goosefs leave.
-func Commands(d Deps) []*cli.Command {
+func Commands(e daemon.Env) []*cli.Command {
 	action := func(run func(context.Context, *localHost, *cli.Context) error) cli.ActionFunc {
 		return func(c *cli.Context) error {
 			wait, err := conf.ParseDuration(c.String("wait"))
@@ -83,7 +83,7 @@ func Commands(d Deps) []*cli.Command {
 			}
 			ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			if err := run(ctx, &localHost{d, c.App.Writer, wait}, c); err != nil {
+			if err := run(ctx, &localHost{realChecks(e.Version), c.App.Writer, wait}, c); err != nil {
 				return cli.Exit(c.Command.Name+": "+err.Error(), 1)
 			}
 			return nil
@@ -114,7 +114,7 @@ func Commands(d Deps) []*cli.Command {
 				return errors.New("--restore: the value is empty")
 			}
 			return h.join(ctx, request{
-				properties: h.Properties, mounts: c.StringSlice("mount"), options: c.StringSlice("o"), backup: c.String("restore"), key: c.String("secrets-key"),
+				properties: e.Properties, mounts: c.StringSlice("mount"), options: c.StringSlice("o"), backup: c.String("restore"), key: c.String("secrets-key"),
 			}, c.Bool("dry-run"))
 		}),
 	}, {
@@ -157,10 +157,88 @@ var errInterrupted = errors.New("interrupted; run the command again to continue"
 
 // pause waits until the next poll.
 func pause(ctx context.Context) error {
-	select {
-	case <-time.After(pollInterval):
-		return nil
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, pollInterval) {
 		return errInterrupted
 	}
+	return nil
+}
+
+// realChecks returns the checks of this host.
+func realChecks(version string) checks {
+	return checks{
+		FindSelf: listedName,
+		Resolves: func(host string) bool { return len(daemon.LookupHost(host)) > 0 },
+		CheckMaster: func(c *conf.Conf) (offline.Journal, error) {
+			o, err := master.FromConf(c, version, daemon.Logger(c, io.Discard))
+			if err != nil {
+				return offline.Journal{}, err
+			}
+			return master.Check(o)
+		},
+		CheckWorker: func(c *conf.Conf, former []string) ([]string, error) {
+			o, err := worker.FromConf(c, daemon.Logger(c, io.Discard))
+			if err != nil {
+				return nil, err
+			}
+			return blockcache.Check(o.Cache, former)
+		},
+		Ports: portsOf, ExplainStart: daemon.ExplainStart,
+	}
+}
+
+// openCluster returns a client of the cluster. A nil network is the configured one.
+func openCluster(c *conf.Conf, network wire.Network) (*client.FS, error) {
+	o, err := daemon.ClientConfig(c, daemon.Logger(c, io.Discard))
+	if err != nil {
+		return nil, err
+	}
+	if network != nil {
+		o.Network = network
+	}
+	o.RetryFor, o.RefusedFor = daemon.CommandTimeout, daemon.RefusedTimeout
+	return client.New(o)
+}
+
+// portsOf returns what a role listens on.
+func portsOf(c *conf.Conf, role conf.Role) ([]Port, error) {
+	web := daemon.SiteOf(role).Port
+	ports := []Port{{Property: web, Address: wire.HostPort("", c.Int(web)), Optional: true}}
+	add := func(property, address string, binds ...string) {
+		host, port, _ := net.SplitHostPort(address)
+		ports = append(ports, Port{Property: property, Address: net.JoinHostPort(cmp.Or(append(binds, host)...), port)})
+	}
+	switch role {
+	case conf.RoleMaster:
+		o, err := master.FromConf(c, "", daemon.Logger(c, io.Discard))
+		if err != nil {
+			return nil, err
+		}
+		self := o.Masters[slices.IndexFunc(o.Masters, func(m master.Member) bool { // FromConf has found it
+			host, _, _ := net.SplitHostPort(m.Journal)
+			return host == o.Name
+		})]
+		add("goosefs.master.rpc.port", self.Address, o.Bind)
+		add("goosefs.master.embedded.journal.port", self.Journal, o.JournalBind, o.Bind)
+	case conf.RoleWorker:
+		const port = "goosefs.worker.rpc.port"
+		add(port, wire.HostPort(c.String("goosefs.worker.hostname"), c.Int(port)), c.String("goosefs.worker.bind.host"))
+	}
+	return ports, nil
+}
+
+// listedName returns this host's name in the list of masters, or "" if it is not there.
+func listedName(c *conf.Conf) (string, error) {
+	detected, err := daemon.DetectMaster(c)
+	if errors.Is(err, daemon.ErrNotListed) {
+		return "", nil
+	}
+	if name := detected.Properties[daemon.MasterHostnameProperty]; name != "" || err != nil {
+		return name, err
+	}
+	for _, addr := range c.JournalAddresses() {
+		if host, _, _ := net.SplitHostPort(addr); host == c.String(daemon.MasterHostnameProperty) {
+			return host, nil
+		}
+	}
+	return "", nil
 }

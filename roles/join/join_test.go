@@ -36,7 +36,7 @@ func TestSiteKeepsTheUsersLines(t *testing.T) {
 }
 
 func newTestSetup(line string, before *record) (*setup, error) {
-	h := &localHost{out: io.Discard, Deps: Deps{Resolves: func(host string) bool { return !strings.HasSuffix(host, ".late") }, FindSelf: func(c *conf.Conf) (string, error) {
+	h := &localHost{out: io.Discard, checks: checks{Resolves: func(host string) bool { return !strings.HasSuffix(host, ".late") }, FindSelf: func(c *conf.Conf) (string, error) {
 		if strings.HasPrefix(c.MasterAddresses()[0], "self:") {
 			return "self", nil
 		}

@@ -14,6 +14,8 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/pki"
+	"goosefs/roles/daemon"
+	"goosefs/roles/master"
 	"goosefs/roles/systemd/units"
 )
 
@@ -55,7 +57,7 @@ func (h *localHost) leave(ctx context.Context, force bool) error {
 		}
 	}
 	folders, warn := strings.Join(dataFolders(c, r), ", "), force && (r.Master || r.Worker)
-	f, unreachable := h.Open(c, nil)
+	f, unreachable := openCluster(c, nil)
 	if unreachable == nil {
 		defer f.Close()
 	}
@@ -192,7 +194,7 @@ func checkMajority(members []client.Master, own string) error {
 
 // checkMasterMayLeave reports whether this is the only master, which may leave only as the last host.
 func (h *localHost) checkMasterMayLeave(ctx context.Context, c *conf.Conf) (last bool, err error) {
-	f, err := h.Open(c, nil)
+	f, err := openCluster(c, nil)
 	if err != nil {
 		return false, err
 	}
@@ -212,7 +214,7 @@ func (h *localHost) checkMasterMayLeave(ctx context.Context, c *conf.Conf) (last
 }
 
 func (h *localHost) isOwnWorker(c *conf.Conf, w client.Worker) bool {
-	return w.Port == c.Int("goosefs.worker.rpc.port") && (w.Host == c.String("goosefs.worker.hostname") || h.IsLocal(w.Host))
+	return w.Port == c.Int("goosefs.worker.rpc.port") && (w.Host == c.String("goosefs.worker.hostname") || slices.ContainsFunc(daemon.LookupHost(w.Host), daemon.IsOwnAddress))
 }
 
 // servingWorker returns the process of this host's worker; 0 if an interrupted run has removed its unit.
@@ -233,7 +235,7 @@ func (h *localHost) handOver(ctx context.Context, c *conf.Conf) (err error) {
 	if pid == 0 {
 		return err
 	}
-	f, err := h.Open(c, nil)
+	f, err := openCluster(c, nil)
 	if err != nil {
 		return err
 	}
@@ -275,7 +277,7 @@ func (h *localHost) removeMaster(ctx context.Context, c *conf.Conf, deregister b
 	if !deregister {
 		return h.removeUnit(units.Master)
 	}
-	f, err := h.Open(c, nil)
+	f, err := openCluster(c, nil)
 	if err != nil {
 		return err
 	}
@@ -290,7 +292,7 @@ func (h *localHost) removeMaster(ctx context.Context, c *conf.Conf, deregister b
 			if err := h.removeUnit(units.Master); err != nil {
 				return err
 			}
-			return h.SetAside(c.String(journalProperty), state.ID) // so that it can join again
+			return master.SetAside(c.String(journalProperty), state.ID) // so that it can join again
 		case state.Masters[i].Leader:
 			_, err = f.Elect(ctx, "")
 		default:

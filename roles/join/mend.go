@@ -17,6 +17,7 @@ import (
 	"goosefs/internal/pki"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/enroll"
+	"goosefs/roles/master"
 	"goosefs/roles/systemd/units"
 )
 
@@ -174,7 +175,7 @@ func (h *localHost) emptyMaster(p plan) error {
 		return err
 	}
 	h.say("The master's journal holds no data, and is set aside.")
-	return h.SetAside(p.services[0].conf.String(journalProperty), j.Cluster)
+	return master.SetAside(p.services[0].conf.String(journalProperty), j.Cluster)
 }
 
 // ownJournal is the address at which other masters reach this host's.
@@ -215,7 +216,7 @@ func replaced(members []client.Master, listed []string) (client.Master, bool) {
 
 // enterQuorum has the leader take this host's master in, if there is a leader and the master is no member. It fails only if trying again cannot help.
 func (h *localHost) enterQuorum(ctx context.Context, c *conf.Conf) error {
-	f, err := h.Open(c, nil)
+	f, err := openCluster(c, nil)
 	if err != nil { // it has no certificate yet
 		return nil
 	}
@@ -251,7 +252,7 @@ func (h *localHost) enterQuorum(ctx context.Context, c *conf.Conf) error {
 
 // awaitVote returns when this host's master has the journal. Until then the cluster cannot spare another master.
 func (h *localHost) awaitVote(ctx context.Context, c *conf.Conf) error {
-	f, err := h.Open(c, nil)
+	f, err := openCluster(c, nil)
 	if err != nil {
 		return err
 	}

@@ -176,7 +176,7 @@ func (h *localHost) look(ctx context.Context, s *setup, addresses []string) []si
 			network = wire.NewTLS(plain, folder, wire.Required, nil)
 		}
 		asking.Go(func() {
-			f, err := h.Open(c, network) // a client keeps to the first cluster that it meets
+			f, err := openCluster(c, network) // a client keeps to the first cluster that it meets
 			if err != nil {
 				return
 			}

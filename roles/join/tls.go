@@ -210,7 +210,7 @@ func (h *localHost) accepted(ctx context.Context, s *setup, dir string, answers 
 	if err != nil || bad != nil {
 		return false
 	}
-	f, err := h.Open(c, wire.NewTLS(wire.TCP{Hosts: c.HostTable()}, folder, wire.Required, nil))
+	f, err := openCluster(c, wire.NewTLS(wire.TCP{Hosts: c.HostTable()}, folder, wire.Required, nil))
 	if err != nil {
 		return false
 	}

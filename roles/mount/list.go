@@ -9,8 +9,10 @@ import (
 	"strings"
 
 	"goosefs/fuse"
+	"goosefs/internal/conf"
 	"goosefs/internal/host"
 	"goosefs/internal/proc"
+	"goosefs/roles/daemon"
 )
 
 // Mount is a mount of goosefs on this host, or what is left of one.
@@ -160,4 +162,29 @@ func servers() (found []candidate) {
 		}
 	}
 	return found
+}
+
+// publishMount lets commands on this host know which directory a mount point shows, until stop is called.
+func publishMount(c *conf.Conf, point, root string) (stop func()) {
+	r := daemon.RecordOf(conf.RoleFuse, c)
+	r.Point, r.Root = point, cmp.Or(root, "/")
+	if c.String(daemon.SocketsProperty) == "" {
+		if stop, err := daemon.MountRegistry.Publish(r); err == nil { // publish has logged why that fails
+			return stop
+		}
+	}
+	return func() {}
+}
+
+// Roots returns, for each mount point of the configured cluster on this host, the directory of the namespace that it shows.
+func Roots(c *conf.Conf) map[string]string {
+	records, _ := daemon.MountRegistry.List(daemon.Trusted)
+	roots := map[string]string{}
+	for _, r := range records {
+		ofCluster := slices.ContainsFunc(r.Masters, func(addr string) bool { return slices.Contains(c.MasterAddresses(), addr) })
+		if m, mounted, _ := proc.MountAt(r.Point); ofCluster && mounted && m.Type == fuse.Type {
+			roots[r.Point] = r.Root
+		}
+	}
+	return roots
 }

@@ -27,6 +27,12 @@ const (
 
 var errIsFile = errors.New("it is a file; name the folder that it is in")
 
+// ProbeSource is [Request.Probe] for a source that is not mounted by a request.
+func ProbeSource(ctx context.Context, source string, options map[string]string, say func(format string, args ...any)) error {
+	_, err := Request{Source: source}.Probe(ctx, options, say)
+	return err
+}
+
 // Probe reads the top of the source, so that a wrong name or key is an error of the command and not of the first ls. It returns the
 // identity that [Take] wants. options are all those of the source; it adds those that hold the source to its present state, see
 // [ufs.Pinner]. A source that is down is no error if it has been mounted before. say gets warnings.

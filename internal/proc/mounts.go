@@ -14,6 +14,8 @@ import (
 	"syscall"
 
 	"goosefs/internal/host"
+
+	"github.com/moby/sys/mountinfo"
 )
 
 // A Mount is a line of mountinfo, the kernel's table of what is mounted; see proc_pid_mountinfo(5).
@@ -69,76 +71,38 @@ func atOf(process, point string) (m Mount, ok bool, err error) {
 	return m, ok, err
 }
 
-// An entry is a mount with its place in the tree of mounts.
-type entry struct {
-	Mount
-	id, parent string
-}
-
+// parse lists each mount of a table after the one that it covers. The kernel lists them by age, which differs after MOVE_MOUNT_BENEATH.
 func parse(text string) ([]Mount, error) {
-	var all []entry
-	for line := range strings.Lines(text) {
-		fields := strings.Fields(line)
-		dash := 6 // after it come any number of optional fields and a dash
-		for dash < len(fields) && fields[dash] != "-" {
-			dash++
-		}
-		if dash+2 >= len(fields) {
-			return nil, fmt.Errorf("mountinfo: cannot read %q", line)
-		}
-		var owner uint32
-		_, user, _ := strings.Cut(fields[len(fields)-1], ",user_id=")
-		fmt.Sscanf(user, "%d", &owner)
-		all = append(all, entry{id: fields[0], parent: fields[1], Mount: Mount{
-			ReadOnly: strings.HasPrefix(fields[5], "ro"),
-			Owner:    owner,
-			Dev:      fields[2],
-			Point:    unescape(fields[4]),
-			Type:     fields[dash+1],
-			Source:   unescape(fields[dash+2]),
-		}})
+	table, err := mountinfo.GetMountsFromReader(strings.NewReader(text), nil)
+	if err != nil {
+		return nil, fmt.Errorf("mountinfo: %w", err)
 	}
-	return stacked(all), nil
-}
-
-// stacked lists each mount after the one that it covers. The kernel lists them by age, which differs after MOVE_MOUNT_BENEATH.
-func stacked(table []entry) []Mount {
-	index := make(map[string]int, len(table))
-	for i, e := range table {
-		index[e.id] = i
+	byID := make(map[int]*mountinfo.Info, len(table))
+	for _, m := range table {
+		byID[m.ID] = m
 	}
-	all, listed := make([]Mount, 0, len(table)), make([]bool, len(table))
-	var list func(i int)
-	list = func(i int) {
-		if listed[i] {
+	all, listed := make([]Mount, 0, len(table)), make(map[*mountinfo.Info]bool, len(table))
+	var list func(m *mountinfo.Info)
+	list = func(m *mountinfo.Info) {
+		if listed[m] {
 			return
 		}
-		listed[i] = true
-		if below, ok := index[table[i].parent]; ok && table[below].Point == table[i].Point {
+		listed[m] = true
+		if below := byID[m.Parent]; below != nil && below.Mountpoint == m.Mountpoint {
 			list(below)
 		}
-		all = append(all, table[i].Mount)
-	}
-	for i := range table {
-		list(i)
-	}
-	return all
-}
-
-// unescape undoes the kernel's octal escapes of white space and backslashes.
-func unescape(s string) string {
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] == '\\' && i+3 < len(s) {
-			if c, err := strconv.ParseUint(s[i+1:i+4], 8, 8); err == nil {
-				b.WriteByte(byte(c))
-				i += 3
-				continue
-			}
+		mount := Mount{
+			Dev: fmt.Sprint(m.Major, ":", m.Minor), Point: m.Mountpoint, Type: m.FSType, Source: m.Source,
+			ReadOnly: strings.HasPrefix(m.Options, "ro"),
 		}
-		b.WriteByte(s[i])
+		_, user, _ := strings.Cut(m.VFSOptions, ",user_id=")
+		fmt.Sscanf(user, "%d", &mount.Owner)
+		all = append(all, mount)
 	}
-	return b.String()
+	for _, m := range table {
+		list(m)
+	}
+	return all, nil
 }
 
 // ResolvePoint returns a path as the table would have it: absolute, without symbolic links. Unlike [filepath.EvalSymlinks], it sends no

@@ -32,8 +32,8 @@ func TestParse(t *testing.T) {
 		}
 	}
 	for escaped, want := range map[string]string{`a\0`: `a\0`, `a\040`: "a ", `with\040space\134`: `with space\`} {
-		if got := unescape(escaped); got != want {
-			t.Errorf("%s: %q, want %q", escaped, got, want)
+		if got, err := parse("2 1 0:31 / " + escaped + " rw - tmpfs none rw\n"); err != nil || got[0].Point != want {
+			t.Errorf("%s: %+v, %v, want %q", escaped, got, err, want)
 		}
 	}
 }

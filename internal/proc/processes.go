@@ -1,7 +1,6 @@
 package proc
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 
 	"goosefs/internal/host"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -26,31 +26,21 @@ type Process struct {
 type ProcessTable []Process
 
 // Processes returns all processes.
-func Processes() (all ProcessTable) {
-	entries, _ := os.ReadDir("/proc")
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil {
-			continue
-		}
-		stat, _ := os.ReadFile("/proc/" + e.Name() + "/stat")
-		if p, ok := parseStat(pid, string(stat)); ok {
-			all = append(all, p)
-		}
-	}
-	return all
-}
+func Processes() ProcessTable { return processesIn("/proc") }
 
-// parseStat reads a line such as "7 (a b) S 1 ...". The name may have any character.
-func parseStat(pid int, stat string) (p Process, ok bool) {
-	const threads = 17 // the index of their number, after the name
-	open, closed := strings.Index(stat, "("), strings.LastIndex(stat, ")")
-	fields := strings.Fields(stat[closed+1:])
-	if open < 0 || closed < open || len(fields) <= threads {
-		return p, false
+func processesIn(root string) (all ProcessTable) {
+	fs, err := procfs.NewFS(root)
+	if err != nil {
+		return nil
 	}
-	parent, err := strconv.Atoi(fields[1])
-	return Process{PID: pid, Parent: parent, Name: stat[open+1 : closed], Zombie: fields[0] == "Z" && fields[threads] == "1"}, err == nil
+	listed, _ := fs.AllProcs()
+	for _, p := range listed {
+		if s, err := p.Stat(); err == nil { // or it is gone
+			all = append(all, Process{PID: s.PID, Parent: s.PPID, Name: s.Comm, Zombie: s.State == "Z" && s.NumThreads == 1})
+		}
+	}
+	slices.SortFunc(all, func(a, b Process) int { return strings.Compare(strconv.Itoa(a.PID), strconv.Itoa(b.PID)) }) // as ls lists /proc
+	return all
 }
 
 func (p Process) path(name string) string { return filepath.Join("/proc", strconv.Itoa(p.PID), name) }
@@ -115,20 +105,17 @@ func (t ProcessTable) String() string {
 	return strings.Join(names, ", ")
 }
 
-// ProcessStat returns the fields starttime and state of /proc/PID/stat. The name of the program, in parentheses, may hold
-// anything, so fields are counted from its end.
+// ProcessStat returns the fields starttime and state of /proc/PID/stat.
 func ProcessStat(pid int) (start uint64, state byte, err error) {
-	path := "/proc/" + strconv.Itoa(pid) + "/stat"
-	data, err := os.ReadFile(path)
+	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return 0, 0, err
 	}
-	fields := bytes.Fields(data[bytes.LastIndexByte(data, ')')+1:])
-	if len(fields) < 20 {
-		return 0, 0, fmt.Errorf("%s: %d fields after the name, want 20 or more", path, len(fields))
+	s, err := p.Stat()
+	if err != nil {
+		return 0, 0, err
 	}
-	start, err = strconv.ParseUint(string(fields[19]), 10, 64)
-	return start, fields[0][0], err
+	return s.Starttime, s.State[0], nil
 }
 
 // ID returns the id under which /proc lists a process of the caller's PID namespace, or 0 if that is unknown. The two differ if /proc

@@ -2,9 +2,11 @@ package proc
 
 import (
 	"bufio"
+	"errors"
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -13,12 +15,14 @@ import (
 )
 
 func TestNameMayHaveAnyCharacter(t *testing.T) {
-	p, ok := parseStat(7, "7 (a) Z 1 (b) S 5 7 7 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0")
-	if want := (Process{PID: 7, Parent: 5, Name: "a) Z 1 (b"}); !ok || p != want {
-		t.Errorf("got %+v", p)
+	root := t.TempDir()
+	stat := "7 (a) Z 1 (b) S 5 7 7 0 -1 0 0 0 0 0 0 0 0 0 20 0 1" + strings.Repeat(" 0", 32)
+	gone := os.Mkdir(root+"/8", 0o700) // listed, but without files
+	if err := errors.Join(gone, os.Mkdir(root+"/7", 0o700), os.WriteFile(root+"/7/stat", []byte(stat), 0o600)); err != nil {
+		t.Fatal(err)
 	}
-	if _, ok := parseStat(7, ""); ok {
-		t.Error("a process that has gone is listed")
+	if got := processesIn(root); !slices.Equal(got, ProcessTable{{PID: 7, Parent: 5, Name: "a) Z 1 (b"}}) {
+		t.Errorf("got %#v", got)
 	}
 }
 

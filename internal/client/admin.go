@@ -53,17 +53,9 @@ func (a *Admin) Checkpoint(ctx context.Context) (host string, err error) {
 	return done.GetHost(), err
 }
 
-// Backup is a file with the namespace in it.
-type Backup struct {
-	Host    string // where the file is
-	Path    string
-	Entries int64 // files, directories and mounts
-}
-
 // Backup writes the namespace to a file in the folder dir of the leader's host; "" is the configured folder.
-func (a *Admin) Backup(ctx context.Context, dir string) (Backup, error) {
-	done, err := clusterpb.NewAdminClient(a.conn.toLeader("backup", dir)).Backup(ctx, &clusterpb.BackupRequest{Directory: dir})
-	return Backup{done.GetHost(), done.GetPath(), done.GetEntries()}, err
+func (a *Admin) Backup(ctx context.Context, dir string) (*clusterpb.BackupDone, error) {
+	return clusterpb.NewAdminClient(a.conn.toLeader("backup", dir)).Backup(ctx, &clusterpb.BackupRequest{Directory: dir})
 }
 
 // CopyBackup writes a backup into a file of the caller, in place of what that holds, and returns the number of its entries.

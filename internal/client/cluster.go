@@ -132,10 +132,7 @@ func askWorkers(ctx context.Context, conn *grpc.ClientConn) ([]Worker, error) {
 		}
 		c := w.GetCounters()
 		worker.Traffic = wire.HitsOfWorker(c)
-		worker.Fetches = c.GetFetches()
-		for _, d := range w.GetHealth().GetDisks() {
-			worker.Disks = append(worker.Disks, DiskFault{d.GetPath(), d.GetState(), d.GetDetail()})
-		}
+		worker.Fetches, worker.Disks = c.GetFetches(), w.GetHealth().GetDisks()
 		for _, t := range w.GetTiers() {
 			worker.Tiers = append(worker.Tiers, Tier{Alias: t.GetAlias(), Quota: t.GetQuota(), Used: t.GetUsed(), Evictable: t.GetEvictable(), Failed: t.GetFailed(), High: t.GetHigh(), Low: t.GetLow()})
 		}

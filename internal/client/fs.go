@@ -50,6 +50,7 @@ import (
 	"goosefs/internal/client/reader"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/history"
 	"goosefs/internal/wire/lane"
 	"goosefs/internal/wire/pb"
@@ -78,7 +79,7 @@ type FS struct {
 	reserved   reserved
 	readers    *reader.Group
 
-	mount atomic.Pointer[MountSession] // see [FS.Introduce]; nil: it was not called
+	mount atomic.Pointer[clusterpb.MountSession] // see [FS.Introduce]; nil: it was not called
 
 	listings                atomic.Int64 // under way
 	watches                 atomic.Int64 // the same

@@ -29,26 +29,16 @@ type Job struct {
 	Files, Bytes             int64 // that it cached, or copied
 	CachedFiles, CachedBytes int64 // that were cached, or copied, before
 	Failed                   int64
-	Failures                 []JobFailure // the first ones
+	Failures                 []*clusterpb.JobFailure // the first ones
 
 	TotalFiles, TotalBytes int64 // found so far
 	Counted                bool  // there are no more
 
-	Tasks []JobTask // what each worker does for it
+	Tasks []*clusterpb.JobTask // what each worker does for it
 }
 
 // Ended says whether nothing more will happen.
 func (j Job) Ended() bool { return j.Status != "CREATED" && j.Status != "RUNNING" }
-
-// JobFailure is a file that a job could not do.
-type JobFailure struct{ Path, Reason string }
-
-// JobTask is what a worker did for a job.
-type JobTask struct {
-	Worker        string // host
-	Pieces, Bytes int64  // that are done
-	Pending       int64  // pieces that it has yet to do
-}
 
 // LoadOptions say how a tree is loaded. Zero is what the masters think best.
 type LoadOptions struct {
@@ -146,17 +136,10 @@ func callJobs[Request any](ctx context.Context, a *Admin, path string, call func
 }
 
 func jobOf(j *clusterpb.Job) Job {
-	job := Job{
+	return Job{
 		ID: j.GetId(), Name: j.GetName(), Path: j.GetPath(), Target: j.GetTarget(), Description: j.GetDescription(), User: j.GetUser(),
 		Created: millis(j.GetCreatedMs()), Changed: millis(j.GetChangedMs()), Status: j.GetStatus(), Reason: j.GetReason(),
 		Files: j.GetFiles(), Bytes: j.GetBytes(), CachedFiles: j.GetCachedFiles(), CachedBytes: j.GetCachedBytes(), Failed: j.GetFailed(),
-		TotalFiles: j.GetTotalFiles(), TotalBytes: j.GetTotalBytes(), Counted: j.GetCounted(),
+		TotalFiles: j.GetTotalFiles(), TotalBytes: j.GetTotalBytes(), Counted: j.GetCounted(), Failures: j.GetFailures(), Tasks: j.GetTasks(),
 	}
-	for _, f := range j.GetFailures() {
-		job.Failures = append(job.Failures, JobFailure{Path: f.GetPath(), Reason: f.GetReason()})
-	}
-	for _, t := range j.GetTasks() {
-		job.Tasks = append(job.Tasks, JobTask{Worker: t.GetWorker(), Pieces: t.GetPieces(), Bytes: t.GetBytes(), Pending: t.GetPending()})
-	}
-	return job
 }

@@ -18,24 +18,9 @@ import (
 // processWithin is how long one process may take to answer about itself.
 const processWithin = 5 * time.Second
 
-// Process is what a master or worker says of itself.
-type Process struct {
-	Properties []Property // by name; secret values are masked
-	LogLevel   string
-	Host       []byte // JSON of what it finds on its host, see package hostcheck
-}
-
-// Property is a property of a process's configuration.
-type Property struct{ Name, Value, Source string }
-
-// Process asks the master or worker at addr, host:port, about itself.
-func (a *Admin) Process(ctx context.Context, addr string) (Process, error) {
-	d, err := clusterpb.NewProcessClient(a.toProcess("describe", addr)).Describe(ctx, &clusterpb.DescribeRequest{})
-	p := Process{LogLevel: d.GetLogLevel(), Host: d.GetHost()}
-	for _, x := range d.GetProperties() {
-		p.Properties = append(p.Properties, Property{x.GetName(), x.GetValue(), x.GetSource()})
-	}
-	return p, err
+// Process asks the master or worker at addr, host:port, about itself. Secret values of properties are masked.
+func (a *Admin) Process(ctx context.Context, addr string) (*clusterpb.ProcessDescription, error) {
+	return clusterpb.NewProcessClient(a.toProcess("describe", addr)).Describe(ctx, &clusterpb.DescribeRequest{})
 }
 
 // CheckPorts has the master or worker at addr connect to some host:port of the cluster, or does so itself if addr is empty. closed says why that
@@ -102,15 +87,9 @@ func (a *Admin) FilePath(ctx context.Context, id int64) (string, error) {
 	return source.GetPath(), err
 }
 
-// ConsoleLink opens the console of one master with the rights of a user, once.
-type ConsoleLink struct {
-	URL   string
-	User  string
-	Valid time.Duration
-}
-
 // ConsoleLink asks the master at host:port for a link or, if master is empty, one after the other until one gives it. That needs no leader.
-func (a *Admin) ConsoleLink(ctx context.Context, master string) (ConsoleLink, error) {
+// The link opens the console of that master with the rights of the caller, once.
+func (a *Admin) ConsoleLink(ctx context.Context, master string) (*clusterpb.ConsoleLink, error) {
 	masters := a.conn.masters.callOrder()
 	if master != "" {
 		masters = []string{master}
@@ -122,7 +101,7 @@ func (a *Admin) ConsoleLink(ctx context.Context, master string) (ConsoleLink, er
 		link, err := clusterpb.NewConsoleClient(a.conn.toMaster(addr)).Login(within, &clusterpb.ConsoleLoginRequest{})
 		cancel()
 		if err == nil {
-			return ConsoleLink{link.GetUrl(), link.GetUser(), time.Duration(link.GetValidMs()) * time.Millisecond}, nil
+			return link, nil
 		}
 		if wire.Unreached(err) || status.Code(err) == codes.DeadlineExceeded {
 			silent = append(silent, addr+" ("+wire.Reason(err)+")")
@@ -133,24 +112,13 @@ func (a *Admin) ConsoleLink(ctx context.Context, master string) (ConsoleLink, er
 	if failure == nil {
 		failure = wire.FromStatus("console", "/", status.Error(codes.Unavailable, "No master answers at "+strings.Join(silent, ", ")+". Start one, or check the network."))
 	}
-	return ConsoleLink{}, failure
-}
-
-// MountSession is a FUSE mount as the leader knows it.
-type MountSession struct {
-	Host           string
-	Point, Release string // empty unless the mount has called [FS.Introduce]
-	Connected      bool   // false: the leader waits for it to come back
-	OpenFiles      int64
+	return nil, failure
 }
 
 // MountSessions lists the FUSE mounts, by host. It is for superusers.
-func (a *Admin) MountSessions(ctx context.Context) (sessions []MountSession, err error) {
+func (a *Admin) MountSessions(ctx context.Context) ([]*clusterpb.MountSession, error) {
 	list, err := clusterpb.NewConsoleClient(a.conn.toLeader("sessions", "/")).ListSessions(ctx, &clusterpb.ListSessionsRequest{})
-	for _, s := range list.GetSessions() {
-		sessions = append(sessions, MountSession{s.GetHost(), s.GetPoint(), s.GetRelease(), s.GetConnected(), s.GetOpenFiles()})
-	}
-	return sessions, err
+	return list.GetSessions(), err
 }
 
 // AccessKey lets a client of the S3 proxy act as a user.

@@ -15,46 +15,22 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Health is what the leader finds wrong with the cluster.
-type Health struct {
-	Faults      []Fault
-	FilesAtRisk int64 // whose only copy is on a worker that cannot serve it
-	Changes     int64 // that the leader has committed since it started
-}
-
-// Fault is one thing that is wrong, and what to do about it.
-type Fault struct {
-	Kind            string // as in the metric goosefs_cluster_faults
-	Subject         string // the address of a process, or the path of a source
-	Problem, Remedy string
-}
-
-// Health asks the leader. With probe it first sends a request to each source, unless it has just done so.
-func (a *Admin) Health(ctx context.Context, probe bool) (Health, error) {
-	r, err := clusterpb.NewHealthClient(a.conn.toLeader("health", "/")).CheckHealth(ctx, &clusterpb.HealthRequest{ProbeSources: probe})
-	h := Health{FilesAtRisk: r.GetFilesAtRisk(), Changes: r.GetChanges()}
-	for _, x := range r.GetFaults() {
-		h.Faults = append(h.Faults, Fault{x.GetKind(), x.GetSubject(), x.GetProblem(), x.GetRemedy()})
-	}
-	return h, err
+// Health asks the leader what is wrong with the cluster. With probe it first sends a request to each source, unless it has just done so.
+func (a *Admin) Health(ctx context.Context, probe bool) (*clusterpb.HealthReport, error) {
+	return clusterpb.NewHealthClient(a.conn.toLeader("health", "/")).CheckHealth(ctx, &clusterpb.HealthRequest{ProbeSources: probe})
 }
 
 // ProbeSource has each worker send a request to the source that is mounted at a path, and returns the faults of that source.
-func (a *Admin) ProbeSource(ctx context.Context, path string) (faults []Fault, err error) {
+func (a *Admin) ProbeSource(ctx context.Context, path string) ([]*clusterpb.Fault, error) {
 	r, err := clusterpb.NewHealthClient(a.conn.toLeader("health", path)).CheckHealth(ctx, &clusterpb.HealthRequest{ProbeMount: path})
-	for _, x := range r.GetFaults() {
-		if x.GetKind() == "source" && x.GetSubject() == path {
-			faults = append(faults, Fault{x.GetKind(), x.GetSubject(), x.GetProblem(), x.GetRemedy()})
-		}
-	}
-	return faults, err
+	return slices.DeleteFunc(r.GetFaults(), func(x *clusterpb.Fault) bool { return x.GetKind() != "source" || x.GetSubject() != path }), err
 }
 
 const proxyReportEvery = 5 * time.Second
 
 // ReportProxy tells all masters that a proxy runs at an address, and which faults it finds, until ctx ends. Then it tells them that the
 // proxy has stopped in order.
-func (a *Admin) ReportProxy(ctx context.Context, address string, faults func() []Fault) {
+func (a *Admin) ReportProxy(ctx context.Context, address string, faults func() []*clusterpb.Fault) {
 	send := func(r *clusterpb.ProxyReport) {
 		a.conn.callAllMasters(context.WithoutCancel(ctx), func(ctx context.Context, conn *grpc.ClientConn) {
 			_, _ = clusterpb.NewHealthClient(conn).ReportProxy(ctx, r) // a master that misses it gets the next
@@ -64,11 +40,7 @@ func (a *Admin) ReportProxy(ctx context.Context, address string, faults func() [
 		if a.conn.masters.refreshDue(time.Now()) {
 			_ = a.conn.LearnMasters(ctx) // or the next time
 		}
-		r := &clusterpb.ProxyReport{Address: address}
-		for _, x := range faults() {
-			r.Faults = append(r.Faults, &clusterpb.Fault{Problem: x.Problem, Remedy: x.Remedy})
-		}
-		send(r)
+		send(&clusterpb.ProxyReport{Address: address, Faults: faults()})
 	}
 	send(&clusterpb.ProxyReport{Address: address, Stopping: true})
 }

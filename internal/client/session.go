@@ -383,7 +383,7 @@ func subscriptionMessage(sub wire.Subscription) *clusterpb.Subscription {
 // Introduce has the sessions of this client tell the leader where they are mounted, and the release of their program.
 func (f *FS) Introduce(point, release string) {
 	text := func(s string) string { return strings.ToValidUTF8(s, "?") } // else the report could not be sent
-	f.mount.Store(&MountSession{Host: text(f.cfg.Host), Point: text(point), Release: text(release)})
+	f.mount.Store(&clusterpb.MountSession{Host: text(f.cfg.Host), Point: text(point), Release: text(release)})
 }
 
 // Dropped is the mount's ledger of the writes that it could not publish. The session takes them to each leader.

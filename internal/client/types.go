@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 )
 
@@ -127,9 +128,9 @@ type Worker struct {
 	OnlyHere     int64
 	Stuck        string
 
-	Silent bool        // it is connected, but its reports are overdue
-	Unfit  bool        // no folder of its tiers is in service
-	Disks  []DiskFault // its folders that are out of service
+	Silent bool                           // it is connected, but its reports are overdue
+	Unfit  bool                           // no folder of its tiers is in service
+	Disks  []*clusterpb.WorkerHealth_Disk // its folders that are out of service
 
 	Written       int64         // bytes from clients
 	Failed, Reads int64         // reads and writes of blocks that failed; reads of blocks
@@ -140,13 +141,6 @@ type Worker struct {
 
 // Avoided reports whether a worker that lives is asked only if no other one can serve.
 func (w Worker) Avoided() bool { return w.Silent || w.Unfit }
-
-// DiskFault is a worker's folder that is out of service.
-type DiskFault struct {
-	Path   string
-	State  string // slow, hung or failed
-	Detail string
-}
 
 // Tier is one kind of storage of a worker.
 type Tier struct {

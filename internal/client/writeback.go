@@ -353,18 +353,9 @@ func (u Unstored) String() string {
 	return text
 }
 
-// PersistTries is how the tries to bring a file into the under file system went, as far as the leader knows.
-type PersistTries struct {
-	Failed int64         // so many
-	Reason string        // why the last one failed
-	Errno  syscall.Errno // of the reason
-	Stuck  bool          // for that reason the next one fails, too, unless somebody does something about it
-}
-
 // PersistTries tells how the tries to persist a file went that is not persisted.
-func (wb *WriteBack) PersistTries(ctx context.Context, path string) (PersistTries, error) {
-	t, err := clusterpb.NewClusterClient(wb.conn.toLeader("persist", path)).Persistence(ctx, &clusterpb.PersistenceRequest{Path: path})
-	return PersistTries{Failed: t.GetFailed(), Reason: t.GetReason(), Errno: syscall.Errno(t.GetErrno()), Stuck: t.GetStuck()}, err
+func (wb *WriteBack) PersistTries(ctx context.Context, path string) (*clusterpb.PersistenceTries, error) {
+	return clusterpb.NewClusterClient(wb.conn.toLeader("persist", path)).Persistence(ctx, &clusterpb.PersistenceRequest{Path: path})
 }
 
 // Persist has a file that is only cached brought into the under file system, in the background.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/doctor"
 )
 
@@ -22,7 +22,7 @@ type configuration struct {
 }
 
 type property struct {
-	client.Property
+	*clusterpb.ProcessProperty
 	Meaning string
 }
 
@@ -60,7 +60,7 @@ func (c *Console) configuration(ctx context.Context, v *visit) (any, error) {
 	for _, row := range conf.Table() {
 		meanings[row.Name] = cmp.Or(row.Ignored, row.Meaning)
 	}
-	for _, x := range p.Properties {
+	for _, x := range p.GetProperties() {
 		switch row := (property{x, meanings[x.Name]}); {
 		case !strings.Contains(strings.ToLower(x.Name+"="+x.Value), strings.ToLower(page.Filter)):
 		case x.Source == "DEFAULT":

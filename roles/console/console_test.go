@@ -77,7 +77,7 @@ func (s *site) browser() browser {
 func (s *site) link(user string) string {
 	link, err := s.cluster.ClientOf(user).ConsoleLink(s.t.Context(), s.cluster.Addresses()[s.master])
 	must(s.t, err)
-	return link.URL
+	return link.Url
 }
 
 func (s *site) as(user string) browser {

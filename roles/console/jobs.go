@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 )
 
 // job has only the names that the visitor may see: the others are empty.
@@ -22,7 +23,7 @@ type job struct {
 
 	Reason   string
 	Failed   int64
-	Failures []client.JobFailure
+	Failures []*clusterpb.JobFailure
 	Unnamed  int64 // failures besides these
 }
 
@@ -74,7 +75,7 @@ func (v *visit) jobOf(ctx context.Context, j client.Job) job {
 	} else {
 		for _, f := range j.Failures {
 			if v.maySee(ctx, f.Path) {
-				shown.Failures = append(shown.Failures, client.JobFailure{Path: f.Path})
+				shown.Failures = append(shown.Failures, &clusterpb.JobFailure{Path: f.Path})
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/doctor"
 )
 
@@ -58,7 +59,7 @@ func (c *Console) overview(ctx context.Context, v *visit) (any, error) {
 	if o.Risk != nil {
 		o.Risk.CacheOnly = cacheOnly
 	}
-	if last := c.doctor.latest(ctx, fmt.Sprint(v.quorum.Leader, v.quorum.Silent(), len(v.quorum.state.Problems), o.Workers.Live, o.Workers.Lost, len(health.Faults), cacheOnly > 0)); last != nil {
+	if last := c.doctor.latest(ctx, fmt.Sprint(v.quorum.Leader, v.quorum.Silent(), len(v.quorum.state.Problems), o.Workers.Live, o.Workers.Lost, len(health.GetFaults()), cacheOnly > 0)); last != nil {
 		o.Checked, o.MeanGet = true, last.meanGet
 		o.Problems, o.Hints = findingsFor(v.SeesAll, byClientAddress(last.findings, v.quorum.state.Masters), last.failure)
 	}
@@ -235,7 +236,7 @@ type workers struct {
 	Shares  []client.ShareUsage
 	Direct  int64 // bytes that clients have read from the disks of workers, by their estimate
 
-	Mounts       []client.MountSession
+	Mounts       []*clusterpb.MountSession
 	MountsHidden bool // they are for superusers
 }
 

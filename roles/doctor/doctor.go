@@ -19,6 +19,7 @@ import (
 	"goosefs/internal/conf"
 	"goosefs/internal/host/hostcheck"
 	"goosefs/internal/proc"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/cmdline"
 )
 
@@ -103,8 +104,8 @@ func MasterFindings(state client.Cluster) (found []Finding) {
 type checkup struct {
 	Options
 	found  []Finding
-	health *client.Health  // once asked for
-	skip   map[string]bool // addresses of processes that do not answer, and have been named for that
+	health *clusterpb.HealthReport // once asked for
+	skip   map[string]bool         // addresses of processes that do not answer, and have been named for that
 }
 
 // printf adds to the text of the report. The owner of the writer notices its errors.
@@ -153,11 +154,11 @@ type Cluster interface {
 	Cluster(ctx context.Context) (client.Cluster, error)
 	ClusterOf(ctx context.Context, master string) (client.Cluster, error)
 	Workers(ctx context.Context) ([]client.Worker, error)
-	Health(ctx context.Context, probe bool) (client.Health, error)
+	Health(ctx context.Context, probe bool) (*clusterpb.HealthReport, error)
 	PlanRecovery(ctx context.Context) (client.Recovery, error)
-	Process(ctx context.Context, addr string) (client.Process, error)
+	Process(ctx context.Context, addr string) (*clusterpb.ProcessDescription, error)
 	CheckPorts(ctx context.Context, addr string, targets []string) (closed map[string]string, webPort int, err error)
-	MountSessions(ctx context.Context) (sessions []client.MountSession, err error)
+	MountSessions(ctx context.Context) (sessions []*clusterpb.MountSession, err error)
 	Mounts(ctx context.Context) ([]client.MountPoint, error)
 	Uploads(ctx context.Context) ([]client.Upload, error)
 	Backlog(ctx context.Context, path string, most int) (client.Backlog, error)
@@ -248,7 +249,7 @@ func (d *checkup) examined(ctx context.Context) ([]Process, error) {
 
 // mayNotAnswer reports whether a worker has a fault that doctor names, and that may keep it from describing its host.
 func mayNotAnswer(w client.Worker) bool {
-	return w.Silent || slices.ContainsFunc(w.Disks, func(d client.DiskFault) bool { return d.State == "hung" })
+	return w.Silent || slices.ContainsFunc(w.Disks, func(d *clusterpb.WorkerHealth_Disk) bool { return d.State == "hung" })
 }
 
 // reportFaults prints the leader's faults of some kinds, and reports whether there are none.
@@ -259,7 +260,7 @@ func (d *checkup) reportFaults(ctx context.Context, category string, kinds ...st
 		if err != nil {
 			return false, err
 		}
-		d.health = &h
+		d.health = h
 	}
 	healthy = true
 	for _, f := range d.health.Faults {

@@ -10,6 +10,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/proc"
+	"goosefs/internal/wire/clusterpb"
 )
 
 func TestWorkersOnLoopback(t *testing.T) {
@@ -28,11 +29,11 @@ type unasked = Cluster
 // upgradedCluster has a leader of release 2.
 type upgradedCluster struct {
 	unasked
-	mounts             []client.MountSession
+	mounts             []*clusterpb.MountSession
 	listErr, leaderErr error
 }
 
-func (c upgradedCluster) MountSessions(context.Context) ([]client.MountSession, error) {
+func (c upgradedCluster) MountSessions(context.Context) ([]*clusterpb.MountSession, error) {
 	return c.mounts, c.listErr
 }
 
@@ -43,8 +44,8 @@ func (c upgradedCluster) ClusterOf(context.Context, string) (client.Cluster, err
 }
 
 func TestReportTakeovers(t *testing.T) {
-	mount := func(point, release string) []client.MountSession {
-		return []client.MountSession{{Host: "h", Point: point, Release: release, Connected: true}}
+	mount := func(point, release string) []*clusterpb.MountSession {
+		return []*clusterpb.MountSession{{Host: "h", Point: point, Release: release, Connected: true}}
 	}
 	const failed = "The takeover of the mount at /failed on this host failed"
 	for name, c := range map[string]struct {

@@ -13,6 +13,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/host/hostcheck"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/cmdline"
 )
 
@@ -176,7 +177,7 @@ func (d *checkup) reportTakeovers(ctx context.Context) (healthy bool, err error)
 	healthy = true
 	if d.Fallbacks != nil {
 		for _, f := range d.Fallbacks() {
-			ofCluster := slices.ContainsFunc(mounts, func(m client.MountSession) bool { return m.Point == f.Point })
+			ofCluster := slices.ContainsFunc(mounts, func(m *clusterpb.MountSession) bool { return m.Point == f.Point })
 			if ofCluster || unlisted {
 				healthy = false
 				d.finding("clients", "", fmt.Sprintf("The takeover of the mount at %s on this host failed: the earlier program serves it again.", cmdline.Shown(f.Point)),
@@ -196,7 +197,7 @@ func (d *checkup) reportTakeovers(ctx context.Context) (healthy bool, err error)
 }
 
 // otherReleases returns a sentence for each release, other than the leader's, that connected mounts run.
-func otherReleases(mounts []client.MountSession, leader string) (problems []string) {
+func otherReleases(mounts []*clusterpb.MountSession, leader string) (problems []string) {
 	const named = 5
 	places := map[string][]string{}
 	for _, m := range mounts {

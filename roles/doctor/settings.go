@@ -218,7 +218,7 @@ func withCredentials(mounts []client.MountPoint) (paths []string) {
 func propertiesOf(ctx context.Context, c Cluster, p Process) (map[string]string, error) {
 	x, err := c.Process(ctx, p.Address)
 	properties := make(map[string]string)
-	for _, property := range x.Properties {
+	for _, property := range x.GetProperties() {
 		if property.Name == permissionsProperty && property.Source == "DEFAULT" {
 			property.Value = "true" // also in a process of 0.7, once it is upgraded
 		}

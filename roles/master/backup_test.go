@@ -15,6 +15,7 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
 	"goosefs/test/wait"
@@ -156,7 +157,7 @@ func TestBackupWhileWritesGoOn(t *testing.T) {
 	finish := sync.OnceFunc(func() { close(stop); working.Wait() })
 	defer finish()
 	type taken struct {
-		client.Backup
+		*clusterpb.BackupDone
 		before, after int64 // directories
 	}
 	var backups []taken
@@ -165,7 +166,7 @@ func TestBackupWhileWritesGoOn(t *testing.T) {
 		var b taken
 		var err error
 		b.before = leading(t, f).Dirs
-		b.Backup, err = f.Backup(t.Context(), filepath.Join(q.dir, "backups"))
+		b.BackupDone, err = f.Backup(t.Context(), filepath.Join(q.dir, "backups"))
 		must(t, err)
 		b.after = leading(t, f).Dirs + 1 // one may be made and not counted yet
 		backups = append(backups, b)

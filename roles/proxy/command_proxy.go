@@ -18,6 +18,7 @@ import (
 	"goosefs/internal/pki"
 	"goosefs/internal/retry"
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/daemon"
 
 	"github.com/urfave/cli/v2"
@@ -126,9 +127,9 @@ func reportProxy(own client.Config, cfg *conf.Conf, listens net.Addr) (stop func
 	go func() {
 		defer close(ended)
 		defer masters.Close()
-		masters.ReportProxy(ctx, address, func() (faults []client.Fault) {
+		masters.ReportProxy(ctx, address, func() (faults []*clusterpb.Fault) {
 			for _, f := range hostcheck.CertificateFindings(cfg, conf.RoleProxy, time.Now()) {
-				faults = append(faults, client.Fault{Problem: f.Problem, Remedy: f.Remedy})
+				faults = append(faults, &clusterpb.Fault{Problem: f.Problem, Remedy: f.Remedy})
 			}
 			return faults
 		})

@@ -7,6 +7,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/doctor"
 )
 
@@ -25,7 +26,7 @@ type cluster interface {
 
 	Create(ctx context.Context, path string, o client.CreateOptions) (newFile, error)
 	PersistAfter(ctx context.Context, path string, wait time.Duration) error
-	PersistTries(ctx context.Context, path string) (client.PersistTries, error)
+	PersistTries(ctx context.Context, path string) (*clusterpb.PersistenceTries, error)
 
 	Drain(ctx context.Context, path string, patience time.Duration, progress func(client.Backlog)) error
 	Dropped(ctx context.Context, q wire.DroppedQuery) (wire.DroppedFiles, error)
@@ -70,7 +71,7 @@ type cluster interface {
 	Rejoin(ctx context.Context, master, cluster string) error
 	Recover(ctx context.Context, survivor string, force bool) (client.Recovery, error)
 	Checkpoint(ctx context.Context) (host string, err error)
-	Backup(ctx context.Context, dir string) (client.Backup, error)
+	Backup(ctx context.Context, dir string) (*clusterpb.BackupDone, error)
 }
 
 // file is an open file: one version of it.
@@ -116,7 +117,7 @@ type administration interface {
 	SetLogLevel(ctx context.Context, addr, level string) (was string, err error)
 	HotFiles(ctx context.Context, addr string) (map[int64]int64, error)
 	FilePath(ctx context.Context, id int64) (string, error)
-	ConsoleLink(ctx context.Context, master string) (client.ConsoleLink, error)
+	ConsoleLink(ctx context.Context, master string) (*clusterpb.ConsoleLink, error)
 	ClearMetrics(ctx context.Context) error
 	ClearWorkerMetrics(ctx context.Context, addr string) error
 

@@ -174,7 +174,7 @@ func collectConfig(ctx context.Context, s *session, a *archive) error {
 	return eachProcess(ctx, s, a, func(p doctor.Process) (string, string, error) {
 		x, err := s.opened.Process(ctx, p.Address)
 		var text strings.Builder
-		for _, e := range x.Properties {
+		for _, e := range x.GetProperties() {
 			fmt.Fprintf(&text, "%s=%s (%s)\n", e.Name, e.Value, e.Source)
 		}
 		return "config/" + p.Kind + "-" + strings.ReplaceAll(p.Address, ":", "-") + ".txt", text.String(), err
@@ -221,7 +221,7 @@ func collectEnv(ctx context.Context, s *session, a *archive) error {
 	}
 	return eachProcess(ctx, s, a, func(p doctor.Process) (string, string, error) {
 		x, err := s.opened.Process(ctx, p.Address)
-		return "env/" + p.Kind + "-" + strings.ReplaceAll(p.Address, ":", "-") + ".json", string(x.Host) + "\n", err
+		return "env/" + p.Kind + "-" + strings.ReplaceAll(p.Address, ":", "-") + ".json", string(x.GetHost()) + "\n", err
 	})
 }
 

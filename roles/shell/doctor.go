@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"time"
 
 	"goosefs/internal/host/hostcheck"
 	"goosefs/internal/secrets"
@@ -105,11 +106,12 @@ func consoleVerb() verb {
 			secrets.Protect(s.flags.App.Writer)
 			switch {
 			case s.wantsJSON():
-				return s.json(map[string]any{"url": link.URL, "user": link.User, "validMs": link.Valid.Milliseconds()})
+				return s.json(map[string]any{"url": link.Url, "user": link.User, "validMs": link.ValidMs})
 			case s.watched:
-				fmt.Fprintf(s.errOut, "This link logs you in as %s. It works once, for %.0f minutes.\n", cmdline.Shown(cmp.Or(link.User, "nobody")), link.Valid.Minutes())
+				valid := time.Duration(link.ValidMs) * time.Millisecond
+				fmt.Fprintf(s.errOut, "This link logs you in as %s. It works once, for %.0f minutes.\n", cmdline.Shown(cmp.Or(link.User, "nobody")), valid.Minutes())
 			}
-			return s.printf("%s\n", s.name(link.URL))
+			return s.printf("%s\n", s.name(link.Url))
 		},
 	}
 }

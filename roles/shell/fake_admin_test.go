@@ -13,6 +13,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/host/hostcheck"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/doctor"
 )
 
@@ -66,13 +67,13 @@ func (f *fakeCluster) CheckConsistency(_ context.Context, p string) (wrong []str
 }
 
 // Process is one of a cluster whose hosts are as hosts says.
-func (f *fakeCluster) Process(_ context.Context, addr string) (client.Process, error) {
+func (f *fakeCluster) Process(_ context.Context, addr string) (*clusterpb.ProcessDescription, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.mu.fails["process "+addr]; err != nil {
-		return client.Process{}, err
+		return nil, err
 	}
-	p := client.Process{LogLevel: cmp.Or(f.admin.levels[addr], "info"), Host: fmt.Appendf(nil, `{"host":%q,"timeMs":%d}`, doctor.HostOf(addr), time.Now().UnixMilli())}
+	p := &clusterpb.ProcessDescription{LogLevel: cmp.Or(f.admin.levels[addr], "info"), Host: fmt.Appendf(nil, `{"host":%q,"timeMs":%d}`, doctor.HostOf(addr), time.Now().UnixMilli())}
 	if facts := f.admin.hosts[addr]; facts != "" {
 		p.Host = []byte(facts)
 	}
@@ -81,7 +82,7 @@ func (f *fakeCluster) Process(_ context.Context, addr string) (client.Process, e
 		if own, ok := f.admin.properties[addr+" "+e.Name]; ok {
 			value = own
 		}
-		p.Properties = append(p.Properties, client.Property{Name: e.Name, Value: value, Source: "DEFAULT"})
+		p.Properties = append(p.Properties, &clusterpb.ProcessProperty{Name: e.Name, Value: value, Source: "DEFAULT"})
 	}
 	return p, nil
 }
@@ -91,17 +92,17 @@ func (f *fakeCluster) CheckPorts(context.Context, string, []string) (map[string]
 	return nil, 0, nil
 }
 
-func (f *fakeCluster) ConsoleLink(_ context.Context, master string) (client.ConsoleLink, error) {
+func (f *fakeCluster) ConsoleLink(_ context.Context, master string) (*clusterpb.ConsoleLink, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	url := "http://" + doctor.HostOf(cmp.Or(master, f.mu.state.Leader)) + ":26001/login#TICKET"
-	return client.ConsoleLink{URL: url, User: "hadoop", Valid: 2 * time.Minute}, f.mu.fails["console "+master]
+	return &clusterpb.ConsoleLink{Url: url, User: "hadoop", ValidMs: 120_000}, f.mu.fails["console "+master]
 }
 
-func (f *fakeCluster) MountSessions(context.Context) ([]client.MountSession, error) {
+func (f *fakeCluster) MountSessions(context.Context) ([]*clusterpb.MountSession, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return []client.MountSession{
+	return []*clusterpb.MountSession{
 		{Host: "10.0.0.7", Connected: true}, {Host: "gpu-1", Point: "/mnt/a\nb", Release: "0.5.0", OpenFiles: 1200},
 	}, f.mu.fails["sessions /"]
 }

@@ -13,6 +13,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 
 	"github.com/cockroachdb/datadriven"
 )
@@ -88,7 +89,7 @@ func (f *fakeCluster) Job(_ context.Context, id int64) (client.Job, error) {
 	}
 	switch j.Status {
 	case "CREATED":
-		j.Status, j.Tasks = "RUNNING", []client.JobTask{{Worker: "hbase-worker-0", Pieces: 1, Bytes: 100, Pending: 2}}
+		j.Status, j.Tasks = "RUNNING", []*clusterpb.JobTask{{Worker: "hbase-worker-0", Pieces: 1, Bytes: 100, Pending: 2}}
 		for _, p := range f.belowLocked(j.Path) {
 			if i := f.mu.nodes[p]; !i.Dir {
 				j.TotalFiles++
@@ -116,7 +117,7 @@ func (f *fakeCluster) finishLocked(j *client.Job) {
 			j.Bytes += i.Length
 		case err != nil:
 			j.Failed++
-			j.Failures = append(j.Failures, client.JobFailure{Path: p, Reason: err.Error()})
+			j.Failures = append(j.Failures, &clusterpb.JobFailure{Path: p, Reason: err.Error()})
 		case j.Name == "Persist" && i.Persistence != "PERSISTED":
 			i.Persistence = "PERSISTED"
 			j.Files++

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/doctor"
 )
 
@@ -326,15 +327,15 @@ func (f *fakeCluster) LoadTree(context.Context, string, client.StatOptions) (boo
 }
 
 // PersistTries is of a file that the fake cannot persist: each try failed, and there is one at each question.
-func (f *fakeCluster) PersistTries(_ context.Context, p string) (client.PersistTries, error) {
+func (f *fakeCluster) PersistTries(_ context.Context, p string) (*clusterpb.PersistenceTries, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	why := f.mu.fails["stuck "+p]
 	if why == nil {
-		return client.PersistTries{}, nil
+		return &clusterpb.PersistenceTries{}, nil
 	}
 	f.mu.persistTries++
-	return client.PersistTries{Failed: f.mu.persistTries, Reason: why.Error(), Errno: errnoOf(why), Stuck: errnoOf(why) == syscall.EEXIST}, nil
+	return &clusterpb.PersistenceTries{Failed: f.mu.persistTries, Reason: why.Error(), Errno: int32(errnoOf(why)), Stuck: errnoOf(why) == syscall.EEXIST}, nil
 }
 
 func (f *fakeCluster) Mkdir(_ context.Context, p string, o client.MkdirOptions) error {
@@ -497,8 +498,8 @@ func (f *fakeCluster) AddMaster(_ context.Context, addr string) error {
 	return nil
 }
 
-func (f *fakeCluster) Health(context.Context, bool) (client.Health, error) {
-	return client.Health{}, nil
+func (f *fakeCluster) Health(context.Context, bool) (*clusterpb.HealthReport, error) {
+	return &clusterpb.HealthReport{}, nil
 }
 
 func (f *fakeCluster) RemoveMaster(_ context.Context, addr string) error {
@@ -536,11 +537,11 @@ func (f *fakeCluster) Checkpoint(context.Context) (string, error) {
 	return "hbase-master-0", f.mu.fails["checkpoint /"]
 }
 
-func (f *fakeCluster) Backup(_ context.Context, dir string) (client.Backup, error) {
+func (f *fakeCluster) Backup(_ context.Context, dir string) (*clusterpb.BackupDone, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if dir == "" {
 		dir = "/goosefs_backups"
 	}
-	return client.Backup{Host: "hbase-master-0", Path: dir + "/goosefs-backup-2026-03-11-1773200000000.gz", Entries: 4}, f.mu.fails["backup "+dir]
+	return &clusterpb.BackupDone{Host: "hbase-master-0", Path: dir + "/goosefs-backup-2026-03-11-1773200000000.gz", Entries: 4}, f.mu.fails["backup "+dir]
 }

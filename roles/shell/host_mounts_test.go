@@ -16,6 +16,7 @@ import (
 	"goosefs/internal/conf"
 	"goosefs/internal/host"
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/test/rolestest"
 )
 
@@ -153,7 +154,7 @@ func TestStatusOfABacklog(t *testing.T) {
 func TestStatusNamesDiskErrors(t *testing.T) {
 	for state, want := range map[string]string{"damaged": "/c is on a damaged disk: why", "failed": "/c is on a failed disk: why", "slow": ""} {
 		var st mountStatus
-		if st.addDisks([]client.Worker{{Live: true, Disks: []client.DiskFault{{Path: "/c", State: state, Detail: "why"}}}}); st.Problem != want {
+		if st.addDisks([]client.Worker{{Live: true, Disks: []*clusterpb.WorkerHealth_Disk{{Path: "/c", State: state, Detail: "why"}}}}); st.Problem != want {
 			t.Errorf("%q, want %q", st.Problem, want)
 		}
 	}
@@ -161,7 +162,7 @@ func TestStatusNamesDiskErrors(t *testing.T) {
 
 func TestStatusNamesAFailingSource(t *testing.T) {
 	var st mountStatus
-	st.addSource([]client.Fault{
+	st.addSource([]*clusterpb.Fault{
 		{Kind: "costly_refresh", Problem: "A hint: none."},
 		{Kind: "source", Problem: "The source of /m (s3://b/) fails the reads of worker h:1: dial: refused."},
 	})

@@ -16,6 +16,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/retry"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
@@ -178,7 +179,7 @@ func backupVerb() verb {
 			if err != nil {
 				return err
 			}
-			var b client.Backup
+			var b *clusterpb.BackupDone
 			switch output := s.flags.String("output"); {
 			case output == "":
 				b, err = c.Backup(ctx, s.arg(0))
@@ -202,13 +203,14 @@ func backupVerb() verb {
 }
 
 // downloadBackup writes a backup to a path of this host, whole or not at all.
-func downloadBackup(ctx context.Context, c cluster, output string) (b client.Backup, err error) {
+func downloadBackup(ctx context.Context, c cluster, output string) (b *clusterpb.BackupDone, err error) {
 	masters, able := c.(interface {
 		CopyBackup(context.Context, *os.File) (int64, error)
 	})
 	if !able {
 		return b, errors.ErrUnsupported
 	}
+	b = new(clusterpb.BackupDone)
 	b.Host, _ = os.Hostname()
 	if b.Path, err = filepath.Abs(output); err != nil {
 		return b, err

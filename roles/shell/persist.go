@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/cmdline"
 
 	"github.com/urfave/cli/v2"
@@ -208,8 +209,8 @@ func persistOne(ctx context.Context, c cluster, path string, wait, timeout time.
 			return faultf("persist", path, syscall.EIO, "Cannot persist %s: the worker that holds it is lost; if the worker returns, the file is persisted", path)
 		}
 		tries, _ := c.PersistTries(ctx, path)
-		if tries.Stuck && tries.Failed != before.Failed {
-			return faultf("persist", path, tries.Errno, "Cannot persist %s: %s; fix this and run the command again to retry at once", path, tries.Reason)
+		if tries.GetStuck() && tries.Failed != before.GetFailed() {
+			return faultf("persist", path, syscall.Errno(tries.Errno), "Cannot persist %s: %s; fix this and run the command again to retry at once", path, tries.Reason)
 		}
 		select {
 		case <-time.After(pause):
@@ -221,9 +222,9 @@ func persistOne(ctx context.Context, c cluster, path string, wait, timeout time.
 	}
 }
 
-func timedOut(path string, tries client.PersistTries) error {
+func timedOut(path string, tries *clusterpb.PersistenceTries) error {
 	why := ""
-	if tries.Failed > 0 {
+	if tries.GetFailed() > 0 {
 		why = fmt.Sprintf("; of %d tries the last failed: %s", tries.Failed, tries.Reason)
 	}
 	return faultf("persist", path, syscall.ETIMEDOUT, "Timed out waiting for file to be persisted: %s%s; it goes on in the background", path, why)

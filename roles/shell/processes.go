@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/doctor"
 
 	"github.com/urfave/cli/v2"
@@ -139,9 +140,9 @@ func setLogLevel(ctx context.Context, s *session, c cluster, list []doctor.Proce
 		if level != "" {
 			was, err = c.SetLogLevel(ctx, p.Address, level)
 		} else {
-			var found client.Process
+			var found *clusterpb.ProcessDescription
 			found, err = c.Process(ctx, p.Address)
-			now, was = found.LogLevel, found.LogLevel
+			now, was = found.GetLogLevel(), found.GetLogLevel()
 		}
 		switch {
 		case stops(err):

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/cmdline"
 	"goosefs/roles/doctor"
 
@@ -437,7 +438,7 @@ func reportClients(ctx context.Context, s *session, c cluster) error {
 		return err
 	}
 	if s.wantsJSON() {
-		return objects(s, sessions, func(m client.MountSession) map[string]any {
+		return objects(s, sessions, func(m *clusterpb.MountSession) map[string]any {
 			return map[string]any{"host": m.Host, "mountPoint": m.Point, "release": m.Release, "connected": m.Connected, "openFiles": m.OpenFiles}
 		})
 	}

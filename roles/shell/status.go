@@ -12,6 +12,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/proc"
 	"goosefs/internal/wire"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/cmdline"
 	"goosefs/roles/doctor"
 	"goosefs/ufs"
@@ -218,9 +219,9 @@ func askMount(ctx context.Context, s *session, m HostMount, st *mountStatus) err
 	st.addFullDisk(state.Full, m.Folder)
 	st.Requests = askBusiest(ctx, c, m.Point)
 	health, _ := c.Health(ctx, false) // the rest is of use without it
-	st.addSource(health.Faults)
+	st.addSource(health.GetFaults())
 	st.addDropped(m, lost)
-	for _, f := range health.Faults {
+	for _, f := range health.GetFaults() {
 		if f.Kind == "costly_refresh" && st.Note == "" {
 			st.Note = strings.Replace(f.Problem, " of "+f.Subject, "", 1) + " If changes may show later, mount with --refresh 1h, or --refresh never."
 		}
@@ -229,7 +230,7 @@ func askMount(ctx context.Context, s *session, m HostMount, st *mountStatus) err
 }
 
 // addSource says why reads wait or fail, unless there is another problem.
-func (st *mountStatus) addSource(faults []client.Fault) {
+func (st *mountStatus) addSource(faults []*clusterpb.Fault) {
 	for _, f := range faults {
 		if f.Kind == "source" && st.Problem == "" {
 			_, cause, _ := strings.Cut(f.Problem, ": ") // what precedes it names the mount's internal path and worker

@@ -17,6 +17,7 @@ import (
 	"goosefs/fuse"
 	"goosefs/internal/client"
 	"goosefs/internal/host/pagecache"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/proxy"
 	"goosefs/test/need"
 	"goosefs/test/rolestest"
@@ -103,7 +104,7 @@ func (s site) wantDamage() {
 		h, err := s.fs.Health(s.t.Context(), false)
 		workers, listErr := s.fs.Workers(s.t.Context())
 		must(s.t, err, listErr)
-		return slices.ContainsFunc(h.Faults, func(f client.Fault) bool { return f.Kind == "damaged_disk" }) &&
+		return slices.ContainsFunc(h.Faults, func(f *clusterpb.Fault) bool { return f.Kind == "damaged_disk" }) &&
 			slices.ContainsFunc(workers, func(w client.Worker) bool { return w.Damaged == 1 })
 	})
 }

@@ -140,7 +140,11 @@ func (c *viewCluster) faults(probe bool) string {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return fmt.Sprint(h.Faults)
+	var faults []string
+	for _, f := range h.Faults {
+		faults = append(faults, fmt.Sprintf("{%s %s %s %s}", f.Kind, f.Subject, f.Problem, f.Remedy))
+	}
+	return fmt.Sprint(faults)
 }
 
 func (c *viewCluster) load() client.Job {

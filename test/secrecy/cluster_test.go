@@ -340,8 +340,8 @@ func (c *cluster) fetchConsole(m *master.Master, address string) {
 		c.must(errors.Join(err, answer.Body.Close()))
 		return answer
 	}
-	home := keep(browser.PostForm(server.URL+"/login", url.Values{"link": {link.URL}})).Request.URL
-	_, ticket, _ := strings.Cut(link.URL, "#")
+	home := keep(browser.PostForm(server.URL+"/login", url.Values{"link": {link.Url}})).Request.URL
+	_, ticket, _ := strings.Cut(link.Url, "#")
 	c.logins = append(c.logins, ticket, browser.Jar.Cookies(home)[0].Value)
 	for _, page := range []string{"workers", "files", "files?path=/web", "files?path=/web/g", "files?path=/web/none", "files?path=/bucket/later", "sources", "jobs", "configuration"} {
 		keep(browser.Get(server.URL + "/" + page))

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"goosefs/internal/client"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/test/rolestest"
 	"goosefs/test/wait"
 )
@@ -55,14 +56,14 @@ func TestStuckPersistence(t *testing.T) {
 			if err := f.Persist(t.Context(), test.path); err != nil {
 				t.Fatal(err)
 			}
-			var tries client.PersistTries
+			var tries *clusterpb.PersistenceTries
 			wait.Until(t, "a try fails", func() bool {
 				var err error
 				tries, err = f.PersistTries(t.Context(), test.path)
 				return err == nil && tries.Failed > 0
 			})
 			for _, says := range test.says {
-				if !tries.Stuck || tries.Errno != test.errno || !strings.Contains(tries.Reason, says) || strings.Contains(tries.Reason, ".goosefs-") {
+				if !tries.Stuck || syscall.Errno(tries.Errno) != test.errno || !strings.Contains(tries.Reason, says) || strings.Contains(tries.Reason, ".goosefs-") {
 					t.Errorf("it failed of %+v, want %v and %q", tries, test.errno, says)
 				}
 			}

@@ -83,10 +83,6 @@ func (c AddAccessKey) Encode() []byte { return encode(c) }
 
 func (c AddAccessKey) name() string { return "addaccesskey" }
 
-func (c AddAccessKey) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_AddAccessKey{AddAccessKey: &metapb.AddAccessKey{Key: c.Key.record()}}
-}
-
 func (c AddAccessKey) apply(t *tree) (*Result, error) {
 	k := c.Key
 	switch _, known := t.accessKey(k.ID); {
@@ -112,10 +108,6 @@ type RemoveAccessKey struct {
 func (c RemoveAccessKey) Encode() []byte { return encode(c) }
 
 func (c RemoveAccessKey) name() string { return "removeaccesskey" }
-
-func (c RemoveAccessKey) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_RemoveAccessKey{RemoveAccessKey: &metapb.RemoveAccessKey{Id: c.ID}}
-}
 
 func (c RemoveAccessKey) apply(t *tree) (*Result, error) {
 	if _, known := t.accessKey(c.ID); !known {

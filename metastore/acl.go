@@ -242,16 +242,6 @@ func (c SetACL) Encode() []byte { return encode(c) }
 
 func (c SetACL) name() string { return "setacl" }
 
-func (c SetACL) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_SetAcl{SetAcl: &metapb.SetACL{
-		Path: c.Path, IfId: c.IfID, Action: metapb.ACLAction(c.Action), Entries: aclRecords(c.Entries), Recursive: c.Recursive,
-	}}
-}
-
-func setACLOf(h Header, m *metapb.SetACL) SetACL {
-	return SetACL{Header: h, Path: m.Path, IfID: m.IfId, Action: ACLAction(min(uint32(m.Action), noACLKind)), Entries: aclOf(m.Entries), Recursive: m.Recursive}
-}
-
 func (c SetACL) apply(t *tree) (*Result, error) {
 	f, err := t.existing(c.name(), c.Path)
 	if err != nil {

@@ -3,8 +3,6 @@ package metastore
 import (
 	"path"
 	"slices"
-
-	"goosefs/metastore/metapb"
 )
 
 // Advance says how far records of the write-back log are. A step that does not fit its record any more does nothing. The Result
@@ -51,34 +49,6 @@ type Step struct {
 func (c Advance) Encode() []byte { return encode(c) }
 
 func (c Advance) name() string { return "advance" }
-
-func (c Advance) fill(m *metapb.Command) {
-	body := &metapb.Advance{}
-	for _, s := range c.Steps {
-		body.Steps = append(body.Steps, &metapb.Step{
-			Seq: s.Seq, Kind: uint32(s.Kind), Token: s.Token, Upload: s.Upload, Receipt: s.Receipt, Version: s.Version, Source: s.Source,
-			Weak: s.Weak, Copied: s.Copied, Stale: s.Stale, Unsure: s.Unsure, Park: uint32(s.Park), Reason: s.Reason, Described: s.Described,
-		})
-	}
-	for _, k := range c.Recent {
-		body.Recent = append(body.Recent, &metapb.RecentKey{Mount: k.Mount, Name: k.Name})
-	}
-	m.Body = &metapb.Command_Advance{Advance: body}
-}
-
-func advanceOf(h Header, m *metapb.Advance) Advance {
-	c := Advance{Header: h}
-	for _, s := range m.Steps {
-		c.Steps = append(c.Steps, Step{
-			Seq: s.Seq, Kind: StepKind(s.Kind), Token: s.Token, Upload: s.Upload, Receipt: s.Receipt, Version: s.Version, Source: s.Source,
-			Weak: s.Weak, Copied: s.Copied, Stale: s.Stale, Unsure: s.Unsure, Park: Park(s.Park), Reason: s.Reason, Described: s.Described,
-		})
-	}
-	for _, k := range m.Recent {
-		c.Recent = append(c.Recent, RecentKey{k.Mount, k.Name})
-	}
-	return c
-}
 
 func (c Advance) apply(t *tree) (*Result, error) {
 	t.rememberKeys(c.Recent)

@@ -2,8 +2,6 @@ package metastore
 
 import (
 	"encoding/binary"
-	"errors"
-	"fmt"
 	"path"
 	"slices"
 	"syscall"
@@ -29,7 +27,7 @@ type ListedChange struct {
 	// Command is a [CreateDirectory] or [CreateSymlink] without parents, a [PublishFile], [SetWithholding], [SetAttribute], [Rename] or [Delete].
 	Command  interface{ Encode() []byte }
 	ID       int64 // reserved, of a new directory or link
-	Time     int64 // that its inodes get, in place of the command's
+	Time     int64 `pb:"TimeMs"` // that its inodes get, in place of the command's
 	Expected []Expectation
 }
 
@@ -49,39 +47,6 @@ type Expectation struct {
 func (c ApplyList) Encode() []byte { return encode(c) }
 
 func (c ApplyList) name() string { return "list" }
-
-func (c ApplyList) fill(m *metapb.Command) {
-	body := &metapb.ApplyList{Number: c.Number, Trees: c.Trees, Session: c.Session}
-	for _, change := range c.Changes {
-		listed := &metapb.ListedChange{Sequence: change.Sequence, Command: messageOf(change.Command.(command)), Id: change.ID, TimeMs: change.Time}
-		for _, e := range change.Expected {
-			listed.Expected = append(listed.Expected, &metapb.Expectation{
-				Path: e.Path, Directory: e.Directory, File: e.File, Version: e.Version, Mode: e.Mode, Owner: e.Owner, Group: e.Group,
-			})
-		}
-		body.Changes = append(body.Changes, listed)
-	}
-	m.Body = &metapb.Command_ApplyList{ApplyList: body}
-}
-
-func applyListOf(h Header, m *metapb.ApplyList) (command, error) {
-	c := ApplyList{Header: h, Number: m.Number, Trees: m.Trees, Session: m.Session}
-	for _, listed := range m.Changes {
-		if listed.Command == nil {
-			return nil, errors.New("a listed change without a command")
-		}
-		inner, err := decodeMessage(listed.Command)
-		if err = errors.Join(err, checkKnown(listed)); err != nil {
-			return nil, fmt.Errorf("listed change %d: %w", listed.Sequence, err)
-		}
-		change := ListedChange{Sequence: listed.Sequence, Command: inner.(interface{ Encode() []byte }), ID: listed.Id, Time: listed.TimeMs}
-		for _, e := range listed.Expected {
-			change.Expected = append(change.Expected, Expectation{e.Path, e.Directory, e.File, e.Version, e.Mode, e.Owner, e.Group})
-		}
-		c.Changes = append(c.Changes, change)
-	}
-	return c, nil
-}
 
 // valid reports whether a list has only what its description allows.
 func (c ApplyList) valid() bool {

@@ -6,8 +6,6 @@ import (
 	"maps"
 	"strings"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 // NamespaceOnly is the [Inode.Described] of a link, or of attributes, that the UFS has not taken. They are not read from it again.
@@ -147,27 +145,6 @@ func (l *logIndex) awaitsAttributes(id int64) bool {
 		}
 	}
 	return false
-}
-
-func (a *EntryAttributes) record() *metapb.EntryAttributes {
-	if a == nil {
-		return nil
-	}
-	return &metapb.EntryAttributes{Mode: a.Mode, ModTime: a.ModTime, ModNanos: a.ModNanos, Xattr: pairs(a.Xattr), Link: a.Link}
-}
-
-func entryAttributesOf(m *metapb.EntryAttributes) *EntryAttributes {
-	if m == nil {
-		return nil
-	}
-	a := &EntryAttributes{Mode: m.Mode, ModTime: m.ModTime, ModNanos: m.ModNanos, Link: m.Link}
-	if len(m.Xattr) > 0 {
-		a.Xattr = make(map[string][]byte, len(m.Xattr))
-		for _, p := range m.Xattr {
-			a.Xattr[p.Name] = p.Value
-		}
-	}
-	return a
 }
 
 // ownersOf returns the owner and the group for the record that makes an inode in its UFS.

@@ -3,8 +3,6 @@ package metastore
 import (
 	"fmt"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 // OpID is the id a caller gave to an operation, to be able to ask again without
@@ -85,14 +83,15 @@ type command interface {
 	// name is the Op of its errors.
 	name() string
 	head() Header
-	// fill puts the body into the message.
-	fill(*metapb.Command)
+	Encode() []byte
 	// apply decides first and changes then: when it returns an error it has
 	// changed nothing.
 	apply(*tree) (*Result, error)
 }
 
 func (h Header) head() Header { return h }
+
+func (h *Header) header() *Header { return h }
 
 // Format is the newest format of commands and records that this program reads and writes. old_formats.go lists them all.
 const Format = 17
@@ -109,10 +108,6 @@ type RaiseFormat struct {
 func (c RaiseFormat) Encode() []byte { return encode(c) }
 
 func (c RaiseFormat) name() string { return "raiseformat" }
-
-func (c RaiseFormat) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_RaiseFormat{RaiseFormat: &metapb.RaiseFormat{Format: uint32(c.Format), Program: c.Program}}
-}
 
 func (c RaiseFormat) apply(t *tree) (*Result, error) {
 	t.s.mu.state.format = max(t.s.mu.state.format, c.Format)

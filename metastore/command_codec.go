@@ -1,22 +1,208 @@
 package metastore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
+	"reflect"
+	"strings"
+	"sync"
 
+	"goosefs/internal/extent"
 	"goosefs/metastore/metapb"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 )
+
+// The journal holds a command as a metapb.Command, whose body is the message with the name of the command's type. The fields of the two
+// are matched by name, in any case, or by a tag such as `pb:"ObjectVersion"`. testdata/commands.txt pins the bytes.
 
 // commandVersion rises when a command's meaning changes or it gets a field that
 // an older program must not overlook.
 const commandVersion = 1
 
-func encode(c command) []byte { return marshal(messageOf(c)) }
+// commandTypes returns a value of each command.
+func commandTypes() []command {
+	return []command{
+		CreateFile{}, CompleteFile{}, CreateDirectory{}, CreateSymlink{}, Link{}, CopyStored{}, Rename{}, Delete{}, Reap{}, Release{},
+		SetAttribute{}, SetACL{}, LoadEntries{}, Forget{}, ShareFiles{},
+		ReserveIDs{}, RetireID{}, PublishFile{}, PatchFile{}, SetWithholding{},
+		PutObject{}, StartMultipart{}, BeginPart{}, AddPart{}, AbortMultipart{},
+		AddMount{}, UpdateMount{}, RemoveMount{}, SetNamespace{}, ReplaceSecrets{}, AddAccessKey{}, RemoveAccessKey{},
+		StartJob{}, AdvanceJob{}, EndJob{},
+		ApplyList{}, RevokeGrants{}, SetSessions{}, SetLockLeases{},
+		Advance{}, BeginUpload{}, RaiseFormat{}, OpenLog{}, FinishIntent{}, PersistLinks{},
+	}
+}
 
-func messageOf(c command) *metapb.Command {
-	h := c.head()
+// codec converts between commands and their messages. It is derived from the types, and is not modified afterwards.
+type codec struct {
+	commands      map[reflect.Type]*commandCodec // by the type of the command, and by that of its case in metapb.Command.Body
+	body          int                            // index of that field
+	special       map[[2]reflect.Type]copier     // by target and source, where the two differ in shape
+	jobOut, jobIn copier
+}
+
+// commandCodec converts the body of one command.
+type commandCodec struct {
+	oneof   reflect.Type // the struct that holds the body in metapb.Command.Body
+	out, in copier
+	scratch sync.Pool // of pointers to zero commands, so that decoding allocates a command only once
+}
+
+// copier sets a zero value to what a value of another type holds. The two may share memory afterwards.
+type copier func(to, from reflect.Value)
+
+var theCodec = sync.OnceValue(newCodec)
+
+func newCodec() *codec {
+	c := &codec{commands: map[reflect.Type]*commandCodec{}, special: map[[2]reflect.Type]copier{}}
+	c.copyBy(pairs, xattrOf)
+	c.copyBy(optionPairs, optionsOf)
+	c.copyBy(extent.Spans.Bounds, extent.SpansOf)
+	c.copyBy(EarlyParts.record, earlyPartsOf)
+	c.copyBy(
+		func(n Inode) *metapb.SharedFile { return &metapb.SharedFile{Name: n.Name, Inode: inodeRecord(&n)} },
+		func(f *metapb.SharedFile) Inode { return *inodeOf(0, f.Name, cmp.Or(f.Inode, &metapb.InodeRecord{})) })
+	c.copyBy(
+		func(listed interface{ Encode() []byte }) *metapb.Command { return c.messageOf(listed.(command)) },
+		func(m *metapb.Command) interface{ Encode() []byte } { return c.commandOf(m) })
+
+	job, record := reflect.TypeFor[Job](), reflect.TypeFor[metapb.JobRecord]()
+	c.jobOut, c.jobIn = c.copier(record, job), c.copier(job, record)
+
+	var m metapb.Command
+	field, _ := reflect.TypeOf(&m).Elem().FieldByName("Body")
+	c.body = field.Index[0]
+	oneofs := map[protoreflect.Name]reflect.Type{}
+	cases := m.ProtoReflect().Descriptor().Oneofs().ByName("body").Fields()
+	for i := range cases.Len() {
+		m.ProtoReflect().Mutable(cases.Get(i))
+		oneofs[cases.Get(i).Message().Name()] = reflect.TypeOf(m.Body)
+	}
+	for _, zero := range commandTypes() {
+		own := reflect.TypeOf(zero)
+		oneof := oneofs[protoreflect.Name(own.Name())]
+		body := oneof.Elem().Field(0).Type
+		k := &commandCodec{oneof: oneof.Elem(), out: c.copier(body, own), in: c.copier(own, body)}
+		k.scratch.New = func() any { return reflect.New(own).Interface() }
+		c.commands[own], c.commands[oneof] = k, k
+	}
+	return c
+}
+
+// copyBy has two functions convert between their types.
+func (c *codec) copyBy[A, B any](out func(A) B, in func(B) A) {
+	a, b := reflect.TypeFor[A](), reflect.TypeFor[B]()
+	c.special[[2]reflect.Type{b, a}], c.special[[2]reflect.Type{a, b}] = copierOf(out), copierOf(in)
+}
+
+func copierOf[From, To any](convert func(From) To) copier {
+	return func(to, from reflect.Value) {
+		value, _ := reflect.TypeAssert[From](from)
+		*to.Addr().Interface().(*To) = convert(value)
+	}
+}
+
+// copier returns the conversion between two types of the same shape.
+func (c *codec) copier(to, from reflect.Type) copier {
+	if special := c.special[[2]reflect.Type{to, from}]; special != nil {
+		return special
+	}
+	switch {
+	case to == from:
+		return reflect.Value.Set
+	case from.Kind() == reflect.Pointer:
+		elem := c.copier(to, from.Elem())
+		return func(to, from reflect.Value) {
+			if !from.IsNil() {
+				elem(to, from.Elem())
+			}
+		}
+	case to.Kind() == reflect.Pointer:
+		elem := c.copier(to.Elem(), from)
+		return func(to, from reflect.Value) {
+			to.Set(reflect.New(to.Type().Elem()))
+			elem(to.Elem(), from)
+		}
+	case to.Kind() == reflect.Struct:
+		return c.structCopier(to, from)
+	case to.Kind() == reflect.Slice && from.Kind() == reflect.Slice:
+		elem := c.copier(to.Elem(), from.Elem())
+		return func(to, from reflect.Value) {
+			to.Grow(from.Len())
+			to.SetLen(from.Len())
+			for i := range from.Len() {
+				elem(to.Index(i), from.Index(i))
+			}
+		}
+	case to.Kind() == reflect.String:
+		return func(to, from reflect.Value) { to.SetString(string(from.Bytes())) }
+	case from.Kind() == reflect.String:
+		return func(to, from reflect.Value) { to.SetBytes([]byte(from.String())) }
+	}
+	return copyInteger
+}
+
+// copyInteger converts between integers. A number that is too large for an enumeration becomes one that no constant has.
+func copyInteger(to, from reflect.Value) {
+	var n uint64
+	if from.CanInt() {
+		n = uint64(from.Int())
+	} else {
+		n = from.Uint()
+	}
+	switch {
+	case to.CanInt():
+		to.SetInt(int64(n))
+	case to.Kind() == reflect.Uint8:
+		to.SetUint(min(n, math.MaxUint8))
+	default:
+		to.SetUint(n)
+	}
+}
+
+// structCopier converts a struct to its message, or the other way round. It panics if the struct lacks a field of the message.
+func (c *codec) structCopier(to, from reflect.Type) copier {
+	own, message := to, from
+	if reflect.PointerTo(to).Implements(reflect.TypeFor[proto.Message]()) {
+		own, message = from, to
+	}
+	byName := map[string]reflect.StructField{}
+	for _, f := range reflect.VisibleFields(own) {
+		byName[strings.ToLower(cmp.Or(f.Tag.Get("pb"), f.Name))] = f
+	}
+	type field struct {
+		to, from []int
+		copy     copier
+	}
+	var fields []field
+	for source := range message.Fields() {
+		if !source.IsExported() {
+			continue
+		}
+		target, found := byName[strings.ToLower(source.Name)]
+		if !found {
+			panic(fmt.Sprintf("metastore: %v has no field for %v.%s", own, message, source.Name))
+		}
+		if message == to {
+			target, source = source, target
+		}
+		fields = append(fields, field{target.Index, source.Index, c.copier(target.Type, source.Type)})
+	}
+	return func(to, from reflect.Value) {
+		for _, f := range fields {
+			f.copy(to.FieldByIndex(f.to), from.FieldByIndex(f.from))
+		}
+	}
+}
+
+func encode(c command) []byte { return marshal(theCodec().messageOf(c)) }
+
+func (c *codec) messageOf(cmd command) *metapb.Command {
+	h := cmd.head()
 	m := &metapb.Command{
 		Version: commandVersion, TimeMs: h.Time, User: h.User, Group: h.Group, Client: h.Client, Wait: h.Wait, Abilities: uint32(h.Store),
 		PassedLink: h.PassedLink, Queue: h.Queue,
@@ -24,7 +210,10 @@ func messageOf(c command) *metapb.Command {
 	if h.OpID != (OpID{}) {
 		m.OpId = h.OpID[:]
 	}
-	c.fill(m)
+	k := c.commands[reflect.TypeOf(cmd)]
+	oneof := reflect.New(k.oneof)
+	k.out(oneof.Elem().Field(0), reflect.ValueOf(cmd))
+	reflect.ValueOf(m).Elem().Field(c.body).Set(oneof)
 	return m
 }
 
@@ -35,228 +224,57 @@ func decode(b []byte) (command, error) {
 	if err := proto.Unmarshal(b, &m); err != nil {
 		return nil, err
 	}
-	return decodeMessage(&m)
-}
-
-func decodeMessage(m *metapb.Command) (command, error) {
-	if r, ok := m.Body.(*metapb.Command_RaiseFormat); ok && r.RaiseFormat.Format > Format {
-		return nil, &NewerError{What: "The journal", Format: int(r.RaiseFormat.Format), Program: r.RaiseFormat.Program}
-	}
-	if m.Version != commandVersion {
-		return nil, fmt.Errorf("version %d, this program knows %d", m.Version, commandVersion)
-	}
-	h := Header{Time: m.TimeMs, User: m.User, Group: m.Group, Client: m.Client, Wait: m.Wait, Store: Abilities(m.Abilities), PassedLink: m.PassedLink, Queue: m.Queue}
-	if copy(h.OpID[:], m.OpId); len(m.OpId) != 0 && len(m.OpId) != len(h.OpID) {
-		return nil, fmt.Errorf("operation id of %d bytes", len(m.OpId))
-	}
-	body := bodyOf(m)
-	if body == nil {
-		return nil, errors.New("no body that this program knows")
-	}
-	if err := checkKnown(m, body); err != nil {
+	if err := checkMessage(&m); err != nil {
 		return nil, err
 	}
-	if list, is := body.(*metapb.ApplyList); is {
-		return applyListOf(h, list)
-	}
-	return commandOf(h, body), nil
+	return theCodec().commandOf(&m), nil
 }
 
-func checkKnown(parts ...proto.Message) error {
-	for _, part := range parts {
-		if unknown := part.ProtoReflect().GetUnknown(); len(unknown) > 0 {
-			return fmt.Errorf("%d bytes of unknown fields", len(unknown))
+// checkMessage returns why this program cannot apply a command.
+func checkMessage(m *metapb.Command) error {
+	switch r := m.GetRaiseFormat(); {
+	case r.GetFormat() > Format:
+		return &NewerError{What: "The journal", Format: int(r.Format), Program: r.Program}
+	case m.Version != commandVersion:
+		return fmt.Errorf("version %d, this program knows %d", m.Version, commandVersion)
+	case len(m.OpId) != 0 && len(m.OpId) != len(OpID{}):
+		return fmt.Errorf("operation id of %d bytes", len(m.OpId))
+	case m.Body == nil:
+		return errors.New("no body that this program knows")
+	}
+	if err := cmp.Or(checkKnown(m), checkKnown(bodyOf(m).Interface().(proto.Message))); err != nil {
+		return err
+	}
+	for _, listed := range m.GetApplyList().GetChanges() {
+		if listed.Command == nil {
+			return errors.New("a listed change without a command")
+		}
+		if err := errors.Join(checkMessage(listed.Command), checkKnown(listed)); err != nil {
+			return fmt.Errorf("listed change %d: %w", listed.Sequence, err)
 		}
 	}
 	return nil
 }
 
-func bodyOf(m *metapb.Command) proto.Message {
-	switch b := m.Body.(type) {
-	case *metapb.Command_CreateFile:
-		return b.CreateFile
-	case *metapb.Command_CompleteFile:
-		return b.CompleteFile
-	case *metapb.Command_CreateDirectory:
-		return b.CreateDirectory
-	case *metapb.Command_Delete:
-		return b.Delete
-	case *metapb.Command_Rename:
-		return b.Rename
-	case *metapb.Command_SetAttribute:
-		return b.SetAttribute
-	case *metapb.Command_AddMount:
-		return b.AddMount
-	case *metapb.Command_RemoveMount:
-		return b.RemoveMount
-	case *metapb.Command_UpdateMount:
-		return b.UpdateMount
-	case *metapb.Command_LoadEntries:
-		return b.LoadEntries
-	case *metapb.Command_Reap:
-		return b.Reap
-	case *metapb.Command_SetNamespace:
-		return b.SetNamespace
-	case *metapb.Command_CreateSymlink:
-		return b.CreateSymlink
-	case *metapb.Command_SetAcl:
-		return b.SetAcl
-	case *metapb.Command_FinishIntent:
-		return b.FinishIntent
-	case *metapb.Command_StartJob:
-		return b.StartJob
-	case *metapb.Command_AdvanceJob:
-		return b.AdvanceJob
-	case *metapb.Command_EndJob:
-		return b.EndJob
-	case *metapb.Command_RaiseFormat:
-		return b.RaiseFormat
-	case *metapb.Command_ReserveIds:
-		return b.ReserveIds
-	case *metapb.Command_PublishFile:
-		return b.PublishFile
-	case *metapb.Command_OpenLog:
-		return b.OpenLog
-	case *metapb.Command_PersistLinks:
-		return b.PersistLinks
-	case *metapb.Command_CopyStored:
-		return b.CopyStored
-	case *metapb.Command_RetireId:
-		return b.RetireId
-	case *metapb.Command_ApplyList:
-		return b.ApplyList
-	case *metapb.Command_RevokeGrants:
-		return b.RevokeGrants
-	case *metapb.Command_SetWithholding:
-		return b.SetWithholding
-	case *metapb.Command_Advance:
-		return b.Advance
-	case *metapb.Command_BeginUpload:
-		return b.BeginUpload
-	case *metapb.Command_PatchFile:
-		return b.PatchFile
-	case *metapb.Command_Link:
-		return b.Link
-	case *metapb.Command_ShareFiles:
-		return b.ShareFiles
-	case *metapb.Command_Forget:
-		return b.Forget
-	case *metapb.Command_Release:
-		return b.Release
-	case *metapb.Command_SetLockLeases:
-		return b.SetLockLeases
-	case *metapb.Command_SetSessions:
-		return b.SetSessions
-	case *metapb.Command_ReplaceSecrets:
-		return b.ReplaceSecrets
-	case *metapb.Command_PutObject:
-		return b.PutObject
-	case *metapb.Command_StartMultipart:
-		return b.StartMultipart
-	case *metapb.Command_BeginPart:
-		return b.BeginPart
-	case *metapb.Command_AddPart:
-		return b.AddPart
-	case *metapb.Command_AbortMultipart:
-		return b.AbortMultipart
-	case *metapb.Command_AddAccessKey:
-		return b.AddAccessKey
-	case *metapb.Command_RemoveAccessKey:
-		return b.RemoveAccessKey
+func checkKnown(m proto.Message) error {
+	if unknown := m.ProtoReflect().GetUnknown(); len(unknown) > 0 {
+		return fmt.Errorf("%d bytes of unknown fields", len(unknown))
 	}
 	return nil
 }
 
-func commandOf(h Header, body proto.Message) command {
-	switch b := body.(type) {
-	case *metapb.CreateFile:
-		return createFileOf(h, b)
-	case *metapb.CompleteFile:
-		return completeFileOf(h, b)
-	case *metapb.CreateDirectory:
-		return createDirectoryOf(h, b)
-	case *metapb.Delete:
-		return deleteOf(h, b)
-	case *metapb.Rename:
-		return renameOf(h, b)
-	case *metapb.SetAttribute:
-		return setAttributeOf(h, b)
-	case *metapb.AddMount:
-		return addMountOf(h, b)
-	case *metapb.RemoveMount:
-		return removeMountOf(h, b)
-	case *metapb.UpdateMount:
-		return updateMountOf(h, b)
-	case *metapb.LoadEntries:
-		return loadEntriesOf(h, b)
-	case *metapb.Reap:
-		return Reap{Header: h}
-	case *metapb.SetNamespace:
-		return setNamespaceOf(h, b)
-	case *metapb.CreateSymlink:
-		return createSymlinkOf(h, b)
-	case *metapb.SetACL:
-		return setACLOf(h, b)
-	case *metapb.FinishIntent:
-		return finishIntentOf(h, b)
-	case *metapb.StartJob:
-		return startJobOf(h, b)
-	case *metapb.AdvanceJob:
-		return advanceJobOf(h, b)
-	case *metapb.EndJob:
-		return endJobOf(h, b)
-	case *metapb.RaiseFormat:
-		return RaiseFormat{Header: h, Format: int(b.Format), Program: b.Program}
-	case *metapb.ReserveIDs:
-		return ReserveIDs{Header: h}
-	case *metapb.PublishFile:
-		return publishFileOf(h, b)
-	case *metapb.OpenLog:
-		return OpenLog{Header: h, Files: b.Files, Last: b.Last, Restored: b.Restored}
-	case *metapb.CopyStored:
-		return copyStoredOf(h, b)
-	case *metapb.RetireID:
-		return RetireID{Header: h, ID: b.Id}
-	case *metapb.RevokeGrants:
-		return RevokeGrants{Header: h, Holder: b.Holder, Tree: b.Tree}
-	case *metapb.SetWithholding:
-		return SetWithholding{Header: h, File: b.File, To: Withholding(b.Withholding)}
-	case *metapb.PersistLinks:
-		return PersistLinks{Header: h, Links: b.Links}
-	case *metapb.Advance:
-		return advanceOf(h, b)
-	case *metapb.BeginUpload:
-		return beginUploadOf(h, b)
-	case *metapb.PatchFile:
-		return patchFileOf(h, b)
-	case *metapb.Link:
-		return linkOf(h, b)
-	case *metapb.ShareFiles:
-		return shareFilesOf(h, b)
-	case *metapb.Forget:
-		return Forget{Header: h, Dir: b.Dir, IDs: b.Ids}
-	case *metapb.Release:
-		return Release{Header: h, Files: b.Files}
-	case *metapb.SetLockLeases:
-		return SetLockLeases{Header: h, IDs: b.Ids}
-	case *metapb.SetSessions:
-		return SetSessions{Header: h, IDs: b.Ids}
-	case *metapb.ReplaceSecrets:
-		return replaceSecretsOf(h, b)
-	case *metapb.PutObject:
-		return putObjectOf(h, b)
-	case *metapb.StartMultipart:
-		return StartMultipart{Header: h, Path: b.Path, Description: b.Description}
-	case *metapb.BeginPart:
-		return BeginPart{Header: h, Path: b.Path, Multipart: b.Multipart, File: b.File, Token: b.Token, Upload: b.Upload}
-	case *metapb.AddPart:
-		return AddPart{Header: h, Path: b.Path, Upload: b.Upload, Part: uploadedPartOf(b.Part)}
-	case *metapb.AbortMultipart:
-		return AbortMultipart{Header: h, Path: b.Path, Upload: b.Upload, IfTouched: b.IfTouched}
-	case *metapb.AddAccessKey:
-		return AddAccessKey{Header: h, Key: accessKeyOf(b.Key)}
-	case *metapb.RemoveAccessKey:
-		return RemoveAccessKey{Header: h, ID: b.Id}
-	}
-	panic("metastore: a body without command: " + string(body.ProtoReflect().Descriptor().Name()))
+func bodyOf(m *metapb.Command) reflect.Value { return reflect.ValueOf(m.Body).Elem().Field(0) }
+
+// commandOf converts a message that [checkMessage] has accepted.
+func (c *codec) commandOf(m *metapb.Command) command {
+	k := c.commands[reflect.TypeOf(m.Body)]
+	scratch := k.scratch.Get().(interface{ header() *Header })
+	h, value := scratch.header(), reflect.ValueOf(scratch).Elem()
+	*h = Header{Time: m.TimeMs, User: m.User, Group: m.Group, Client: m.Client, Wait: m.Wait, Store: Abilities(m.Abilities), PassedLink: m.PassedLink, Queue: m.Queue}
+	copy(h.OpID[:], m.OpId)
+	k.in(value, bodyOf(m))
+	cmd := value.Interface().(command)
+	value.SetZero()
+	k.scratch.Put(scratch)
+	return cmd
 }

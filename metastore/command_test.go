@@ -76,7 +76,7 @@ func everyCommand() []command {
 func TestEncode(t *testing.T) {
 	seen := map[string]bool{}
 	for _, c := range everyCommand() {
-		b := c.(interface{ Encode() []byte }).Encode()
+		b := c.Encode()
 		got, err := decode(b)
 		if err != nil || !reflect.DeepEqual(got, c) {
 			t.Errorf("%#v\ncame back as %#v, %v", c, got, err)
@@ -93,6 +93,17 @@ func TestEncode(t *testing.T) {
 	}
 	if len(seen) != 45 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
+	}
+}
+
+// TestCommandBytes: journals hold these bytes, of each command with all fields set and with none. A new field changes only its own line.
+func TestCommandBytes(t *testing.T) {
+	pinned := string(readFile(t, "testdata/commands.txt"))
+	for _, c := range everyCommand() {
+		zero := reflect.Zero(reflect.TypeOf(c)).Interface().(command)
+		if line := fmt.Sprintf("%s %x %x\n", c.name(), encode(c), encode(zero)); !strings.Contains(pinned, line) {
+			t.Errorf("testdata/commands.txt lacks the line\n%s", line)
+		}
 	}
 }
 

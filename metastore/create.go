@@ -5,8 +5,6 @@ import (
 	"path"
 	"strings"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 // CreateFile makes a file that is not yet complete. Its Result has the Inode.
@@ -31,17 +29,6 @@ type CreateFile struct {
 func (c CreateFile) Encode() []byte { return encode(c) }
 
 func (c CreateFile) name() string { return "create" }
-
-func (c CreateFile) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_CreateFile{CreateFile: &metapb.CreateFile{
-		Path: c.Path, Mode: c.Mode, BlockSize: c.BlockSize, Recursive: c.Recursive, Persisted: c.Persisted, CopyOf: c.CopyOf, Withheld: c.Withheld,
-	}}
-}
-
-func createFileOf(h Header, m *metapb.CreateFile) CreateFile {
-	return CreateFile{Header: h, Path: m.Path, Mode: m.Mode, BlockSize: m.BlockSize,
-		Recursive: m.Recursive, Persisted: m.Persisted, CopyOf: m.CopyOf, Withheld: m.Withheld}
-}
 
 func (c CreateFile) apply(t *tree) (*Result, error) {
 	clean, err := CleanPath(c.name(), c.Path)
@@ -186,17 +173,6 @@ func (c CreateDirectory) Encode() []byte { return encode(c) }
 
 func (c CreateDirectory) name() string { return "mkdir" }
 
-func (c CreateDirectory) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_CreateDirectory{CreateDirectory: &metapb.CreateDirectory{
-		Path: c.Path, Mode: c.Mode, Recursive: c.Recursive, AllowExists: c.AllowExists, Persisted: c.Persisted,
-	}}
-}
-
-func createDirectoryOf(h Header, m *metapb.CreateDirectory) CreateDirectory {
-	return CreateDirectory{Header: h, Path: m.Path, Mode: m.Mode, Recursive: m.Recursive,
-		AllowExists: m.AllowExists, Persisted: m.Persisted}
-}
-
 // plan is the making of the directory, with its parents, unless the UFS has it or is to get it.
 func (c CreateDirectory) plan(t *tree) (*Record, error) {
 	clean, err := CleanPath(c.name(), c.Path)
@@ -264,16 +240,6 @@ func (c CreateSymlink) Encode() []byte { return encode(c) }
 
 func (c CreateSymlink) name() string { return "symlink" }
 
-func (c CreateSymlink) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_CreateSymlink{CreateSymlink: &metapb.CreateSymlink{
-		Path: c.Path, Target: c.Target, Mode: c.Mode, Recursive: c.Recursive,
-	}}
-}
-
-func createSymlinkOf(h Header, m *metapb.CreateSymlink) CreateSymlink {
-	return CreateSymlink{Header: h, Path: m.Path, Target: m.Target, Mode: m.Mode, Recursive: m.Recursive}
-}
-
 func (c CreateSymlink) apply(t *tree) (*Result, error) {
 	v, err := t.vacancyAt(c.name(), c.Path, c.Recursive)
 	if err != nil {
@@ -315,7 +281,7 @@ type CompleteFile struct {
 	IfID        int64 // if not 0: ESTALE unless the file has this id
 	Length      int64
 	Persistence Persistence // not Lost
-	Version     string      // of the UFS object, if it is Persisted and known
+	Version     string      `pb:"ObjectVersion"` // of the UFS object, if it is Persisted and known
 	Weak        bool
 }
 
@@ -323,18 +289,6 @@ type CompleteFile struct {
 func (c CompleteFile) Encode() []byte { return encode(c) }
 
 func (c CompleteFile) name() string { return "complete" }
-
-func (c CompleteFile) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_CompleteFile{CompleteFile: &metapb.CompleteFile{
-		Path: c.Path, IfId: c.IfID, Length: c.Length, Persistence: metapb.Persistence(c.Persistence),
-		ObjectVersion: c.Version, Weak: c.Weak,
-	}}
-}
-
-func completeFileOf(h Header, m *metapb.CompleteFile) CompleteFile {
-	return CompleteFile{Header: h, Path: m.Path, IfID: m.IfId, Length: m.Length,
-		Persistence: Persistence(m.Persistence), Version: m.ObjectVersion, Weak: m.Weak}
-}
 
 // file is the file, if it can be completed.
 func (c CompleteFile) file(t *tree) (found, error) {

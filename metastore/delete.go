@@ -4,8 +4,6 @@ import (
 	"maps"
 	"strconv"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 // Delete takes a file or directory out of the namespace. Its Result has the
@@ -34,22 +32,6 @@ type Delete struct {
 func (c Delete) Encode() []byte { return encode(c) }
 
 func (c Delete) name() string { return "delete" }
-
-func (c Delete) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_Delete{Delete: &metapb.Delete{
-		Path: c.Path, IfId: c.IfID, Recursive: c.Recursive, GoosefsOnly: c.GoosefsOnly,
-		Deferred: c.Deferred, KeepHidden: c.KeepHidden, Newest: c.Newest, Unchecked: c.Unchecked, IfIncomplete: c.IfIncomplete,
-		Conditional: c.Conditional, Retain: c.Retain, Unused: c.Unused,
-	}}
-}
-
-func deleteOf(h Header, m *metapb.Delete) Delete {
-	return Delete{
-		Header: h, Path: m.Path, IfID: m.IfId, Recursive: m.Recursive, GoosefsOnly: m.GoosefsOnly,
-		Deferred: m.Deferred, KeepHidden: m.KeepHidden, Newest: m.Newest, Unchecked: m.Unchecked, IfIncomplete: m.IfIncomplete,
-		Conditional: m.Conditional, Retention: Retention{m.Retain, m.Unused},
-	}
-}
 
 func (c Delete) apply(t *tree) (*Result, error) {
 	f, err := t.existing(c.name(), c.Path)
@@ -178,10 +160,6 @@ type Reap struct{ Header }
 func (c Reap) Encode() []byte { return encode(c) }
 
 func (c Reap) name() string { return "reap" }
-
-func (c Reap) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_Reap{Reap: &metapb.Reap{}}
-}
 
 func (c Reap) apply(*tree) (*Result, error) { return &Result{}, nil }
 
@@ -315,10 +293,6 @@ type Release struct {
 func (c Release) Encode() []byte { return encode(c) }
 
 func (c Release) name() string { return "release" }
-
-func (c Release) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_Release{Release: &metapb.Release{Files: c.Files}}
-}
 
 func (c Release) apply(t *tree) (*Result, error) {
 	for _, number := range c.Files {

@@ -297,7 +297,7 @@ func inodeRecord(n *Inode) *metapb.InodeRecord {
 }
 
 func inodeOf(parent int64, name string, r *metapb.InodeRecord) *Inode {
-	n := &Inode{
+	return &Inode{
 		ID: idOf(r.Container), ParentID: parent, Name: name, Dir: r.Dir,
 		Length: r.Length, BlockSize: r.BlockSize,
 		Mode: r.Mode, Owner: r.Owner, Group: r.Group,
@@ -305,18 +305,11 @@ func inodeOf(parent int64, name string, r *metapb.InodeRecord) *Inode {
 		Completed: r.Completed, Persistence: Persistence(r.Persistence),
 		Version: r.ObjectVersion, Weak: r.Weak, MountID: r.MountId,
 		ChildrenLoaded: r.ChildrenLoaded, SyncTime: r.SyncTime, Children: r.Children,
-		Symlink: r.Symlink, ACL: aclOf(r.Acl), DefaultACL: aclOf(r.DefaultAcl), CopyOf: r.CopyOf, Outdated: r.Outdated,
+		Xattr: xattrOf(r.Xattr), Symlink: r.Symlink, ACL: aclOf(r.Acl), DefaultACL: aclOf(r.DefaultAcl), CopyOf: r.CopyOf, Outdated: r.Outdated,
 		Number: numberOf(r.Number), History: History{r.Revision, r.Edited, r.Emptied, r.Rewritten},
 		Patched: r.Patched, Linked: r.Linked, ModNanos: r.ModNanos, AccessNanos: r.AccessNanos, Described: r.Described, Origin: Origin(r.Origin),
 		Content: numberOf(r.Content), Withheld: r.Withheld, FollowedLink: r.FollowedLink, Edit: Edit(r.Edit),
 	}
-	if len(r.Xattr) > 0 {
-		n.Xattr = make(map[string][]byte, len(r.Xattr))
-		for _, p := range r.Xattr {
-			n.Xattr[p.Name] = p.Value
-		}
-	}
-	return n
 }
 
 func mountRecord(m Mount) *metapb.MountRecord {
@@ -347,6 +340,17 @@ func pairs(m map[string][]byte) []*metapb.Pair {
 		list = append(list, &metapb.Pair{Name: name, Value: m[name]})
 	}
 	return list
+}
+
+func xattrOf(list []*metapb.Pair) map[string][]byte {
+	if len(list) == 0 {
+		return nil
+	}
+	m := make(map[string][]byte, len(list))
+	for _, p := range list {
+		m[p.Name] = p.Value
+	}
+	return m
 }
 
 func optionPairs(m map[string]string) []*metapb.Pair {

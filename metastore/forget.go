@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"maps"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 func (t *tree) mirroring() bool { return t.s.mu.state.format >= mirrorFormat }
@@ -72,10 +70,6 @@ type Forget struct {
 func (c Forget) Encode() []byte { return encode(c) }
 
 func (c Forget) name() string { return "forget" }
-
-func (c Forget) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_Forget{Forget: &metapb.Forget{Dir: c.Dir, Ids: c.IDs}}
-}
 
 func (c Forget) apply(t *tree) (*Result, error) {
 	old := t.inode(c.Dir)

@@ -154,10 +154,6 @@ func (c RevokeGrants) Encode() []byte { return encode(c) }
 
 func (c RevokeGrants) name() string { return "revoke" }
 
-func (c RevokeGrants) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_RevokeGrants{RevokeGrants: &metapb.RevokeGrants{Holder: c.Holder, Tree: c.Tree}}
-}
-
 func (c RevokeGrants) apply(t *tree) (*Result, error) {
 	before := t.s.mu.state.grants.all()
 	after := slices.DeleteFunc(slices.Clone(before), func(g Grant) bool { return g.Queue == c.Holder && g.Tree == c.Tree })
@@ -283,10 +279,6 @@ func (c SetSessions) Encode() []byte { return encode(c) }
 
 func (c SetSessions) name() string { return "sessions" }
 
-func (c SetSessions) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_SetSessions{SetSessions: &metapb.SetSessions{Ids: c.IDs}}
-}
-
 func (c SetSessions) apply(t *tree) (*Result, error) {
 	t.s.mu.state.sessions = sessionSetOf(c.IDs)
 	return &Result{}, nil
@@ -327,10 +319,6 @@ type SetLockLeases struct {
 func (c SetLockLeases) Encode() []byte { return encode(c) }
 
 func (c SetLockLeases) name() string { return "lockleases" }
-
-func (c SetLockLeases) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_SetLockLeases{SetLockLeases: &metapb.SetLockLeases{Ids: c.IDs}}
-}
 
 func (c SetLockLeases) apply(t *tree) (*Result, error) {
 	t.s.mu.state.lockLeases = sessionSetOf(c.IDs)

@@ -3,6 +3,7 @@ package metastore
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 	"syscall"
 
@@ -56,14 +57,14 @@ type JobOptions struct {
 	MaxAge       int64 // ms: how old what is known of the under file system may be; negative: any age
 	OverCapacity bool  // it goes on if there is more than the workers can hold
 	Atomic       bool  // the first failure ends it
-	Expires      int64 // ms after its beginning that it may take
+	Expires      int64 `pb:"ExpiresMs"` // ms after its beginning that it may take
 
 	List  string // of the paths to load, encoded by internal/pathlist; empty: all
 	Hosts string // of the workers to load on, separated by commas; empty: any
 
 	Target       string      // path of the copy
-	Write        WritePolicy // of copies, wherever they are
-	DefaultWrite WritePolicy // of copies for which no namespace has a policy
+	Write        WritePolicy `pb:"WriteType"`        // of copies, wherever they are
+	DefaultWrite WritePolicy `pb:"DefaultWriteType"` // of copies for which no namespace has a policy
 	Umask        uint32      // permission bits that copies do not get
 }
 
@@ -165,53 +166,14 @@ func readJobs(tx *bbolt.Tx) jobTable {
 }
 
 func jobRecord(j Job) *metapb.JobRecord {
-	return &metapb.JobRecord{
-		Id: j.ID, Kind: metapb.JobKind(j.Kind), Path: j.Path, Options: jobOptionsRecord(j.Options), User: j.User,
-		Created: j.Created, Changed: j.Changed, Status: metapb.JobStatus(j.Status), Reason: j.Reason, Progress: jobProgressRecord(j.Progress),
-	}
-}
-
-func jobOf(r *metapb.JobRecord) Job {
-	return Job{
-		ID: r.Id, Kind: JobKind(r.Kind), Path: r.Path, Options: jobOptionsOf(r.Options), User: r.User,
-		Created: r.Created, Changed: r.Changed, Status: JobStatus(r.Status), Reason: r.Reason, Progress: jobProgressOf(r.Progress),
-	}
-}
-
-func jobOptionsRecord(o JobOptions) *metapb.JobOptions {
-	return &metapb.JobOptions{
-		Replicas: o.Replicas, Files: o.Files, Batch: o.Batch, Bandwidth: o.Bandwidth, MaxAge: o.MaxAge,
-		OverCapacity: o.OverCapacity, Atomic: o.Atomic, ExpiresMs: o.Expires, List: []byte(o.List), Hosts: o.Hosts,
-		Target: o.Target, WriteType: metapb.WritePolicy(o.Write), DefaultWriteType: metapb.WritePolicy(o.DefaultWrite), Umask: o.Umask,
-	}
-}
-
-func jobOptionsOf(r *metapb.JobOptions) JobOptions {
-	return JobOptions{
-		Replicas: r.GetReplicas(), Files: r.GetFiles(), Batch: r.GetBatch(), Bandwidth: r.GetBandwidth(), MaxAge: r.GetMaxAge(),
-		OverCapacity: r.GetOverCapacity(), Atomic: r.GetAtomic(), Expires: r.GetExpiresMs(), List: string(r.GetList()), Hosts: r.GetHosts(),
-		Target: r.GetTarget(), Write: WritePolicy(r.GetWriteType()), DefaultWrite: WritePolicy(r.GetDefaultWriteType()), Umask: r.GetUmask(),
-	}
-}
-
-func jobProgressRecord(p JobProgress) *metapb.JobProgress {
-	r := &metapb.JobProgress{
-		Cursor: p.Cursor, Files: p.Files, Bytes: p.Bytes, CachedFiles: p.CachedFiles, CachedBytes: p.CachedBytes, Failed: p.Failed,
-	}
-	for _, f := range p.Failures {
-		r.Failures = append(r.Failures, &metapb.JobFailure{Path: f.Path, Reason: f.Reason})
-	}
+	r := new(metapb.JobRecord)
+	theCodec().jobOut(reflect.ValueOf(r).Elem(), reflect.ValueOf(j))
 	return r
 }
 
-func jobProgressOf(r *metapb.JobProgress) JobProgress {
-	p := JobProgress{
-		Cursor: r.GetCursor(), Files: r.GetFiles(), Bytes: r.GetBytes(), CachedFiles: r.GetCachedFiles(), CachedBytes: r.GetCachedBytes(), Failed: r.GetFailed(),
-	}
-	for _, f := range r.GetFailures() {
-		p.Failures = append(p.Failures, JobFailure{Path: f.Path, Reason: f.Reason})
-	}
-	return p
+func jobOf(r *metapb.JobRecord) (j Job) {
+	theCodec().jobIn(reflect.ValueOf(&j).Elem(), reflect.ValueOf(r).Elem())
+	return j
 }
 
 // StartJob starts a job on what is at and below a path. Its Result has the Job.
@@ -226,14 +188,6 @@ type StartJob struct {
 func (c StartJob) Encode() []byte { return encode(c) }
 
 func (c StartJob) name() string { return "startjob" }
-
-func (c StartJob) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_StartJob{StartJob: &metapb.StartJob{Kind: metapb.JobKind(c.Kind), Path: c.Path, Options: jobOptionsRecord(c.Options)}}
-}
-
-func startJobOf(h Header, m *metapb.StartJob) StartJob {
-	return StartJob{Header: h, Kind: JobKind(m.Kind), Path: m.Path, Options: jobOptionsOf(m.Options)}
-}
 
 func (c StartJob) apply(t *tree) (*Result, error) {
 	f, err := t.existing(c.name(), c.Path)
@@ -266,14 +220,6 @@ func (c AdvanceJob) Encode() []byte { return encode(c) }
 
 func (c AdvanceJob) name() string { return "advancejob" }
 
-func (c AdvanceJob) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_AdvanceJob{AdvanceJob: &metapb.AdvanceJob{Id: c.ID, Progress: jobProgressRecord(c.Progress)}}
-}
-
-func advanceJobOf(h Header, m *metapb.AdvanceJob) AdvanceJob {
-	return AdvanceJob{Header: h, ID: m.Id, Progress: jobProgressOf(m.Progress)}
-}
-
 func (c AdvanceJob) apply(t *tree) (*Result, error) {
 	j, err := t.unfinishedJob(c.name(), c.ID)
 	if err != nil {
@@ -296,14 +242,6 @@ type EndJob struct {
 func (c EndJob) Encode() []byte { return encode(c) }
 
 func (c EndJob) name() string { return "endjob" }
-
-func (c EndJob) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_EndJob{EndJob: &metapb.EndJob{Id: c.ID, Status: metapb.JobStatus(c.Status), Reason: c.Reason}}
-}
-
-func endJobOf(h Header, m *metapb.EndJob) EndJob {
-	return EndJob{Header: h, ID: m.Id, Status: JobStatus(m.Status), Reason: m.Reason}
-}
 
 func (c EndJob) apply(t *tree) (*Result, error) {
 	j, err := t.unfinishedJob(c.name(), c.ID)

@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"goosefs/internal/extent"
-	"goosefs/metastore/metapb"
 )
 
 // Link gives a file another name. Each name has an inode with the file's number, and bytes of its own, which the UFS gets as a copy.
@@ -30,16 +29,6 @@ const mostLinks = 1000
 func (c Link) Encode() []byte { return encode(c) }
 
 func (c Link) name() string { return "link" }
-
-func (c Link) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_Link{Link: &metapb.Link{
-		Number: c.Number, Revision: c.Revision, Path: c.Path, Id: c.ID, BlockSize: c.BlockSize, Content: c.Content, Persist: c.Persist,
-	}}
-}
-
-func linkOf(h Header, m *metapb.Link) Link {
-	return Link{Header: h, Number: m.Number, Revision: m.Revision, Path: m.Path, ID: m.Id, BlockSize: m.BlockSize, Content: m.Content, Persist: m.Persist}
-}
 
 func (c Link) apply(t *tree) (*Result, error) {
 	v, err := t.vacancyAt(c.name(), c.Path, false)
@@ -127,16 +116,6 @@ type CopyStored struct {
 func (c CopyStored) Encode() []byte { return encode(c) }
 
 func (c CopyStored) name() string { return "copy" }
-
-func (c CopyStored) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_CopyStored{CopyStored: &metapb.CopyStored{
-		Original: c.Original, Length: c.Length, Id: c.ID, BlockSize: c.BlockSize, Path: c.Path, Replaces: c.Replaces, ModTime: c.ModTime,
-	}}
-}
-
-func copyStoredOf(h Header, m *metapb.CopyStored) CopyStored {
-	return CopyStored{Header: h, Original: m.Original, Length: m.Length, ID: m.Id, BlockSize: m.BlockSize, Path: m.Path, Replaces: m.Replaces, ModTime: m.ModTime}
-}
 
 // IsCopy reports whether the record holds a [CopyStored].
 func (r *Record) IsCopy() bool { return r.Kind == Put && r.Held != "" && r.From != "" }
@@ -284,10 +263,6 @@ type PersistLinks struct {
 func (c PersistLinks) Encode() []byte { return encode(c) }
 
 func (c PersistLinks) name() string { return "persistlinks" }
-
-func (c PersistLinks) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_PersistLinks{PersistLinks: &metapb.PersistLinks{Links: c.Links}}
-}
 
 func (c PersistLinks) apply(t *tree) (*Result, error) {
 	for _, id := range c.Links {

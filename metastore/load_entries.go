@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 // LoadEntries tells what the leader read of a UFS directory: a page of its
@@ -54,7 +52,7 @@ type Entry struct {
 	Mode     uint32
 	Owner    string
 	Group    string
-	Version  string
+	Version  string `pb:"ObjectVersion"`
 	Weak     bool
 	Archived bool // it gets [ArchivedXattr]
 
@@ -78,36 +76,6 @@ type Gone struct {
 func (c LoadEntries) Encode() []byte { return encode(c) }
 
 func (c LoadEntries) name() string { return "load" }
-
-func (c LoadEntries) fill(m *metapb.Command) {
-	body := &metapb.LoadEntries{Dir: c.Dir, DirId: c.DirID, Final: c.Final, BlockSize: c.BlockSize, Retain: c.Retain, SourceRights: c.SourceRights, OtherNames: c.OtherNames}
-	for _, e := range c.Entries {
-		body.Entries = append(body.Entries, &metapb.Entry{
-			Name: e.Name, Dir: e.Dir, Length: e.Length, ModTime: e.ModTime, Mode: e.Mode,
-			Owner: e.Owner, Group: e.Group, ObjectVersion: e.Version, Weak: e.Weak, Archived: e.Archived,
-			Described: e.Described, Attributes: e.Attributes.record(), FollowedLink: e.FollowedLink,
-		})
-	}
-	for _, g := range c.Gone {
-		body.Gone = append(body.Gone, &metapb.Gone{Name: g.Name, Id: g.ID})
-	}
-	m.Body = &metapb.Command_LoadEntries{LoadEntries: body}
-}
-
-func loadEntriesOf(h Header, m *metapb.LoadEntries) LoadEntries {
-	c := LoadEntries{Header: h, Dir: m.Dir, DirID: m.DirId, Final: m.Final, BlockSize: m.BlockSize, Retain: m.Retain, SourceRights: m.SourceRights, OtherNames: m.OtherNames}
-	for _, e := range m.Entries {
-		c.Entries = append(c.Entries, Entry{
-			Name: e.Name, Dir: e.Dir, Length: e.Length, ModTime: e.ModTime, Mode: e.Mode,
-			Owner: e.Owner, Group: e.Group, Version: e.ObjectVersion, Weak: e.Weak, Archived: e.Archived,
-			Described: e.Described, Attributes: entryAttributesOf(e.Attributes), FollowedLink: e.FollowedLink,
-		})
-	}
-	for _, g := range m.Gone {
-		c.Gone = append(c.Gone, Gone{Name: g.Name, ID: g.Id})
-	}
-	return c
-}
 
 func (c LoadEntries) apply(t *tree) (*Result, error) {
 	f, err := t.existing(c.name(), c.Dir)

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"goosefs/metastore/metapb"
 )
 
 // logState is what the write-back log has besides its records.
@@ -215,18 +213,14 @@ const (
 // SetWithholding moves a withheld version to another state. It does nothing to any other.
 type SetWithholding struct {
 	Header
-	File int64 // id
-	To   Withholding
+	File int64       // id
+	To   Withholding `pb:"Withholding"`
 }
 
 // Encode is the command as the log holds it.
 func (c SetWithholding) Encode() []byte { return encode(c) }
 
 func (c SetWithholding) name() string { return "withhold" }
-
-func (c SetWithholding) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_SetWithholding{SetWithholding: &metapb.SetWithholding{File: c.File, Withholding: uint32(c.To)}}
-}
 
 func (c SetWithholding) apply(t *tree) (*Result, error) {
 	n, p := t.withheld(c.File)

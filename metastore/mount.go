@@ -9,7 +9,6 @@ import (
 	"syscall"
 
 	"goosefs/internal/secrets"
-	"goosefs/metastore/metapb"
 )
 
 // Mount binds a directory of the namespace to a directory of an under file
@@ -121,8 +120,8 @@ type AddMount struct {
 	Options map[string]string
 	Secrets []string // names of options whose values are not to be shown
 
-	Write WritePolicy
-	Read  ReadPolicy
+	Write WritePolicy `pb:"WritePolicy"`
+	Read  ReadPolicy  `pb:"ReadPolicy"`
 
 	Followed bool // see [Mount]
 }
@@ -131,19 +130,6 @@ type AddMount struct {
 func (c AddMount) Encode() []byte { return encode(c) }
 
 func (c AddMount) name() string { return "mount" }
-
-func (c AddMount) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_AddMount{AddMount: &metapb.AddMount{
-		Path: c.Path, Ufs: c.UFS, ReadOnly: c.ReadOnly, Shared: c.Shared, Options: optionPairs(c.Options),
-		Secrets: c.Secrets, WritePolicy: metapb.WritePolicy(c.Write), ReadPolicy: metapb.ReadPolicy(c.Read), Followed: c.Followed,
-	}}
-}
-
-func addMountOf(h Header, m *metapb.AddMount) AddMount {
-	return AddMount{Header: h, Path: m.Path, UFS: m.Ufs, ReadOnly: m.ReadOnly, Shared: m.Shared,
-		Options: optionsOf(m.Options), Secrets: m.Secrets, Followed: m.Followed,
-		Write: *convertedTo[WritePolicy](&m.WritePolicy), Read: *convertedTo[ReadPolicy](&m.ReadPolicy)}
-}
 
 func (c AddMount) apply(t *tree) (*Result, error) {
 	clean, err := CleanPath(c.name(), c.Path)
@@ -226,17 +212,6 @@ func (c UpdateMount) Encode() []byte { return encode(c) }
 
 func (c UpdateMount) name() string { return "updatemount" }
 
-func (c UpdateMount) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_UpdateMount{UpdateMount: &metapb.UpdateMount{
-		Path: c.Path, ReadOnly: c.ReadOnly, Shared: c.Shared, Options: optionPairs(c.Options), Secrets: c.Secrets,
-	}}
-}
-
-func updateMountOf(h Header, m *metapb.UpdateMount) UpdateMount {
-	return UpdateMount{Header: h, Path: m.Path, ReadOnly: m.ReadOnly, Shared: m.Shared,
-		Options: optionsOf(m.Options), Secrets: m.Secrets}
-}
-
 func (c UpdateMount) apply(t *tree) (*Result, error) {
 	f, m, err := t.existingMount(c.name(), c.Path)
 	if err != nil {
@@ -264,14 +239,6 @@ type RemoveMount struct {
 func (c RemoveMount) Encode() []byte { return encode(c) }
 
 func (c RemoveMount) name() string { return "unmount" }
-
-func (c RemoveMount) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_RemoveMount{RemoveMount: &metapb.RemoveMount{Path: c.Path, Discard: c.Discard}}
-}
-
-func removeMountOf(h Header, m *metapb.RemoveMount) RemoveMount {
-	return RemoveMount{Header: h, Path: m.Path, Discard: m.Discard}
-}
 
 func (c RemoveMount) apply(t *tree) (*Result, error) {
 	f, m, err := t.existingMount(c.name(), c.Path)

@@ -171,10 +171,6 @@ func (c StartMultipart) Encode() []byte { return encode(c) }
 
 func (c StartMultipart) name() string { return "startmultipart" }
 
-func (c StartMultipart) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_StartMultipart{StartMultipart: &metapb.StartMultipart{Path: c.Path, Description: c.Description}}
-}
-
 func (c StartMultipart) apply(t *tree) (*Result, error) {
 	f, err := PutObject{Path: c.Path}.place(t)
 	if err != nil {
@@ -200,10 +196,6 @@ type AddPart struct {
 func (c AddPart) Encode() []byte { return encode(c) }
 
 func (c AddPart) name() string { return "addpart" }
-
-func (c AddPart) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_AddPart{AddPart: &metapb.AddPart{Path: c.Path, Upload: c.Upload, Part: c.Part.record()}}
-}
 
 func (c AddPart) apply(t *tree) (*Result, error) {
 	p := c.Part
@@ -244,10 +236,6 @@ func (c AbortMultipart) Encode() []byte { return encode(c) }
 
 func (c AbortMultipart) name() string { return "abortmultipart" }
 
-func (c AbortMultipart) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_AbortMultipart{AbortMultipart: &metapb.AbortMultipart{Path: c.Path, Upload: c.Upload, IfTouched: c.IfTouched}}
-}
-
 func (c AbortMultipart) apply(t *tree) (*Result, error) {
 	u, err := t.multipart(c.name(), c.Path, c.Upload)
 	if err != nil {
@@ -278,10 +266,6 @@ type BeginPart struct {
 func (c BeginPart) Encode() []byte { return encode(c) }
 
 func (c BeginPart) name() string { return "beginpart" }
-
-func (c BeginPart) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_BeginPart{BeginPart: &metapb.BeginPart{Path: c.Path, Multipart: c.Multipart, File: c.File, Token: c.Token, Upload: c.Upload}}
-}
 
 func (c BeginPart) apply(t *tree) (*Result, error) {
 	u, err := t.multipart(c.name(), c.Path, c.Multipart)

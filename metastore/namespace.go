@@ -174,12 +174,12 @@ type SetNamespace struct {
 	RemoveOptions []string // names that are not there are no error
 	Secrets       []string // names of options set here whose values are not to be shown
 
-	Write *WritePolicy
-	Read  *ReadPolicy
+	Write *WritePolicy `pb:"WritePolicy"`
+	Read  *ReadPolicy  `pb:"ReadPolicy"`
 	// TTL in ms, 0 for ever. A new TTL or Action is of all files: those that were
 	// freed are freed again.
-	TTL    *int64
-	Action *TTLAction
+	TTL    *int64     `pb:"TtlMs"`
+	Action *TTLAction `pb:"TtlAction"`
 
 	Owner *string
 	Group *string
@@ -194,43 +194,6 @@ type SetNamespace struct {
 func (c SetNamespace) Encode() []byte { return encode(c) }
 
 func (c SetNamespace) name() string { return "setnamespace" }
-
-func (c SetNamespace) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_SetNamespace{SetNamespace: &metapb.SetNamespace{
-		Name: c.Name, ReadOnly: c.ReadOnly, Shared: c.Shared,
-		SetOptions: optionPairs(c.SetOptions), RemoveOptions: c.RemoveOptions, Secrets: c.Secrets,
-		WritePolicy: convertedTo[metapb.WritePolicy](c.Write), ReadPolicy: convertedTo[metapb.ReadPolicy](c.Read),
-		TtlMs: c.TTL, TtlAction: convertedTo[metapb.TTLAction](c.Action),
-		Owner: c.Owner, Group: c.Group, Mode: c.Mode, FreedUntil: c.FreedUntil,
-	}}
-}
-
-func setNamespaceOf(h Header, m *metapb.SetNamespace) SetNamespace {
-	c := SetNamespace{
-		Header: h, Name: m.Name, ReadOnly: m.ReadOnly, Shared: m.Shared, RemoveOptions: m.RemoveOptions, Secrets: m.Secrets,
-		Write: convertedTo[WritePolicy](m.WritePolicy), Read: convertedTo[ReadPolicy](m.ReadPolicy),
-		TTL: m.TtlMs, Action: convertedTo[TTLAction](m.TtlAction),
-		Owner: m.Owner, Group: m.Group, Mode: m.Mode, FreedUntil: m.FreedUntil,
-	}
-	if len(m.SetOptions) > 0 {
-		c.SetOptions = optionsOf(m.SetOptions)
-	}
-	return c
-}
-
-// convertedTo is an optional enumerated value in the other of its two types. What
-// does not fit becomes a value that is refused.
-func convertedTo[To, From ~uint8 | ~int32](p *From) *To {
-	if p == nil {
-		return nil
-	}
-	v := int64(*p)
-	if v < 0 || v > 255 {
-		v = 255
-	}
-	to := To(v)
-	return &to
-}
 
 func (c SetNamespace) apply(t *tree) (*Result, error) {
 	f, m, err := t.existingNamespace(c.name(), c.Name)
@@ -294,28 +257,6 @@ type ReplaceSecrets struct {
 func (c ReplaceSecrets) Encode() []byte { return encode(c) }
 
 func (c ReplaceSecrets) name() string { return "replacesecrets" }
-
-func (c ReplaceSecrets) fill(m *metapb.Command) {
-	body := &metapb.ReplaceSecrets{Seen: c.Seen, Purge: c.Purge}
-	for _, mount := range c.Mounts {
-		body.Mounts = append(body.Mounts, &metapb.MountSecrets{Path: mount.Path, Ufs: mount.UFS, Options: optionPairs(mount.Options), Secrets: mount.Secrets})
-	}
-	for _, k := range c.Keys {
-		body.Keys = append(body.Keys, k.record())
-	}
-	m.Body = &metapb.Command_ReplaceSecrets{ReplaceSecrets: body}
-}
-
-func replaceSecretsOf(h Header, m *metapb.ReplaceSecrets) ReplaceSecrets {
-	c := ReplaceSecrets{Header: h, Seen: m.Seen, Purge: m.Purge}
-	for _, mount := range m.Mounts {
-		c.Mounts = append(c.Mounts, Mount{Path: mount.Path, UFS: mount.Ufs, Options: optionsOf(mount.Options), Secrets: mount.Secrets})
-	}
-	for _, k := range m.Keys {
-		c.Keys = append(c.Keys, accessKeyOf(k))
-	}
-	return c
-}
 
 func (c ReplaceSecrets) apply(t *tree) (*Result, error) {
 	st := &t.s.mu.state

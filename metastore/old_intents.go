@@ -57,14 +57,6 @@ func (c FinishIntent) Encode() []byte { return encode(c) }
 
 func (c FinishIntent) name() string { return "finishintent" }
 
-func (c FinishIntent) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_FinishIntent{FinishIntent: &metapb.FinishIntent{Mount: c.Mount, From: c.From, To: c.To, Newest: c.Newest}}
-}
-
-func finishIntentOf(h Header, m *metapb.FinishIntent) FinishIntent {
-	return FinishIntent{Header: h, Mount: m.Mount, From: m.From, To: m.To, Newest: m.Newest}
-}
-
 func (c FinishIntent) apply(t *tree) (*Result, error) {
 	f, m, err := t.existingMount(c.name(), c.Mount)
 	if err != nil {
@@ -125,10 +117,6 @@ type OpenLog struct {
 func (c OpenLog) Encode() []byte { return encode(c) }
 
 func (c OpenLog) name() string { return "openlog" }
-
-func (c OpenLog) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_OpenLog{OpenLog: &metapb.OpenLog{Files: c.Files, Last: c.Last, Restored: c.Restored}}
-}
 
 func (c OpenLog) apply(t *tree) (*Result, error) {
 	for _, m := range append(t.s.mu.mounts.below("/"), t.s.mu.mounts["/"]) {

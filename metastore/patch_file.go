@@ -57,27 +57,6 @@ func (c PatchFile) Encode() []byte { return encode(c) }
 
 func (c PatchFile) name() string { return "patch" }
 
-func (c PatchFile) fill(m *metapb.Command) {
-	body := &metapb.PatchFile{
-		Number: c.Number, Id: c.ID, Size: c.Size, BlockSize: c.BlockSize, Content: c.Content, Base: c.Base, Cut: c.Cut, WasEmpty: c.WasEmpty,
-		Least: c.Least, Exact: c.Exact, Same: c.Same, ModTime: c.ModTime, ModNanos: c.ModNanos, Persist: c.Persist, Writes: c.Writes.Bounds(),
-		Rewrite: c.Rewrite, Replaces: c.Replaces, Withholding: uint32(c.Withholding), StatusTime: c.StatusTime,
-	}
-	if e := c.Early; e.Seq != 0 {
-		body.Early = &metapb.EarlyParts{Seq: e.Seq, Written: e.Written, KeepsName: e.KeepsName, Receipt: e.Receipt}
-	}
-	m.Body = &metapb.Command_PatchFile{PatchFile: body}
-}
-
-func patchFileOf(h Header, m *metapb.PatchFile) PatchFile {
-	return PatchFile{
-		Header: h, Number: m.Number, ID: m.Id, Size: m.Size, BlockSize: m.BlockSize, Content: m.Content, Base: m.Base, Cut: m.Cut, WasEmpty: m.WasEmpty,
-		Least: m.Least, Exact: m.Exact, Same: m.Same, ModTime: m.ModTime, ModNanos: m.ModNanos, Persist: m.Persist, Writes: extent.SpansOf(m.Writes),
-		Rewrite: m.Rewrite, Replaces: m.Replaces, Withholding: Withholding(m.Withholding), StatusTime: m.StatusTime,
-		Early: EarlyParts{m.Early.GetSeq(), m.Early.GetWritten(), m.Early.GetKeepsName(), m.Early.GetReceipt()},
-	}
-}
-
 // patched is what a patch makes of one name.
 type patched struct {
 	found

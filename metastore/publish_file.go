@@ -38,19 +38,6 @@ func (c PublishFile) Encode() []byte { return encode(c) }
 
 func (c PublishFile) name() string { return "publish" }
 
-func (c PublishFile) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_PublishFile{PublishFile: &metapb.PublishFile{
-		Path: c.Path, Id: c.ID, Replaces: c.Replaces, Length: c.Length, BlockSize: c.BlockSize,
-		Mode: c.Mode, ModTime: c.ModTime, Persist: c.Persist, Content: c.Content, ModNanos: c.ModNanos, Withholding: uint32(c.Withholding),
-		StatusTime: c.StatusTime,
-	}}
-}
-
-func publishFileOf(h Header, m *metapb.PublishFile) PublishFile {
-	return PublishFile{Header: h, Path: m.Path, StatusTime: m.StatusTime, ID: m.Id, Replaces: m.Replaces, Length: m.Length,
-		BlockSize: m.BlockSize, Mode: m.Mode, ModTime: m.ModTime, Persist: m.Persist, Content: m.Content, ModNanos: m.ModNanos, Withholding: Withholding(m.Withholding)}
-}
-
 func (c PublishFile) apply(t *tree) (*Result, error) {
 	clean, err := CleanPath(c.name(), c.Path)
 	if err != nil {
@@ -208,10 +195,6 @@ func (c ReserveIDs) Encode() []byte { return encode(c) }
 
 func (c ReserveIDs) name() string { return "reserve" }
 
-func (c ReserveIDs) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_ReserveIds{ReserveIds: &metapb.ReserveIDs{}}
-}
-
 func (c ReserveIDs) apply(t *tree) (*Result, error) {
 	result := &Result{Changed: t.forgetReserved()}
 	next := &t.s.mu.state.nextContainer
@@ -233,10 +216,6 @@ type RetireID struct {
 func (c RetireID) Encode() []byte { return encode(c) }
 
 func (c RetireID) name() string { return "retire" }
-
-func (c RetireID) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_RetireId{RetireId: &metapb.RetireID{Id: c.ID}}
-}
 
 func (c RetireID) apply(t *tree) (*Result, error) {
 	if t.isReserved(c.ID) {

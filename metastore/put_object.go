@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 // PutObject gives a path a new file, as S3 does: it makes missing parents below the top directory, and replaces the file that has the name,
@@ -39,22 +37,6 @@ type PutObject struct {
 func (c PutObject) Encode() []byte { return encode(c) }
 
 func (c PutObject) name() string { return "put" }
-
-func (c PutObject) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_PutObject{PutObject: &metapb.PutObject{
-		Path: c.Path, Id: c.ID, Length: c.Length, BlockSize: c.BlockSize, Content: c.Content, Upload: c.Upload, Parts: c.Parts, Mode: c.Mode,
-		Description: c.Description, Persist: c.Persist, IfAbsent: c.IfAbsent, IfId: c.IfID, Retain: c.Retain, Unused: c.Unused,
-		Implies: c.Implies, Dir: c.Dir,
-	}}
-}
-
-func putObjectOf(h Header, m *metapb.PutObject) PutObject {
-	return PutObject{
-		Header: h, Path: m.Path, ID: m.Id, Length: m.Length, BlockSize: m.BlockSize, Content: m.Content, Upload: m.Upload, Parts: m.Parts, Mode: m.Mode,
-		Description: m.Description, Persist: m.Persist, IfAbsent: m.IfAbsent, IfID: m.IfId, Retention: Retention{m.Retain, m.Unused},
-		Implies: m.Implies, Dir: m.Dir,
-	}
-}
 
 // CanPut is why a [PutObject] could not give its file that path now, whatever its bytes are.
 func (s *Store) CanPut(c PutObject) error {

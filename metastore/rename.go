@@ -4,8 +4,6 @@ import (
 	"path"
 	"strings"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 // Rename gives a file or directory, with all that is in it, another path. Ids
@@ -29,20 +27,6 @@ type Rename struct {
 func (c Rename) Encode() []byte { return encode(c) }
 
 func (c Rename) name() string { return "rename" }
-
-func (c Rename) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_Rename{Rename: &metapb.Rename{
-		Src: c.Src, Dst: c.Dst, IfId: c.IfID, Version: c.Version, Deferred: c.Deferred, Replace: c.Replace,
-		Retain: c.Retain, Unused: c.Unused,
-	}}
-}
-
-func renameOf(h Header, m *metapb.Rename) Rename {
-	return Rename{
-		Header: h, Src: m.Src, Dst: m.Dst, IfID: m.IfId, Version: m.Version, Deferred: m.Deferred, Replace: m.Replace,
-		Retention: Retention{m.Retain, m.Unused},
-	}
-}
 
 // ends finds what is moved and where to, if that is possible. dst has what is replaced, if anything.
 func (c Rename) ends(t *tree) (src, dst found, err error) {

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 // SetAttribute changes what is given and leaves the rest.
@@ -27,8 +25,8 @@ type SetAttribute struct {
 	// Persistence and Version are of one inode: not Recursive. A directory can
 	// only become Persisted.
 	Persistence *Persistence
-	Version     *string
-	Recursive   bool // all below a directory too, also through mount points
+	Version     *string `pb:"ObjectVersion"`
+	Recursive   bool    // all below a directory too, also through mount points
 
 	SetXattr    map[string][]byte
 	RemoveXattr []string // names that are not there are no error
@@ -42,40 +40,6 @@ type SetAttribute struct {
 func (c SetAttribute) Encode() []byte { return encode(c) }
 
 func (c SetAttribute) name() string { return "setattr" }
-
-func (c SetAttribute) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_SetAttribute{SetAttribute: &metapb.SetAttribute{
-		Path: c.Path, IfId: c.IfID, Mode: c.Mode, Deny: c.Deny, Owner: c.Owner, Group: c.Group,
-		ModTime: c.ModTime, AccessTime: c.AccessTime, ModNanos: c.ModNanos, AccessNanos: c.AccessNanos,
-		Persistence: converted[metapb.Persistence](c.Persistence), ObjectVersion: c.Version,
-		Recursive: c.Recursive, SetXattr: pairs(c.SetXattr), RemoveXattr: c.RemoveXattr, FromSource: c.FromSource,
-	}}
-}
-
-func setAttributeOf(h Header, m *metapb.SetAttribute) SetAttribute {
-	c := SetAttribute{
-		Header: h, Path: m.Path, IfID: m.IfId, Mode: m.Mode, Deny: m.Deny, Owner: m.Owner, Group: m.Group,
-		ModTime: m.ModTime, AccessTime: m.AccessTime, ModNanos: m.ModNanos, AccessNanos: m.AccessNanos,
-		Persistence: converted[Persistence](m.Persistence), Version: m.ObjectVersion,
-		Recursive: m.Recursive, RemoveXattr: m.RemoveXattr, FromSource: m.FromSource,
-	}
-	if len(m.SetXattr) > 0 {
-		c.SetXattr = make(map[string][]byte, len(m.SetXattr))
-		for _, p := range m.SetXattr {
-			c.SetXattr[p.Name] = p.Value
-		}
-	}
-	return c
-}
-
-// converted is an optional persistence in the other of its two types.
-func converted[To, From Persistence | metapb.Persistence](p *From) *To {
-	if p == nil {
-		return nil
-	}
-	to := To(*p)
-	return &to
-}
 
 func (c SetAttribute) apply(t *tree) (*Result, error) {
 	f, err := t.existing(c.name(), c.Path)

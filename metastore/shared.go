@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 // Snapshots of trees share their files. A snapshot's directories are ordinary inodes, and its files ([ShareFiles]) are not:
@@ -363,22 +361,6 @@ type ShareFiles struct {
 func (c ShareFiles) Encode() []byte { return encode(c) }
 
 func (c ShareFiles) name() string { return "share" }
-
-func (c ShareFiles) fill(m *metapb.Command) {
-	body := &metapb.ShareFiles{Dir: c.Dir, DirId: c.DirID}
-	for _, n := range c.Files {
-		body.Files = append(body.Files, &metapb.SharedFile{Name: n.Name, Inode: inodeRecord(&n)})
-	}
-	m.Body = &metapb.Command_ShareFiles{ShareFiles: body}
-}
-
-func shareFilesOf(h Header, m *metapb.ShareFiles) ShareFiles {
-	c := ShareFiles{Header: h, Dir: m.Dir, DirID: m.DirId}
-	for _, f := range m.Files {
-		c.Files = append(c.Files, *inodeOf(0, f.Name, cmp.Or(f.Inode, &metapb.InodeRecord{})))
-	}
-	return c
-}
 
 func (c ShareFiles) apply(t *tree) (*Result, error) {
 	f, err := t.existing(c.name(), c.Dir)

@@ -32,20 +32,6 @@ func (c BeginUpload) Encode() []byte { return encode(c) }
 
 func (c BeginUpload) name() string { return "upload" }
 
-func (c BeginUpload) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_BeginUpload{BeginUpload: &metapb.BeginUpload{
-		File: c.File, Name: c.Name, Token: c.Token, Upload: c.Upload, Receipt: c.Receipt, Length: c.Length, Early: c.Early, Mode: c.Mode,
-		Follows: c.Follows, Mount: c.Mount,
-	}}
-}
-
-func beginUploadOf(h Header, m *metapb.BeginUpload) BeginUpload {
-	return BeginUpload{
-		Header: h, File: m.File, Name: m.Name, Token: m.Token, Upload: m.Upload, Receipt: m.Receipt, Length: m.Length, Early: m.Early, Mode: m.Mode,
-		Follows: m.Follows, Mount: m.Mount,
-	}
-}
-
 func (c BeginUpload) apply(t *tree) (*Result, error) {
 	if c.Early != 0 {
 		return c.beginEarly(t)
@@ -108,6 +94,17 @@ type EarlyParts struct {
 	// Receipt is that of the whole file, if the cache has none of it. Nobody could read such a version before the bucket has it, so the
 	// patch is held.
 	Receipt string
+}
+
+func (e EarlyParts) record() *metapb.EarlyParts {
+	if e.Seq == 0 {
+		return nil
+	}
+	return &metapb.EarlyParts{Seq: e.Seq, Written: e.Written, KeepsName: e.KeepsName, Receipt: e.Receipt}
+}
+
+func earlyPartsOf(m *metapb.EarlyParts) EarlyParts {
+	return EarlyParts{m.GetSeq(), m.GetWritten(), m.GetKeepsName(), m.GetReceipt()}
 }
 
 // beginEarly returns the number of the record as Reserved.

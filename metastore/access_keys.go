@@ -30,17 +30,22 @@ func decodeAccessKey(raw []byte) AccessKey {
 	return accessKeyOf(&r)
 }
 
-func (t *tree) accessKey(id string) (k AccessKey, known bool) {
+// accessKeyTable holds the access keys, by id.
+type accessKeyTable struct{ *records }
+
+func (t *records) accessKeys() accessKeyTable { return accessKeyTable{t} }
+
+func (t accessKeyTable) find(id string) (k AccessKey, known bool) {
 	raw := t.get(accessKeyKey(id))
 	return decodeAccessKey(raw), raw != nil
 }
 
-func (t *tree) setAccessKey(k AccessKey) {
+func (t accessKeyTable) set(k AccessKey) {
 	t.put(accessKeyKey(k.ID), marshal(k.record()))
 	t.countMountChange()
 }
 
-func (t *tree) accessKeys() (all []AccessKey) {
+func (t accessKeyTable) all() (all []AccessKey) {
 	for _, raw := range t.scan(accessKeyKey(""), accessKeyKey("")) {
 		all = append(all, decodeAccessKey(raw))
 	}
@@ -55,7 +60,7 @@ func errNoAccessKey(op, id string) *Error {
 func (s *Store) AccessKey(id string) (k AccessKey, err error) {
 	err = s.read(func(t *tree) error {
 		var known bool
-		if k, known = t.accessKey(id); !known {
+		if k, known = t.accessKeys().find(id); !known {
 			return errNoAccessKey("accesskey", id)
 		}
 		return nil
@@ -65,9 +70,8 @@ func (s *Store) AccessKey(id string) (k AccessKey, err error) {
 
 // AccessKeys lists all, by id.
 func (s *Store) AccessKeys() (all []AccessKey) {
-	_ = s.read(func(t *tree) error { // a closed store has none
-		all = t.accessKeys()
-		return nil
+	s.peek(func(t *tree) {
+		all = t.accessKeys().all()
 	})
 	return all
 }
@@ -85,16 +89,16 @@ func (c AddAccessKey) name() string { return "addaccesskey" }
 
 func (c AddAccessKey) apply(t *tree) (*Result, error) {
 	k := c.Key
-	switch _, known := t.accessKey(k.ID); {
+	switch _, known := t.accessKeys().find(k.ID); {
 	case !validName(k.ID) || k.User == "" || k.Secret == "":
 		return nil, errorf(c.name(), "", syscall.EINVAL, "An access key needs an id, a user and a secret")
 	case known:
 		return nil, errorf(c.name(), k.ID, syscall.EEXIST, "The access key %s already exists", k.ID)
-	case len(t.accessKeys()) >= MaxAccessKeys:
+	case len(t.accessKeys().all()) >= MaxAccessKeys:
 		return nil, errorf(c.name(), k.ID, syscall.ENOSPC, "There are %d access keys already: revoke some", MaxAccessKeys)
 	}
 	k.Created = c.Time
-	t.setAccessKey(k)
+	t.accessKeys().set(k)
 	return &Result{}, nil
 }
 
@@ -110,7 +114,7 @@ func (c RemoveAccessKey) Encode() []byte { return encode(c) }
 func (c RemoveAccessKey) name() string { return "removeaccesskey" }
 
 func (c RemoveAccessKey) apply(t *tree) (*Result, error) {
-	if _, known := t.accessKey(c.ID); !known {
+	if _, known := t.accessKeys().find(c.ID); !known {
 		return nil, errNoAccessKey(c.name(), c.ID)
 	}
 	t.put(accessKeyKey(c.ID), nil)

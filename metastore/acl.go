@@ -267,9 +267,9 @@ func (c SetACL) apply(t *tree) (*Result, error) {
 			changed, _ := c.changed(old, f.path)
 			return cmp.Or(changed, old)
 		}
-		t.changeVanished(n, ifRoom)
+		t.vanished().change(n, ifRoom)
 		err = t.eachOwnBelow(n, func(below *Inode) error {
-			t.changeVanished(below, ifRoom)
+			t.vanished().change(below, ifRoom)
 			changed, err := c.changed(below, f.path)
 			if err == nil {
 				t.update(t.stamp(changed))
@@ -298,7 +298,7 @@ func (c SetACL) allowed(t *tree, f found) error {
 		return errACL(c.name(), f.path, "only directories have default entries, and this is a file")
 	}
 	if c.Recursive {
-		for _, m := range t.s.mu.mounts.below(f.path) {
+		for _, m := range t.s.mounts.below(f.path) {
 			if err := t.writable(c.name(), m.Path); err != nil {
 				return err
 			}

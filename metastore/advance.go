@@ -120,7 +120,7 @@ func (a *advancing) mayStart(r *Record, s Step) bool {
 	if s.Kind == Overtake {
 		return r.identity() == s.Source && m.overtakerBlocker(r) == 0
 	}
-	return m.blocker(r, a.s.mu.state.format) == 0
+	return m.blocker(r, a.s.state.format) == 0
 }
 
 // settle ends a record, or leaves of it the removal of the old name.
@@ -187,7 +187,7 @@ func (a *advancing) parkRemovals(put *Record) {
 	}
 }
 
-func (t *tree) notePersisted(r *Record, s Step) {
+func (t *logWriter) notePersisted(r *Record, s Step) {
 	old := t.inode(r.File)
 	if old == nil {
 		return
@@ -203,7 +203,7 @@ func (t *tree) notePersisted(r *Record, s Step) {
 }
 
 // noteVersion tells later records, and the namespace, which version a record has left of its file.
-func (t *tree) noteVersion(r *Record, version string) {
+func (t *logWriter) noteVersion(r *Record, version string) {
 	for _, seq := range slices.Clone(t.log().byFile[r.File].after(r.Seq)) {
 		later := *t.log().records[seq]
 		for _, s := range []*Stored{&later.Over, &later.Source} {
@@ -225,7 +225,7 @@ func (t *tree) noteVersion(r *Record, version string) {
 	}
 }
 
-func (t *tree) changingAfter(r *Record) bool {
+func (t *logWriter) changingAfter(r *Record) bool {
 	return slices.ContainsFunc(t.log().byFile[r.File].after(r.Seq), func(seq uint64) bool { return t.log().records[seq].File == r.File })
 }
 
@@ -289,7 +289,7 @@ func (a *advancing) forgetRelogged(r *Record) {
 }
 
 func (a *advancing) forgetReloggedAbove(r *Record, name string) {
-	root := a.s.mu.mounts.byID(r.Mount).Path
+	root := a.s.mounts.byID(r.Mount).Path
 	var emptied int64 // a directory on the way that has lost its last file
 	for p := path.Dir(a.pathNow(r, name)); len(p) > len(root); p = path.Dir(p) {
 		dir := a.walk(p).inode
@@ -343,7 +343,7 @@ func (a *advancing) forgetUnstored(r *Record) {
 
 // relogDirs lets a directory count as one that the UFS is to get, if records will put something into it.
 func (a *advancing) relogDirs(mount int64, p string) {
-	if a.log().of(mount).locate(relative(p, a.s.mu.mounts.byID(mount).Path)).changesBelow {
+	if a.log().of(mount).locate(relative(p, a.s.mounts.byID(mount).Path)).changesBelow {
 		dir := *a.walk(p).inode
 		dir.Persistence = ToBePersisted
 		a.update(&dir)
@@ -389,14 +389,13 @@ func (a *advancing) touch(r *Record) {
 
 // SupersededBy returns the later record that makes a running put needless, or nil.
 func (s *Store) SupersededBy(put *Record) (later *Record) {
-	_ = s.read(func(t *tree) error { // a closed store stops nothing
+	s.peek(func(t *tree) {
 		later = t.supersededBy(put)
-		return nil
 	})
 	return later
 }
 
-func (t *tree) supersededBy(p *Record) *Record {
+func (t *logWriter) supersededBy(p *Record) *Record {
 	m := t.log().of(p.Mount)
 	next := m.lastTouching(p.Name, newest)
 	if next <= p.Seq || p.From != "" || p.Held != "" || p.Park != NotParked {
@@ -422,7 +421,7 @@ func (t *tree) supersededBy(p *Record) *Record {
 
 // hasSuccessor reports whether the client of a put has written another large file before the removal, which is still to arrive. If checkpoints
 // rotate faster than the UFS takes them, each would be stopped, and none would ever be stored.
-func (t *tree) hasSuccessor(p, removal *Record) bool {
+func (t *logWriter) hasSuccessor(p, removal *Record) bool {
 	m := t.log().of(p.Mount)
 	return slices.ContainsFunc(m.all.before(removal.Seq).after(p.Seq), func(seq uint64) bool {
 		r := m.records[seq]
@@ -434,7 +433,7 @@ func (t *tree) hasSuccessor(p, removal *Record) bool {
 	})
 }
 
-func (t *tree) abandon(r *Record) {
+func (t *logWriter) abandon(r *Record) {
 	p := *r
 	p.Token, p.Upload, p.Receipt, p.Tried = "", "", "", false
 	t.setRecord(&p)

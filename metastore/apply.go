@@ -18,7 +18,7 @@ func (s *Store) Apply(last uint64, cmds [][]byte) []any {
 	s.batch.Lock()
 	defer s.batch.Unlock()
 	s.mu.RLock()
-	applied, closed, newer := s.mu.state.applied, s.mu.closed, s.mu.newer
+	applied, closed, newer := s.state.applied, s.closed, s.newer
 	s.mu.RUnlock()
 	if closed {
 		panic(&Damage{What: fmt.Sprintf("log entry %d comes after Close", last)})
@@ -50,13 +50,13 @@ func (s *Store) Apply(last uint64, cmds [][]byte) []any {
 		}
 	}
 	s.mu.Lock()
-	s.mu.state.applied = max(last, applied)
-	s.mu.feed.wake()
-	enough := s.mu.active.len() >= s.options.FlushChanges
+	s.state.applied = max(last, applied)
+	s.feed.wake()
+	enough := s.active.len() >= s.options.FlushChanges
 	s.mu.Unlock()
 	if enough {
 		select {
-		case s.wake <- struct{}{}:
+		case s.database.wake <- struct{}{}:
 		default: // it is awake
 		}
 	}
@@ -83,28 +83,18 @@ func decodeAll(last uint64, cmds [][]byte) ([]command, *NewerError) {
 func (s *Store) refuse(newer *NewerError) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.newer = newer
-	if s.mu.err == nil {
-		s.mu.err = newer
+	s.newer = newer
+	if s.err == nil {
+		s.err = newer
 		close(s.failed)
 	}
 }
 
 // LastApplied is the index of the last log entry whose changes can be seen.
-func (s *Store) LastApplied() uint64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.applied
-}
-
-// waitForFlush bounds memory when the log is faster than the disk.
-func (s *Store) waitForFlush() {
-	s.mu.RLock()
-	behind := s.mu.err == nil && s.mu.active.len() >= behindLimit*s.options.FlushChanges
-	s.mu.RUnlock()
-	if behind {
-		s.flush() // an error is kept and told by Failed
-	}
+func (c *core) LastApplied() uint64 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.state.applied
 }
 
 func (s *Store) applyOne(t *tree, c command) (*Result, error) {
@@ -112,12 +102,12 @@ func (s *Store) applyOne(t *tree, c command) (*Result, error) {
 	defer s.mu.Unlock()
 	t.begin(c.head())
 	defer s.keepHashLocked(c.head().Time)
-	s.mu.state.commands++
+	s.state.commands++
 	if _, forgets := c.(Forget); !forgets {
-		s.mu.feed.begin(s.mu.state.commands, c)
+		s.feed.begin(s.state.commands, c)
 	}
-	defer s.mu.feed.end()
-	if result, err, known := t.recall(c); known {
+	defer s.feed.end()
+	if result, err, known := s.ops.recall(&t.records, &t.header, c); known {
 		return result, err
 	}
 	if grants := t.grantsAgainst(c); len(grants) > 0 {
@@ -132,8 +122,8 @@ func (s *Store) applyOne(t *tree, c command) (*Result, error) {
 		result.Removed = t.takeReaped()
 		result.Surviving = t.surviving
 		result.Files, result.Touched = t.files, append(result.Touched, t.otherNames...)
-		result.Unreaped = s.mu.state.trash > 0
+		result.Unreaped = s.state.trash > 0
 	}
-	t.remember(c, result, err)
+	t.s.ops.remember(&t.records, &t.header, c, result, err)
 	return result, err
 }

@@ -114,7 +114,7 @@ func (t *tree) applyListed(change *ListedChange) error {
 	c, list := change.Command.(command), t.header
 	held := true
 	for _, e := range change.Expected {
-		holds := t.s.mu.state.grants.holds(list.Queue, path.Dir(e.Path))
+		holds := t.s.state.grants.holds(list.Queue, path.Dir(e.Path))
 		if err := t.expect(c.name(), e, !holds); err != nil {
 			return err
 		}
@@ -122,7 +122,7 @@ func (t *tree) applyListed(change *ListedChange) error {
 	}
 	switch inner := c.(type) {
 	case CreateDirectory, CreateSymlink:
-		if !t.isReserved(change.ID) {
+		if !t.reserved().has(change.ID) {
 			return errNotReserved(c.name(), "a new name", change.ID)
 		}
 	case Delete:
@@ -177,7 +177,7 @@ func (s *Store) Queue(id uint64) (q Queue, err error) {
 	err = s.read(func(t *tree) error {
 		r := t.queue(id)
 		q = Queue{Number: r.Number, Applied: r.Applied, User: r.User}
-		for _, g := range s.mu.state.grants.all() {
+		for _, g := range s.state.grants.all() {
 			if g.Queue == id {
 				q.Trees = append(q.Trees, g.Tree)
 			}
@@ -210,7 +210,7 @@ func (t *tree) forgetQueues(after uint64) {
 	for key, raw := range t.scan(string(rune(queues)), queueKey(after)) {
 		var r metapb.QueueRecord
 		unmarshal(raw, &r)
-		if id, _ := splitNumber(key); t.header.Time-r.TimeMs > queueKept && !t.s.mu.state.grants.holdsAny(id) {
+		if id, _ := splitNumber(key); t.header.Time-r.TimeMs > queueKept && !t.s.state.grants.holdsAny(id) {
 			t.put(key, nil)
 		}
 		if left--; left == 0 {

@@ -121,7 +121,7 @@ func (l *loading) refresh(old *Inode, e Entry) {
 }
 
 // noteDescribed records up to when the UFS has the attributes of the inode that a record has settled.
-func (t *tree) noteDescribed(r *Record, s Step) {
+func (t *editor) noteDescribed(r *Record, s Step) {
 	old := t.inode(r.File)
 	if r.Held != "" && r.Kind == Mkdir { // which has made the inode only now
 		old = t.walk(t.pathNow(r, r.Name)).inode
@@ -148,8 +148,8 @@ func (l *logIndex) awaitsAttributes(id int64) bool {
 }
 
 // ownersOf returns the owner and the group for the record that makes an inode in its UFS.
-func (t *tree) ownersOf(n *Inode) (owner, group string) {
-	if t.s.mu.state.format < ownersFormat {
+func (t *editor) ownersOf(n *Inode) (owner, group string) {
+	if t.s.state.format < ownersFormat {
 		return "", ""
 	}
 	return n.Owner, n.Group
@@ -157,8 +157,8 @@ func (t *tree) ownersOf(n *Inode) (owner, group string) {
 
 // inheritGroup gives a new inode the group of a directory that has the set-group-ID bit, and a new directory the bit too. A mount has done
 // that for a listed change.
-func (t *tree) inheritGroup(n, dir *Inode) {
-	if dir.Mode&syscall.S_ISGID == 0 || t.listed != nil || t.s.mu.state.format < ownersFormat {
+func (t *editor) inheritGroup(n, dir *Inode) {
+	if dir.Mode&syscall.S_ISGID == 0 || t.listed != nil || t.s.state.format < ownersFormat {
 		return
 	}
 	if n.Group = dir.Group; n.Dir {
@@ -169,7 +169,7 @@ func (t *tree) inheritGroup(n, dir *Inode) {
 func (r *Record) setsOwner() bool { return r.Owner != "" || r.Group != "" }
 
 // TakesDenials reports whether commands may have a [SetAttribute.Deny].
-func (s *Store) TakesDenials() bool { return s.Format() >= ownersFormat }
+func (c *core) TakesDenials() bool { return c.Format() >= ownersFormat }
 
 // Edit tells a later version of a stored file from another file that takes its name. A folder or HDFS has more of a file than the namespace
 // knows: an owner, an access control list, other names. An edit must keep those, and a new file must not get them.
@@ -193,9 +193,9 @@ func (e Edit) SetsMode() bool { return e == EditMode || e == EditObjectMode }
 func (e Edit) ofFile() bool { return e == EditBytes || e == EditMode }
 
 // editOf is the Edit of the version that follows that of an inode.
-func (t *tree) editOf(old *Inode) Edit {
+func (t *editor) editOf(old *Inode) Edit {
 	switch {
-	case t.s.mu.state.format < editFormat:
+	case t.s.state.format < editFormat:
 		return NoEdit
 	case t.isStored(old) && t.header.Store&CopiesToMove != 0:
 		return max(EditObject, old.Edit) // a chmod does not show in a pending put
@@ -220,6 +220,6 @@ func (e Edit) then(later Edit) Edit {
 func (r *Record) mustEdit() bool { return r.Edit.ofFile() && r.Park == NotParked }
 
 // IsOldEdit stands in for the [Edit] that a put from before format 17 lacks. It reports whether a version may follow one that its UFS has.
-func (s *Store) IsOldEdit(n *Inode) bool {
-	return n.FileNumber() != n.ID && (s.Format() < editFormat || n.Described > 0 || n.Origin != 0)
+func (c *core) IsOldEdit(n *Inode) bool {
+	return n.FileNumber() != n.ID && (c.Format() < editFormat || n.Described > 0 || n.Origin != 0)
 }

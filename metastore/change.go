@@ -5,37 +5,34 @@ import (
 	"strconv"
 )
 
-// put writes one record; nil removes it. Every change of the state's records
-// goes through here, so the sum is always right.
-func (t *tree) put(key string, value []byte) {
-	sum := &t.s.mu.state.sum
-	if old := t.get(key); old != nil {
-		sum.subtract(key, old)
-	}
-	if value != nil {
-		sum.add(key, value)
-	}
-	t.s.mu.active.set(key, value)
-	t.s.mu.watches.note(key)
+// editor changes the inodes of a namespace for one command at a time, and keeps the counters, the cache and the feed in step.
+type editor struct {
+	namespace
+
+	header     Header
+	listed     *ListedChange    // that is being applied; nil: the command is not in a list
+	reaped     []int64          // ids of files that the command removed for good
+	surviving  []int64          // see [Result.Surviving]
+	ended      []patchedVersion // that may be needed no more
+	files      []int64          // see [Result.Files]
+	otherNames []string         // paths of hard links that it changed along
 }
 
-// add writes a record of a key that has none.
-func (t *tree) add(key string, value []byte) {
-	t.s.mu.state.sum.add(key, value)
-	t.s.mu.active.set(key, value)
-	t.s.mu.watches.note(key)
-}
-
-// newID takes the next container.
-func (t *tree) newID() int64 {
-	id := idOf(t.s.mu.state.nextContainer)
-	t.s.mu.state.nextContainer++
-	return id
+// begin starts a command.
+func (t *editor) begin(h Header) {
+	// Many come from the same user: inodes share his name.
+	if h.User == t.header.User {
+		h.User = t.header.User
+	}
+	if h.Group == t.header.Group {
+		h.Group = t.header.Group
+	}
+	t.header, t.reaped, t.ended, t.files, t.otherNames, t.surviving = h, nil, nil, nil, nil, nil
 }
 
 // insert adds a new inode. The parent's record is the caller's to update.
-func (t *tree) insert(n *Inode) {
-	t.dropVanished(n.ParentID, n.Name)
+func (t *editor) insert(n *Inode) {
+	t.vanished().drop(n.ParentID, n.Name)
 	t.recordChange(nil, n)
 	t.account(n, 1)
 	t.add(entryKey(n.ParentID, n.Name), encodeInode(n))
@@ -44,7 +41,7 @@ func (t *tree) insert(n *Inode) {
 }
 
 // update replaces the inode of the same place; its id may be another one.
-func (t *tree) update(n *Inode) {
+func (t *editor) update(n *Inode) {
 	old := t.child(n.ParentID, n.Name)
 	t.recordChange(old, n)
 	t.account(old, -1)
@@ -64,7 +61,7 @@ func (t *tree) update(n *Inode) {
 
 // remove takes an inode away. The parent's record is the caller's to update, and
 // so are children that it has.
-func (t *tree) remove(n *Inode) {
+func (t *editor) remove(n *Inode) {
 	t.recordChange(n, nil)
 	t.account(n, -1)
 	t.put(entryKey(n.ParentID, n.Name), nil)
@@ -75,7 +72,7 @@ func (t *tree) remove(n *Inode) {
 	}
 	t.touchUpload(n.ID)
 	if n.Dir {
-		t.dropVanishedIn(n.ID)
+		t.vanished().dropIn(n.ID)
 		t.s.usage.drop(n.ID)
 	}
 	t.s.cache.drop(n.ParentID, n.Name)
@@ -83,11 +80,11 @@ func (t *tree) remove(n *Inode) {
 
 // move puts an inode elsewhere, and so all that is below it. The records of both
 // parents are the caller's to update.
-func (t *tree) move(n *Inode, parent int64, name string) *Inode {
+func (t *editor) move(n *Inode, parent int64, name string) *Inode {
 	t.account(n, -1)
 	t.put(entryKey(n.ParentID, n.Name), nil)
 	t.s.cache.drop(n.ParentID, n.Name)
-	t.dropVanished(parent, name)
+	t.vanished().drop(parent, name)
 	moved := *n
 	moved.ParentID, moved.Name = parent, name
 	t.recordChange(n, &moved)
@@ -98,16 +95,16 @@ func (t *tree) move(n *Inode, parent int64, name string) *Inode {
 	return &moved
 }
 
-func (t *tree) writeEntry(n *Inode) {
+func (t *editor) writeEntry(n *Inode) {
 	t.put(entryKey(n.ParentID, n.Name), encodeInode(n))
 	t.s.cache.put(n)
 }
 
 // account keeps what is known of all inodes together: sign is 1 for an inode that
 // comes, -1 for one that goes.
-func (t *tree) account(n *Inode, sign int64) {
-	t.s.mu.state.account(n, sign)
-	t.s.mu.unfinished.account(n, sign)
+func (t *editor) account(n *Inode, sign int64) {
+	t.s.state.account(n, sign)
+	t.s.unfinished.account(n, sign)
 	t.s.usage.account(n, sign)
 	switch {
 	case n.Number == 0:
@@ -135,7 +132,7 @@ func (st *state) account(n *Inode, sign int64) {
 }
 
 // touchDir notes that children came or went in a directory, now.
-func (t *tree) touchDir(id int64, children int64) {
+func (t *editor) touchDir(id int64, children int64) {
 	dir := *t.inode(id)
 	dir.Children += children
 	dir.ModTime, dir.ModNanos = t.shownTime(), 0
@@ -144,7 +141,7 @@ func (t *tree) touchDir(id int64, children int64) {
 
 // persistUp marks an inode's directories, up to the mount's root, as being in
 // the UFS too, as they must be when it is. The directory id comes first.
-func (t *tree) persistUp(id int64) {
+func (t *editor) persistUp(id int64) {
 	for !nameless(id) {
 		n := t.inode(id)
 		if n.Persistence == Persisted || n.MountID != 0 || n.ID == RootID {
@@ -157,34 +154,20 @@ func (t *tree) persistUp(id int64) {
 	}
 }
 
-// setMount writes a mount's record.
-func (t *tree) setMount(m Mount) {
-	t.put(mountKey(m.Path), marshal(mountRecord(m)))
-	t.s.mu.mounts = t.s.mu.mounts.with(m)
-	t.countMountChange()
-}
-
-// removeMount removes it.
-func (t *tree) removeMount(m Mount) {
-	t.put(mountKey(m.Path), nil)
-	t.s.mu.mounts = t.s.mu.mounts.without(m.Path)
-	t.countMountChange()
-}
-
 // reapLimit is how many inodes a command reaps at most. What it deletes itself
 // is among them, so deleting a small tree is over when the command is.
 const reapLimit = 4096
 
 // trash takes a directory, and all below it, out of the namespace.
-func (t *tree) trash(n *Inode) {
+func (t *editor) trash(n *Inode) {
 	t.move(n, trashID, strconv.FormatInt(n.ID, 16))
 }
 
 // reap removes inodes from the trash for good, up to the limit. Trees are taken
 // apart from the top: their directories become trash of their own.
-func (t *tree) reap() {
+func (t *editor) reap() {
 	budget := reapLimit
-	for budget > 0 && t.s.mu.state.trash > 0 {
+	for budget > 0 && t.s.state.trash > 0 {
 		top := t.page(trashID, "", 1)[0] // the root's name is "", which is not after ""
 		if files := t.reapShared(top); files > 0 {
 			budget -= 8 * files // each is looked up in the other snapshots
@@ -210,7 +193,7 @@ func (t *tree) reap() {
 }
 
 // forget removes an inode that has no children.
-func (t *tree) forget(n *Inode) {
+func (t *editor) forget(n *Inode) {
 	t.remove(n)
 	if !n.Dir {
 		t.reaped = append(t.reaped, n.ID)
@@ -218,7 +201,7 @@ func (t *tree) forget(n *Inode) {
 }
 
 // takeReaped returns the ids of the files that are gone, in order. Those that a record, a list or a snapshot needs come when it does no more.
-func (t *tree) takeReaped() []int64 {
+func (t *editor) takeReaped() []int64 {
 	for _, v := range t.ended {
 		t.dropUnneededList(v)
 	}
@@ -228,6 +211,6 @@ func (t *tree) takeReaped() []int64 {
 			t.surviving = append(t.surviving, id)
 			return true
 		}
-		return t.log().putOf(id) != nil || t.source(id) != nil
+		return t.log().putOf(id) != nil || t.lists().source(id) != nil
 	})
 }

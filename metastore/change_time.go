@@ -6,27 +6,27 @@ import "time"
 //
 //   - [Inode.StatusTime] is st_ctime. No program can set it. A command gives it its own millisecond. New bytes bring the time that their
 //     mount has shown since they were written, so it does not move again when they are published.
-//   - A directory's ModTime moves with its names: see [tree.touchDir], and [loading.noteName] for those that are found in a UFS.
+//   - A directory's ModTime moves with its names: see [editor.touchDir], and [loading.noteName] for those that are found in a UFS.
 //
-// Mounts compute the same times for their own changes, without asking: see client/change_time.go.
+// Mounts compute the same times for their own changes, without asking: see package client.
 
 const nanosPerMilli = int64(time.Millisecond)
 
-func (t *tree) timing() bool { return t.s.mu.state.format >= timesFormat }
+func (t *records) timing() bool { return t.db.state.format >= timesFormat }
 
 // KeepsStatusTimes reports whether commands may have a StatusTime, or [LoadEntries.OtherNames].
-func (s *Store) KeepsStatusTimes() bool { return s.Format() >= timesFormat }
+func (c *core) KeepsStatusTimes() bool { return c.Format() >= timesFormat }
 
 // stamp notes in an inode, which is not shared yet, that the command changes its name or attributes.
-func (t *tree) stamp(n *Inode) *Inode {
-	if t.s.mu.state.format >= changeTimeFormat {
+func (t *editor) stamp(n *Inode) *Inode {
+	if t.s.state.format >= changeTimeFormat {
 		n.ChangeTime = t.shownTime()
 	}
 	return t.stampStatus(n)
 }
 
 // stampStatus gives an inode the command's time as its status time. Within one millisecond that does not go back.
-func (t *tree) stampStatus(n *Inode) *Inode {
+func (t *editor) stampStatus(n *Inode) *Inode {
 	if now := t.shownTime(); t.timing() && n.StatusTime/nanosPerMilli != now {
 		n.StatusTime = now * nanosPerMilli
 	}
@@ -34,7 +34,7 @@ func (t *tree) stampStatus(n *Inode) *Inode {
 }
 
 // stampBytes is for new bytes of a file. shown is their status time in a mount, or 0. The time moves even if the mount's clock is behind.
-func (t *tree) stampBytes(n *Inode, shown int64) {
+func (t *editor) stampBytes(n *Inode, shown int64) {
 	if !t.timing() {
 		return
 	}
@@ -45,7 +45,7 @@ func (t *tree) stampBytes(n *Inode, shown int64) {
 }
 
 // stampIfShown is for a command that no program has asked for. It moves the status time only if stat shows a difference.
-func (t *tree) stampIfShown(old, n *Inode) *Inode {
+func (t *editor) stampIfShown(old, n *Inode) *Inode {
 	if n.Mode != old.Mode || n.Owner != old.Owner || n.Group != old.Group || n.ModTime != old.ModTime {
 		t.stampStatus(n)
 	}
@@ -53,7 +53,7 @@ func (t *tree) stampIfShown(old, n *Inode) *Inode {
 }
 
 // shownTime is the time that the command gives to inodes. A mount has shown that of a listed change already.
-func (t *tree) shownTime() int64 {
+func (t *editor) shownTime() int64 {
 	if t.listed != nil {
 		return t.listed.Time
 	}
@@ -78,7 +78,7 @@ func (l *loading) noteName(e Entry) (isNew bool) {
 
 // touchFound notes in a directory, which is not shared yet, that its UFS has other names. All pages of a listing have the time at which
 // that began, and each must move the directory's.
-func (t *tree) touchFound(dir *Inode) {
+func (t *editor) touchFound(dir *Inode) {
 	if t.timing() {
 		dir.ModTime, dir.ModNanos = max(t.header.Time, dir.lastChange()+1), 0
 		dir.StatusTime = dir.ModTime * nanosPerMilli
@@ -101,7 +101,7 @@ func (l *loading) stampListed(n *Inode, e Entry) {
 
 // outdatesMarker reports whether a directory's time of modification is newer than that in its bucket's marker. A change of names does
 // not rewrite the marker, and a rename of the directory, or of one above it, only copies it.
-func (t *tree) outdatesMarker(dir *Inode, marker Entry) bool {
+func (t *editor) outdatesMarker(dir *Inode, marker Entry) bool {
 	if !dir.Dir || dir.ModTime > dir.StatusTime/nanosPerMilli {
 		return false
 	}

@@ -26,7 +26,7 @@ const checkLimit = 20
 func (s *Store) Check() error {
 	var known opIndex
 	var log map[uint64]*Record
-	f, err := s.flushed(func() { known, log = s.mu.ops.clone(), maps.Clone(s.mu.log.records) })
+	f, err := s.flushed(func() { known, log = s.ops.clone(), maps.Clone(s.log.records) })
 	if err != nil {
 		return err
 	}
@@ -477,30 +477,30 @@ const (
 )
 
 // Hash is the hash of the state now.
-func (s *Store) Hash() StateHash {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.hash()
+func (c *core) Hash() StateHash {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.state.hash()
 }
 
 // Hashes are the hashes taken after every Options.HashEvery-th command, the 64 most recent,
 // oldest first. Those of two members with the same Commands must be equal, if their programs
 // are. It is empty after a restart, until the remembered results of what another program
 // may have applied are forgotten: the texts of errors are among them.
-func (s *Store) Hashes() []StateHash {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return append([]StateHash(nil), s.mu.hashes...)
+func (c *core) Hashes() []StateHash {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return append([]StateHash(nil), c.hashes...)
 }
 
-func (s *Store) keepHashLocked(now int64) {
-	if s.mu.state.commands%uint64(s.options.HashEvery) != 0 || now-s.mu.inherited <= OpWindow.Milliseconds() {
+func (c *core) keepHashLocked(now int64) {
+	if c.state.commands%uint64(c.options.HashEvery) != 0 || now-c.inherited <= OpWindow.Milliseconds() {
 		return
 	}
-	if len(s.mu.hashes) == hashesKept {
-		s.mu.hashes = append(s.mu.hashes[:0], s.mu.hashes[1:]...)
+	if len(c.hashes) == hashesKept {
+		c.hashes = append(c.hashes[:0], c.hashes[1:]...)
 	}
-	s.mu.hashes = append(s.mu.hashes, s.mu.state.hash())
+	c.hashes = append(c.hashes, c.state.hash())
 }
 
 // hash covers the records by their sum, and the counters; not the applied

@@ -93,7 +93,7 @@ func (h Header) head() Header { return h }
 
 func (h *Header) header() *Header { return h }
 
-// Format is the newest format of commands and records that this program reads and writes. old_formats.go lists them all.
+// Format is the newest format of commands and records that this program reads and writes. They are all listed below.
 const Format = 17
 
 // RaiseFormat says that all members know a format, and that commands of it may follow. From then on a program that does
@@ -110,15 +110,15 @@ func (c RaiseFormat) Encode() []byte { return encode(c) }
 func (c RaiseFormat) name() string { return "raiseformat" }
 
 func (c RaiseFormat) apply(t *tree) (*Result, error) {
-	t.s.mu.state.format = max(t.s.mu.state.format, c.Format)
+	t.s.state.format = max(t.s.state.format, c.Format)
 	return &Result{}, nil
 }
 
 // Format is the format that a program must know to read the state.
-func (s *Store) Format() int {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.format
+func (c *core) Format() int {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.state.format
 }
 
 // NewerError is about something that a newer program wrote.
@@ -176,8 +176,8 @@ const (
 	withholdingFormat  = 14 // files can be withheld, see [Withholding]
 	timesFormat        = 17 // see change_time.go
 	lockLeasesFormat   = 17 // see [SetLockLeases]
-	contentSumFormat   = 17 // see content.go
+	contentSumFormat   = 17 // see [MaxContent]
 	editFormat         = 17 // see [Edit]
 	ownersFormat       = 17 // records have owners, and a directory with the set-group-ID bit hands on its group
-	pointerFormat      = 17 // every small file waits for large ones, see old_order.go
+	pointerFormat      = 17 // every small file waits for large ones, see [rank.awaitedBefore17]
 )

@@ -225,7 +225,7 @@ func TestNewerFormat(t *testing.T) {
 
 	newer := open(t, t.TempDir())
 	newer.options.Program = program
-	newer.mu.state.format = Format + 1
+	newer.state.format = Format + 1
 	newer.Apply(1, nil)
 	if err := newer.Close(); err != nil {
 		t.Fatal(err)
@@ -287,9 +287,9 @@ func stateText(t *testing.T, s *Store) string {
 			t.Fatal(err)
 		}
 		for i := range list {
-			text += describeAll(join(at, list[i].Name), &list[i]) + "\n"
+			text += describeAll(ChildPath(at, list[i].Name), &list[i]) + "\n"
 			if list[i].Dir {
-				visit(list[i].ID, join(at, list[i].Name))
+				visit(list[i].ID, ChildPath(at, list[i].Name))
 			}
 		}
 	}

@@ -112,7 +112,7 @@ func (t *tree) vacancyIn(op string, f found, recursive bool) (vacancy, error) {
 
 // makeParents makes the directories that are missing above the vacancy and
 // returns the id of the last.
-func (t *tree) makeParents(v vacancy, persisted bool) int64 {
+func (t *editor) makeParents(v vacancy, persisted bool) int64 {
 	if persisted {
 		t.persistUp(v.dir.ID)
 	}
@@ -123,7 +123,7 @@ func (t *tree) makeParents(v vacancy, persisted bool) int64 {
 	return parent
 }
 
-func (t *tree) makeDir(parent int64, name string, mode uint32, persisted bool) *Inode {
+func (t *editor) makeDir(parent int64, name string, mode uint32, persisted bool) *Inode {
 	n := t.newInode(parent, name)
 	n.Dir, n.Completed = true, true
 	n.Mode = modeOr(mode, defaultDirMode)
@@ -140,16 +140,16 @@ func (t *tree) makeDir(parent int64, name string, mode uint32, persisted bool) *
 }
 
 // newInode is an inode made now by the command's caller, with the next id or that of a listed change.
-func (t *tree) newInode(parent int64, name string) *Inode {
+func (t *editor) newInode(parent int64, name string) *Inode {
 	if t.listed != nil {
-		t.useReserved(t.listed.ID)
+		t.reserved().use(t.listed.ID)
 		return t.newInodeOf(t.listed.ID, parent, name)
 	}
 	return t.newInodeOf(t.newID(), parent, name)
 }
 
 // newInodeOf is newInode with an id that was reserved.
-func (t *tree) newInodeOf(id, parent int64, name string) *Inode {
+func (t *editor) newInodeOf(id, parent int64, name string) *Inode {
 	h, now := t.header, t.shownTime()
 	return t.stampStatus(&Inode{
 		ID: id, ParentID: parent, Name: strings.Clone(name), // of a path, which would stay with it
@@ -190,7 +190,7 @@ func (c CreateDirectory) plan(t *tree) (*Record, error) {
 		n.inherit(v.dir)
 		t.inheritGroup(n, v.dir)
 	}
-	if m := t.s.mu.mounts.nearest(clean); !c.Persisted || n.Persistence != NotPersisted || m.ID == 0 || m.ReadOnly || m.Path == clean {
+	if m := t.s.mounts.nearest(clean); !c.Persisted || n.Persistence != NotPersisted || m.ID == 0 || m.ReadOnly || m.Path == clean {
 		return nil, nil
 	}
 	return t.mkdirRecord(clean, n), nil
@@ -267,7 +267,7 @@ func (c CreateSymlink) apply(t *tree) (*Result, error) {
 }
 
 // logLink has the UFS get a new link, if it is to.
-func (t *tree) logLink(p string, n *Inode) {
+func (t *logWriter) logLink(p string, n *Inode) {
 	if t.logging() && t.header.Store&KeepsLinks != 0 {
 		t.logFile(t.putRecord(p, n, Stored{}))
 	}

@@ -25,10 +25,10 @@ func TestTrimMapping(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := residentFile()
-	if trimMapping(s.mu.db, before+1<<30) {
+	if trimMapping(s.bolt, before+1<<30) {
 		t.Error("trimmed below the limit")
 	}
-	if !trimMapping(s.mu.db, 0) {
+	if !trimMapping(s.bolt, 0) {
 		t.Fatal("not trimmed")
 	}
 	if after := residentFile(); after > before-(1<<20) {
@@ -47,7 +47,7 @@ func TestTrimRestored(t *testing.T) {
 	if err := other.Restore(strings.NewReader(string(imageOf(t, s)))); err != nil {
 		t.Fatal(err)
 	}
-	if !trimMapping(other.mu.db, 0) {
+	if !trimMapping(other.bolt, 0) {
 		t.Error("not trimmed")
 	}
 }

@@ -111,7 +111,7 @@ func (c Delete) log(t *tree, f found) error {
 
 func (c Delete) allowed(t *tree, f found) error {
 	n := f.inode
-	switch below := t.s.mu.mounts.below(f.path); {
+	switch below := t.s.mounts.below(f.path); {
 	case n.ID == RootID:
 		return errorf(c.name(), f.path, syscall.EINVAL, "Cannot delete the root directory")
 	case n.MountID != 0:
@@ -136,7 +136,7 @@ func (c Delete) allowed(t *tree, f found) error {
 
 // discard takes an inode and all below it away. The parent's record is the
 // caller's to update.
-func (t *tree) discard(n *Inode) {
+func (t *editor) discard(n *Inode) {
 	if n.Children > 0 {
 		t.trash(n)
 	} else {
@@ -145,7 +145,7 @@ func (t *tree) discard(n *Inode) {
 }
 
 // unload makes a directory be read from the UFS again.
-func (t *tree) unload(id int64) {
+func (t *editor) unload(id int64) {
 	dir := *t.inode(id)
 	dir.ChildrenLoaded, dir.SyncTime = false, 0
 	t.update(&dir)
@@ -178,7 +178,7 @@ func (r Retention) keeps(n *Inode) bool {
 const lastPathXattr = "goosefs.path"
 
 // unlink takes a name away, with all below it. The parent's record is the caller's to update.
-func (t *tree) unlink(f found, r Retention) {
+func (t *editor) unlink(f found, r Retention) {
 	n := t.inode(f.inode.ID)
 	if t.mirror(n, nil); !r.keeps(n) || len(t.namesOf(n.FileNumber())) > 1 {
 		t.discard(n)
@@ -188,7 +188,7 @@ func (t *tree) unlink(f found, r Retention) {
 }
 
 // retain takes the last name of a file, which is at a path, and keeps the file.
-func (t *tree) retain(n *Inode, path string) {
+func (t *editor) retain(n *Inode, path string) {
 	open := *n
 	open.Xattr = map[string][]byte{}
 	maps.Copy(open.Xattr, n.Xattr)
@@ -197,7 +197,7 @@ func (t *tree) retain(n *Inode, path string) {
 }
 
 // retained is the inode of a file that is retained, or nil.
-func (t *tree) retained(number int64) *Inode {
+func (t *namespace) retained(number int64) *Inode {
 	for _, n := range t.entriesOf(number) {
 		if n.ParentID == openID {
 			return n
@@ -221,16 +221,15 @@ type Retained struct {
 
 // Retained lists all files that wait for [Release].
 func (s *Store) Retained() (all []Retained) {
-	_ = s.read(func(t *tree) error { // a closed store has none
+	s.peek(func(t *tree) {
 		for n := range t.children(openID, "") {
 			all = append(all, t.retainedOf(n))
 		}
-		return nil
 	})
 	return all
 }
 
-func (t *tree) retainedOf(n *Inode) Retained {
+func (t *namespace) retainedOf(n *Inode) Retained {
 	r := Retained{Number: n.FileNumber()}
 	if n.Persistence == Persisted && n.Length > 0 {
 		r.Stored = []Part{{n.ID, n.Length, n.BlockSize, true}}
@@ -248,7 +247,7 @@ func (s *Store) Endangered(r *Record) (files []Retained) {
 	if r.Over.File == 0 && r.Source.File == 0 || r.Kind == Attributes || r.Dir {
 		return nil
 	}
-	_ = s.read(func(t *tree) error { // of a closed store nothing is needed
+	s.peek(func(t *tree) {
 		for _, id := range []int64{r.Over.File, r.Source.File} {
 			if n := t.ownerOf(id); n != nil && n.FileNumber() != r.Patched && n.ID != r.File && (n.ParentID == openID || r.retains(n)) {
 				if f := t.retainedOf(n); len(f.Stored) > 0 {
@@ -256,18 +255,17 @@ func (s *Store) Endangered(r *Record) (files []Retained) {
 				}
 			}
 		}
-		return nil
 	})
 	return files
 }
 
 // ownerOf is the inode of a version, or the retained one that has it as a source; nil if there is none.
-func (t *tree) ownerOf(id int64) *Inode {
+func (t *namespace) ownerOf(id int64) *Inode {
 	if id == 0 || !t.numbering() {
 		return nil
 	}
 	n := t.inode(id)
-	if s := t.source(id); n == nil && s != nil {
+	if s := t.lists().source(id); n == nil && s != nil {
 		return t.retained(s.Number)
 	}
 	return n

@@ -10,6 +10,9 @@
 // So every member that applies the same log has the same state, which members
 // can compare by [Store.Hashes].
 //
+// [Store] lists its parts and their locks. tree.go has the layers through which a command reads and changes the state, and
+// command_codec.go says how commands are encoded.
+//
 // The store does no I/O on under file systems. What the leader found there
 // enters as a command like any other: LoadEntries.
 //
@@ -23,7 +26,7 @@
 // name, so a rename writes two records however large the tree is that it moves.
 //
 // A file that a client writes keeps its number ([Inode.FileNumber]). A version that was changed in part is a list of extents until it
-// is persisted: see [PatchFile] and lists.go. [Link] gives a file more names, and retain.go keeps one that is open and has none.
+// is persisted: see [PatchFile] and lists.go. [Link] gives a file more names, and [Retention] keeps one that is open and has none.
 //
 // # Layers
 //
@@ -115,8 +118,8 @@
 //
 //   - What does a rename of a pending file do? The namespace changes at once. If the put has not started, the two records merge into one
 //     put at the new name, and the bucket never sees the old name. Otherwise the move runs after the put (log_merge.go, log_order.go).
-//   - Where is a file read while its rename is pending? At its old name in the source, found by undoing the pending moves (log_names.go,
-//     roles/master/internal/writeback/look.go).
+//   - Where is a file read while its rename is pending? At its old name in the source, found by undoing the pending moves (log_order.go,
+//     roles/master/writeback).
 //   - Where does fs watch get its changes? Each master derives them from the commands that it applies, and keeps the latest in memory. A
-//     cursor counts commands, so every leader knows it (feed.go, roles/master/internal/feed/feed.go).
+//     cursor counts commands, so every leader knows it (feed.go, package master).
 package metastore

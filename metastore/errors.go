@@ -75,8 +75,6 @@ func errStale(op, path string, have, want int64) *Error {
 	return errorf(op, path, syscall.ESTALE, "Path %q is no longer file id %d, it is %d.", path, want, have)
 }
 
-// FORMERLY Package fserr makes and inspects the errors of the namespace.
-
 // PathError is an error about a path, without more words than its errno has.
 func PathError(op, path string, errno syscall.Errno) *fs.PathError {
 	return &fs.PathError{Op: op, Path: path, Err: errno}

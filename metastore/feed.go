@@ -8,7 +8,6 @@ import (
 	"errors"
 	"hash/crc32"
 	"os"
-	"path/filepath"
 	"slices"
 	"sort"
 	"strings"
@@ -31,10 +30,12 @@ var (
 )
 
 // feed keeps the latest changes of the namespace, in memory. Each member derives them from the commands that it applies, so a new leader
-// has them already, and they cost the log nothing. They are no part of the replicated state. Store.mu guards the feed.
+// has them already, and they cost the log nothing. They are no part of the replicated state. core.mu guards the feed.
 //
-// It has every change after floor. feed_record.go adds them, and feed_file.go carries them over a restart.
+// It has every change after floor. [editor.recordChange] adds them, and a file carries them over a restart.
 type feed struct {
+	*core
+	file    string   // see [feedName]
 	most    int      // 0: nothing is recorded
 	changes []Change // a ring, in order from first on
 	first   int
@@ -78,20 +79,20 @@ func (f *feed) replaceState(before, now state) {
 func (st state) feedEnd() Position { return Position{Command: st.commands + 1} }
 
 // FeedEnd returns the position after all changes so far.
-func (s *Store) FeedEnd() Position {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.feedEnd()
+func (f *feed) FeedEnd() Position {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.state.feedEnd()
 }
 
 // Changes returns up to limit changes after a position, and the position to go on from. If they are fewer, more is closed when there
 // may be others.
-func (s *Store) Changes(after Position, limit int) (changes []Change, next Position, more <-chan struct{}, err error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	f, end := &s.mu.feed, s.mu.state.feedEnd()
+func (f *feed) Changes(after Position, limit int) (changes []Change, next Position, more <-chan struct{}, err error) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	end := f.state.feedEnd()
 	switch {
-	case s.mu.closed:
+	case f.closed:
 		return nil, after, nil, os.ErrClosed
 	case after.compare(end) > 0:
 		return nil, after, nil, ErrNoSuchPosition
@@ -138,7 +139,7 @@ type Place struct {
 }
 
 // Path returns the path of the name.
-func (p Place) Path() string { return join(p.In.Path, p.Name) }
+func (p Place) Path() string { return ChildPath(p.In.Path, p.Name) }
 
 // Directory is the path and the permissions that a directory had at the time of a change. It is never modified.
 type Directory struct {
@@ -184,8 +185,8 @@ func (f *feed) outdate(n *Inode) {
 }
 
 // directory returns nil if no path leads to the directory.
-func (t *tree) directory(id int64) *Directory {
-	f := &t.s.mu.feed
+func (t *editor) directory(id int64) *Directory {
+	f := &t.s.feed
 	if d := f.dirs[id]; d != nil || nameless(id) {
 		return d
 	}
@@ -198,7 +199,7 @@ func (t *tree) directory(id int64) *Directory {
 		if d.Parent = t.directory(n.ParentID); d.Parent == nil {
 			return nil
 		}
-		d.Path = join(d.Parent.Path, n.Name)
+		d.Path = ChildPath(d.Parent.Path, n.Name)
 	}
 	if f.dirs == nil {
 		f.dirs = map[int64]*Directory{}
@@ -208,8 +209,8 @@ func (t *tree) directory(id int64) *Directory {
 }
 
 // shownAt returns where the feed shows an inode; the zero Place if it does not.
-func (t *tree) shownAt(n *Inode) Place {
-	if n == nil || !n.Completed || t.s.mu.feed.last.Command == 0 {
+func (t *editor) shownAt(n *Inode) Place {
+	if n == nil || !n.Completed || t.s.feed.last.Command == 0 {
 		return Place{}
 	}
 	if d := t.directory(n.ParentID); d != nil && !t.inSnapshot(d.Path) {
@@ -220,13 +221,13 @@ func (t *tree) shownAt(n *Inode) Place {
 
 // inSnapshot reports whether a directory is part of a snapshot. The feed shows only that a snapshot comes and goes: its entries would
 // push out the changes of all other trees.
-func (t *tree) inSnapshot(dir string) bool {
-	return strings.HasPrefix(dir, snapshotDir+"/") && strings.HasPrefix(t.s.mu.mounts.nearest(dir).UFS, snapshotScheme)
+func (t *namespace) inSnapshot(dir string) bool {
+	return strings.HasPrefix(dir, snapshotDir+"/") && strings.HasPrefix(t.s.mounts.nearest(dir).UFS, snapshotScheme)
 }
 
 // recordChange tells the feed that an inode has come (old is nil), gone (now is nil), moved or changed in its place.
-func (t *tree) recordChange(old, now *Inode) {
-	f := &t.s.mu.feed
+func (t *editor) recordChange(old, now *Inode) {
+	f := &t.s.feed
 	if f.most == 0 {
 		return
 	}
@@ -309,17 +310,14 @@ type savedChange struct {
 
 func (st state) identity() [3]uint64 { return [3]uint64{st.commands, st.sum.low, st.sum.high} }
 
-func (s *Store) feedPath() string { return filepath.Join(filepath.Dir(s.path), feedName) }
-
 // saveFeed is called by Close.
-func (s *Store) saveFeed() {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	f := &s.mu.feed
+func (f *feed) saveFeed() {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
 	if f.most == 0 {
 		return
 	}
-	saved, numbers := savedFeed{State: s.mu.state.identity(), Floor: f.floor}, map[*Directory]int{}
+	saved, numbers := savedFeed{State: f.state.identity(), Floor: f.floor}, map[*Directory]int{}
 	var number func(*Directory) int
 	number = func(d *Directory) int {
 		if d != nil && numbers[d] == 0 {
@@ -338,29 +336,28 @@ func (s *Store) saveFeed() {
 	var b bytes.Buffer
 	err := gob.NewEncoder(&b).Encode(saved)
 	if err == nil {
-		err = os.WriteFile(s.feedPath(), binary.BigEndian.AppendUint32(b.Bytes(), crc32.ChecksumIEEE(b.Bytes())), 0o600)
+		err = os.WriteFile(f.file, binary.BigEndian.AppendUint32(b.Bytes(), crc32.ChecksumIEEE(b.Bytes())), 0o600)
 	}
 	if err != nil {
-		s.options.Log.Warn("cannot save the latest changes: watchers cannot resume from before now", "err", err)
+		f.options.Log.Warn("cannot save the latest changes: watchers cannot resume from before now", "err", err)
 	}
 }
 
 // loadFeed is called by Open. It ignores a file that is damaged, or belongs to another state.
-func (s *Store) loadFeed() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	f := &s.mu.feed
+func (f *feed) loadFeed() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if f.most == 0 {
 		return
 	}
-	b, _ := os.ReadFile(s.feedPath())
-	os.Remove(s.feedPath())
+	b, _ := os.ReadFile(f.file)
+	os.Remove(f.file)
 	end := len(b) - crc32.Size
 	if end < 0 || crc32.ChecksumIEEE(b[:end]) != binary.BigEndian.Uint32(b[end:]) {
 		return
 	}
 	var saved savedFeed
-	if gob.NewDecoder(bytes.NewReader(b[:end])).Decode(&saved) != nil || saved.State != s.mu.state.identity() {
+	if gob.NewDecoder(bytes.NewReader(b[:end])).Decode(&saved) != nil || saved.State != f.state.identity() {
 		return
 	}
 	dirs := []*Directory{nil}

@@ -36,10 +36,10 @@ func (tree shownTree) read(s *Store, id int64, dir string) shownTree {
 	children, _ := s.List(id, "", 0)
 	for _, n := range children {
 		if n.Completed {
-			tree.put(join(dir, n.Name), n.Dir, n.Length)
+			tree.put(ChildPath(dir, n.Name), n.Dir, n.Length)
 		}
 		if n.Dir {
-			tree.read(s, n.ID, join(dir, n.Name))
+			tree.read(s, n.ID, ChildPath(dir, n.Name))
 		}
 	}
 	return tree
@@ -121,7 +121,7 @@ func TestFeedKeepsTheLatest(t *testing.T) {
 	before := want(positions[1], 3, nil)
 	s.Close()
 	want(positions[1], 0, os.ErrClosed)
-	saved, _ := os.ReadFile(s.feedPath())
+	saved, _ := os.ReadFile(s.feed.file)
 	s = openWithFeed(t, dir, 3)
 	if after := want(positions[1], 3, nil); !reflect.DeepEqual(before, after) {
 		t.Errorf("a restart makes %+v of %+v", after, before)
@@ -133,7 +133,7 @@ func TestFeedKeepsTheLatest(t *testing.T) {
 			applyNext(s, CreateDirectory{Path: "/later"})
 		}
 		s.Close()
-		if err := os.WriteFile(s.feedPath(), file, 0o600); err != nil {
+		if err := os.WriteFile(s.feed.file, file, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		s = openWithFeed(t, dir, 3)

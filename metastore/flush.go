@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"hash/maphash"
 	"math/bits"
+	"os"
+	"sync"
 	"time"
 
 	"goosefs/internal/host"
@@ -15,78 +17,118 @@ import (
 // Apply waits for it.
 const behindLimit = 4
 
+// database is the part of a store that keeps its records: the bbolt file, the overlays over it, and the flusher that writes them down.
+// It does not know what the records mean.
+type database struct {
+	*core
+	path string
+
+	// flushing is held while the database is written: one flush at a time.
+	flushing sync.Mutex
+	// batch is held while a batch of commands is applied: the overlay is frozen
+	// only between batches, as only there the applied index belongs to it.
+	batch sync.Mutex
+
+	// Guarded by mu:
+	bolt        *bbolt.DB
+	active      *overlay // what commands change
+	frozen      *overlay // what is being written; nil when nothing is
+	frozenState state    // belongs to frozen
+	full        bool     // there was no space to write it
+	durable     uint64   // the applied index that is in the file
+	purged      uint64   // see [Store.Purged]
+	watches     watches  // of listings under way
+	err         error    // that ended the store
+
+	wake    chan struct{} // tells the flusher that there is enough to write
+	stop    chan struct{} // closed by Close
+	stopped chan struct{} // closed when the flusher is gone
+	failed  chan struct{} // closed when err is set
+
+	// closing are databases that a Restore or Rewrite has replaced and that somebody still
+	// reads.
+	closing sync.WaitGroup
+}
+
+func newDatabase(c *core, path string) database {
+	return database{
+		core: c, path: path,
+		wake: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{}), failed: make(chan struct{}),
+	}
+}
+
 // flushLoop is the flusher, a goroutine that lives as long as the store.
-func (s *Store) flushLoop() {
-	defer close(s.stopped)
-	tick := time.NewTicker(s.options.FlushInterval)
+func (d *database) flushLoop() {
+	defer close(d.stopped)
+	tick := time.NewTicker(d.options.FlushInterval)
 	defer tick.Stop()
 	trim := time.NewTicker(mappedCheck)
 	defer trim.Stop()
 	for {
 		select {
 		case <-tick.C:
-		case <-s.wake:
+		case <-d.wake:
 		case <-trim.C:
-			s.trim()
+			d.trim()
 			continue
-		case <-s.stop:
+		case <-d.stop:
 			return
 		}
-		if s.flush(); s.Err() != nil {
+		if d.flush(); d.Err() != nil {
 			return // it is logged, and Failed is closed
 		}
 	}
 }
 
 // trim keeps the database from filling this process's memory.
-func (s *Store) trim() {
-	s.flushing.Lock() // so that no Restore takes the database away
-	defer s.flushing.Unlock()
-	s.mu.RLock()
-	db := s.mu.db
-	s.mu.RUnlock()
+func (d *database) trim() {
+	d.flushing.Lock() // so that no Restore takes the database away
+	defer d.flushing.Unlock()
+	d.mu.RLock()
+	db := d.bolt
+	d.mu.RUnlock()
 	trimMapping(db, mappedMost)
 }
 
 // Checkpoint flushes now: when it returns nil, Applied is the index of the last
 // command that was applied before the call.
-func (s *Store) Checkpoint() error {
-	if err := s.usable(); err != nil {
+func (d *database) Checkpoint() error {
+	if err := d.usable(); err != nil {
 		return err
 	}
-	return s.flush()
+	return d.flush()
 }
 
 // Applied is the index of the last log entry that is durable in the database.
 // After a crash the log is applied again from the next one.
-func (s *Store) Applied() uint64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.durable
+func (d *database) Applied() uint64 {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.durable
 }
 
-func (s *Store) flush() error {
-	s.flushing.Lock()
-	defer s.flushing.Unlock()
-	if err := s.writeFrozen(); err != nil {
+func (d *database) flush() error {
+	d.flushing.Lock()
+	defer d.flushing.Unlock()
+	if err := d.writeFrozen(); err != nil {
 		return err
 	}
-	s.batch.Lock()
-	s.freeze()
-	s.batch.Unlock()
-	return s.writeFrozen()
+	d.batch.Lock()
+	d.freeze()
+	d.batch.Unlock()
+	return d.writeFrozen()
 }
 
 // freeze ends the active overlay and begins a new one, if there is anything to
 // write. flushing and batch are held, and nothing is frozen.
-func (s *Store) freeze() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.err != nil || s.mu.active.len() == 0 && s.mu.state.applied == s.mu.durable {
+func (d *database) freeze() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.err != nil || d.active.len() == 0 && d.state.applied == d.durable {
 		return
 	}
-	s.mu.frozen, s.mu.active = s.mu.active, newOverlay()
-	s.mu.frozenState = s.mu.state
+	d.frozen, d.active = d.active, newOverlay()
+	d.frozenState = d.state
 }
 
 // writeFrozen puts the frozen overlay and its state into the database, if there
@@ -95,67 +137,99 @@ func (s *Store) freeze() {
 // When it fails the overlay stays, so reads stay right. For want of space it is
 // tried again: nothing of a transaction that failed counts, and the next one
 // writes all of it anew. Any other error ends the store.
-func (s *Store) writeFrozen() error {
-	s.mu.RLock()
-	frozen, st := s.mu.frozen, s.mu.frozenState
-	s.mu.RUnlock()
+func (d *database) writeFrozen() error {
+	d.mu.RLock()
+	frozen, st := d.frozen, d.frozenState
+	d.mu.RUnlock()
 	if frozen == nil {
-		return s.Err()
+		return d.Err()
 	}
-	err := s.writeDatabase(st)
+	err := d.writeDatabase(st)
 	if host.IsDiskFull(err) {
-		return s.postpone(err)
+		return d.postpone(err)
 	}
 	if err != nil {
-		return s.fail(err)
+		return d.fail(err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.full {
-		s.options.Log.Info("the disk has space again: the namespace is saved", "file", s.path)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.full {
+		d.options.Log.Info("the disk has space again: the namespace is saved", "file", d.path)
 	}
-	s.mu.frozen, s.mu.full = nil, false
-	s.mu.durable = st.applied
+	d.frozen, d.full = nil, false
+	d.durable = st.applied
 	return nil
 }
 
 // postpone notes that there was no space.
-func (s *Store) postpone(err error) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.mu.full {
-		s.options.Log.Error("the disk is full: the namespace is saved when there is space", "file", s.path, "err", err)
+func (d *database) postpone(err error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.full {
+		d.options.Log.Error("the disk is full: the namespace is saved when there is space", "file", d.path, "err", err)
 	}
-	s.mu.full = true
-	return fmt.Errorf("write %s: %w", s.path, err)
+	d.full = true
+	return fmt.Errorf("write %s: %w", d.path, err)
 }
 
 // Full says whether the last flush found no space. What was applied since the
 // one before is in memory and in the log; more should not be added.
-func (s *Store) Full() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.full
+func (d *database) Full() bool {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.full
 }
 
 // fail ends the store: it writes no more.
-func (s *Store) fail(err error) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.err == nil {
-		s.mu.err = fmt.Errorf("write %s: %w", s.path, err)
-		s.options.Log.Error("cannot save the namespace", "file", s.path, "err", err)
-		close(s.failed)
+func (d *database) fail(err error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.err == nil {
+		d.err = fmt.Errorf("write %s: %w", d.path, err)
+		d.options.Log.Error("cannot save the namespace", "file", d.path, "err", err)
+		close(d.failed)
 	}
-	return s.mu.err
+	return d.err
+}
+
+// Failed is closed when a flush has failed. What was applied since is only in
+// memory and in the log, and nothing more will become durable: the process
+// should end. Err says why.
+func (d *database) Failed() <-chan struct{} { return d.failed }
+
+// Err is the error of the flush that failed, or nil.
+func (d *database) Err() error {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.err
+}
+
+// usable: the store is neither closed nor has it failed.
+func (d *database) usable() error {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if d.closed {
+		return os.ErrClosed
+	}
+	return d.err
+}
+
+// waitForFlush bounds memory when the log is faster than the disk.
+func (d *database) waitForFlush() {
+	d.mu.RLock()
+	behind := d.err == nil && d.active.len() >= behindLimit*d.options.FlushChanges
+	d.mu.RUnlock()
+	if behind {
+		d.flush() // an error is kept and told by Failed
+	}
 }
 
 // writeDatabase is one synced transaction. The frozen overlay and the database
 // handle do not change while flushing is held, so it takes no lock.
-func (s *Store) writeDatabase(st state) error {
-	s.mu.RLock()
-	db, frozen := s.mu.db, s.mu.frozen
-	s.mu.RUnlock()
+func (d *database) writeDatabase(st state) error {
+	d.mu.RLock()
+	db, frozen := d.bolt, d.frozen
+	d.mu.RUnlock()
 	tx, err := db.Begin(true)
 	if err != nil {
 		return err
@@ -177,10 +251,10 @@ func (s *Store) writeDatabase(st state) error {
 			return err
 		}
 	}
-	if err := writeState(tx, st, s.options.Program); err != nil {
+	if err := writeState(tx, st, d.options.Program); err != nil {
 		return err
 	}
-	return s.options.disk.commit(tx)
+	return d.options.disk.commit(tx)
 }
 
 // overlay is an ordered set of changes that lies over the database: for a key

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-func (t *tree) mirroring() bool { return t.s.mu.state.format >= mirrorFormat }
+func (t *records) mirroring() bool { return t.db.state.format >= mirrorFormat }
 
 // Origin says how an inode related to its UFS when it was last loaded. Zero: it had something of its own, or that is not known.
 type Origin uint8
@@ -83,7 +83,7 @@ func (c Forget) apply(t *tree) (*Result, error) {
 	dir := *old
 	for _, id := range c.IDs {
 		n := t.inode(id)
-		if n != nil && n.ParentID == dir.ID && n.Mirrors(old) && t.source(id) == nil && !t.isShared(id) && (!n.Dir || len(t.vanishedIn(id)) == 0) {
+		if n != nil && n.ParentID == dir.ID && n.Mirrors(old) && t.lists().source(id) == nil && !t.isShared(id) && (!n.Dir || len(t.vanished().in(id)) == 0) {
 			t.forget(n)
 			dir.Children--
 		}
@@ -96,8 +96,8 @@ func (c Forget) apply(t *tree) (*Result, error) {
 }
 
 // atRest reports whether a path is in a UFS that has no change to follow at or below it.
-func (t *tree) atRest(p string) bool {
-	mount := t.s.mu.mounts.nearest(p)
+func (t *namespace) atRest(p string) bool {
+	mount := t.s.mounts.nearest(p)
 	if mount.ID == 0 || len(mount.Intents) > 0 {
 		return false
 	}
@@ -132,8 +132,13 @@ func (s *Store) Siblings(parent int64, after string, limit int) (page []Inode, e
 
 func vanishedKey(parent int64, name string) string { return numberKey(vanished, uint64(parent), name) }
 
-// vanishedAt returns the record of a name, or nil.
-func (t *tree) vanishedAt(parent int64, name string) *Inode {
+// vanishedTable holds the rights of vanished names.
+type vanishedTable struct{ *records }
+
+func (t *records) vanished() vanishedTable { return vanishedTable{t} }
+
+// at returns the record of a name, or nil.
+func (t vanishedTable) at(parent int64, name string) *Inode {
 	if !t.mirroring() {
 		return nil
 	}
@@ -143,7 +148,7 @@ func (t *tree) vanishedAt(parent int64, name string) *Inode {
 	return nil
 }
 
-func (t *tree) vanishedIn(dir int64) (all []*Inode) {
+func (t vanishedTable) in(dir int64) (all []*Inode) {
 	if !t.mirroring() {
 		return nil
 	}
@@ -154,22 +159,22 @@ func (t *tree) vanishedIn(dir int64) (all []*Inode) {
 	return all
 }
 
-func (t *tree) dropVanished(parent int64, name string) {
-	if old := t.vanishedAt(parent, name); old != nil {
+func (t vanishedTable) drop(parent int64, name string) {
+	if old := t.at(parent, name); old != nil {
 		t.put(vanishedKey(parent, name), nil)
-		t.dropVanishedIn(old.ID)
+		t.dropIn(old.ID)
 	}
 }
 
-func (t *tree) dropVanishedIn(dir int64) {
-	for _, n := range t.vanishedIn(dir) {
-		t.dropVanished(dir, n.Name)
+func (t vanishedTable) dropIn(dir int64) {
+	for _, n := range t.in(dir) {
+		t.drop(dir, n.Name)
 	}
 }
 
-// moveVanished gives the records in a directory another parent, and reports whether there are any.
-func (t *tree) moveVanished(from, to int64) bool {
-	all := t.vanishedIn(from)
+// move gives the records in a directory another parent, and reports whether there are any.
+func (t vanishedTable) move(from, to int64) bool {
+	all := t.in(from)
 	for _, n := range all {
 		t.put(vanishedKey(from, n.Name), nil)
 		t.put(vanishedKey(to, n.Name), encodeInode(n))
@@ -177,14 +182,41 @@ func (t *tree) moveVanished(from, to int64) bool {
 	return len(all) > 0
 }
 
-// changeVanished applies a recursive change of rights to the records in a directory and below them.
-func (t *tree) changeVanished(dir *Inode, change func(*Inode) *Inode) {
+// change applies a recursive change of rights to the records in a directory and below them.
+func (t vanishedTable) change(dir *Inode, change func(*Inode) *Inode) {
 	if !dir.Dir {
 		return
 	}
-	for _, n := range t.vanishedIn(dir.ID) {
+	for _, n := range t.in(dir.ID) {
 		t.put(vanishedKey(dir.ID, n.Name), encodeInode(rightsOf(change(n), n.ID)))
-		t.changeVanished(n, change)
+		t.change(n, change)
+	}
+}
+
+// restoreRights gives a new inode the rights that its name had. What the UFS says of a file counts, as when it is replaced. What it
+// says of a directory only closes that further.
+func (t vanishedTable) restoreRights(n *Inode, e Entry) {
+	old := t.at(n.ParentID, n.Name)
+	switch {
+	case old == nil || n.Symlink != "":
+	case old.Dir != n.Dir:
+		if e.Owner == "" {
+			n.Owner, n.Group = old.Owner, old.Group
+			for _, class := range []uint32{0o070, 0o007} {
+				if old.UFSMode()&class&0o444 == 0 {
+					n.Mode &^= class
+				}
+			}
+		}
+	case n.Dir:
+		n.Mode, n.Owner, n.Group, n.ACL, n.DefaultACL = old.Mode, old.Owner, old.Group, old.ACL, old.DefaultACL
+		if e.Mode != 0 && e.Owner != "" {
+			n.Mode = n.Mode&^(0o077&^e.Mode) | e.Mode&syscall.S_ISVTX
+		}
+		t.move(old.ID, n.ID)
+	default:
+		n.Mode, n.Owner, n.Group = modeOr(e.Mode, old.Mode), cmp.Or(e.Owner, old.Owner), cmp.Or(e.Group, old.Group)
+		n.keepACL(old, e.Mode&modeBits != 0)
 	}
 }
 
@@ -204,14 +236,14 @@ func (n *Inode) hasOwnRights(parent *Inode) bool {
 }
 
 // saveRights leaves the records of a tree that is about to vanish under an id, and reports whether it needs any.
-func (t *tree) saveRights(n, parent *Inode, under int64) bool {
+func (t *editor) saveRights(n, parent *Inode, under int64) bool {
 	needed := n.hasOwnRights(parent)
 	if !t.mirroring() || !needed && !n.Dir {
 		return false
 	}
 	id := t.newID()
 	if n.Dir {
-		needed = t.moveVanished(n.ID, id) || needed
+		needed = t.vanished().move(n.ID, id) || needed
 		for page := t.page(n.ID, "", loadPage); len(page) > 0; page = t.page(n.ID, page[len(page)-1].Name, loadPage) {
 			for _, child := range page {
 				needed = t.saveRights(child, n, id) || needed
@@ -222,31 +254,4 @@ func (t *tree) saveRights(n, parent *Inode, under int64) bool {
 		t.put(vanishedKey(under, n.Name), encodeInode(rightsOf(n, id)))
 	}
 	return needed
-}
-
-// restoreRights gives a new inode the rights that its name had. What the UFS says of a file counts, as when it is replaced. What it
-// says of a directory only closes that further.
-func (t *tree) restoreRights(n *Inode, e Entry) {
-	old := t.vanishedAt(n.ParentID, n.Name)
-	switch {
-	case old == nil || n.Symlink != "":
-	case old.Dir != n.Dir:
-		if e.Owner == "" {
-			n.Owner, n.Group = old.Owner, old.Group
-			for _, class := range []uint32{0o070, 0o007} {
-				if old.UFSMode()&class&0o444 == 0 {
-					n.Mode &^= class
-				}
-			}
-		}
-	case n.Dir:
-		n.Mode, n.Owner, n.Group, n.ACL, n.DefaultACL = old.Mode, old.Owner, old.Group, old.ACL, old.DefaultACL
-		if e.Mode != 0 && e.Owner != "" {
-			n.Mode = n.Mode&^(0o077&^e.Mode) | e.Mode&syscall.S_ISVTX
-		}
-		t.moveVanished(old.ID, n.ID)
-	default:
-		n.Mode, n.Owner, n.Group = modeOr(e.Mode, old.Mode), cmp.Or(e.Owner, old.Owner), cmp.Or(e.Group, old.Group)
-		n.keepACL(old, e.Mode&modeBits != 0)
-	}
 }

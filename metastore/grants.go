@@ -50,17 +50,17 @@ func (g Grant) within(p string, reach Reach) bool {
 }
 
 // GrantsAround returns the grants whose holders may know more of a clean path than the store. It leaves out those of one queue.
-func (s *Store) GrantsAround(p string, reach Reach, except uint64) []Grant {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.grants.around(nil, p, reach, except)
+func (c *core) GrantsAround(p string, reach Reach, except uint64) []Grant {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.state.grants.around(nil, p, reach, except)
 }
 
 // Grants returns all grants. The caller does not change them.
-func (s *Store) Grants() []Grant {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.grants.all()
+func (c *core) Grants() []Grant {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.state.grants.all()
 }
 
 // grantSet is never modified. It is nil if it is empty.
@@ -114,7 +114,7 @@ func (s *grantSet) holdsAny(queue uint64) bool {
 
 // setGrants has a queue hold those of some trees that it can have, and no others.
 func (t *tree) setGrants(queue, session uint64, trees []string) {
-	before := t.s.mu.state.grants
+	before := t.s.state.grants
 	after := slices.DeleteFunc(slices.Clone(before.all()), func(g Grant) bool { return g.Queue == queue && !slices.Contains(trees, g.Tree) })
 	for _, tree := range trees {
 		has := slices.ContainsFunc(after, func(g Grant) bool { return g.Tree == tree })
@@ -122,12 +122,12 @@ func (t *tree) setGrants(queue, session uint64, trees []string) {
 			after = append(after, Grant{tree, queue, session})
 		}
 	}
-	t.s.mu.state.grants = newGrantSet(after)
+	t.s.state.grants = newGrantSet(after)
 }
 
 // grantable reports whether a path is a directory of one source, in which no change would have to wait.
 func (t *tree) grantable(tree string) bool {
-	if n := t.walk(tree).inode; n == nil || !n.Dir || len(t.s.mu.mounts.below(tree)) > 0 {
+	if n := t.walk(tree).inode; n == nil || !n.Dir || len(t.s.mounts.below(tree)) > 0 {
 		return false
 	}
 	var busy []string
@@ -136,7 +136,7 @@ func (t *tree) grantable(tree string) bool {
 	}
 	for _, seq := range t.log().following {
 		if u := t.log().records[seq]; u.follows() {
-			busy = append(append(busy, join(t.s.mu.mounts.byID(u.Mount).Path, u.Name)), t.pathsOfFile(PatchFile{Number: u.Early})...)
+			busy = append(append(busy, ChildPath(t.s.mounts.byID(u.Mount).Path, u.Name)), t.pathsOfFile(PatchFile{Number: u.Early})...)
 		}
 	}
 	return !slices.ContainsFunc(busy, func(p string) bool { return inside(p, tree) || inside(tree, p) })
@@ -155,7 +155,7 @@ func (c RevokeGrants) Encode() []byte { return encode(c) }
 func (c RevokeGrants) name() string { return "revoke" }
 
 func (c RevokeGrants) apply(t *tree) (*Result, error) {
-	before := t.s.mu.state.grants.all()
+	before := t.s.state.grants.all()
 	after := slices.DeleteFunc(slices.Clone(before), func(g Grant) bool { return g.Queue == c.Holder && g.Tree == c.Tree })
 	if len(after) == len(before) {
 		return &Result{}, nil
@@ -163,7 +163,7 @@ func (c RevokeGrants) apply(t *tree) (*Result, error) {
 	record := t.queue(c.Holder)
 	record.Number++
 	t.put(queueKey(c.Holder), marshal(record))
-	t.s.mu.state.grants = newGrantSet(after)
+	t.s.state.grants = newGrantSet(after)
 	return &Result{Changed: 1}, nil
 }
 
@@ -178,7 +178,7 @@ func (c *checker) grants(set *grantSet) {
 
 // grantsAgainst returns the grants that have to end before a command is applied.
 func (t *tree) grantsAgainst(c command) (grants []Grant) {
-	set := t.s.mu.state.grants
+	set := t.s.state.grants
 	if set == nil {
 		return nil
 	}
@@ -253,7 +253,7 @@ func (t *tree) alteredBy(c LoadEntries) (paths []string) {
 		return nil
 	}
 	for _, g := range c.Gone {
-		paths = append(paths, join(f.path, g.Name))
+		paths = append(paths, ChildPath(f.path, g.Name))
 	}
 	complete := f.inode.ChildrenLoaded || f.inode.Persistence != Persisted
 	for _, e := range c.Entries {
@@ -262,7 +262,7 @@ func (t *tree) alteredBy(c LoadEntries) (paths []string) {
 			alters = !old.unpersisted() && (old.Dir != e.Dir || old.FollowedLink != e.FollowedLink || complete && !e.Dir && !e.is(old))
 		}
 		if alters {
-			paths = append(paths, join(f.path, e.Name))
+			paths = append(paths, ChildPath(f.path, e.Name))
 		}
 	}
 	return paths
@@ -280,15 +280,15 @@ func (c SetSessions) Encode() []byte { return encode(c) }
 func (c SetSessions) name() string { return "sessions" }
 
 func (c SetSessions) apply(t *tree) (*Result, error) {
-	t.s.mu.state.sessions = sessionSetOf(c.IDs)
+	t.s.state.sessions = sessionSetOf(c.IDs)
 	return &Result{}, nil
 }
 
 // Sessions are the ids of the last [SetSessions].
-func (s *Store) Sessions() []uint64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.sessions.ids()
+func (c *core) Sessions() []uint64 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.state.sessions.ids()
 }
 
 // sessionSet is ids as a value that can be compared and shared.
@@ -321,13 +321,13 @@ func (c SetLockLeases) Encode() []byte { return encode(c) }
 func (c SetLockLeases) name() string { return "lockleases" }
 
 func (c SetLockLeases) apply(t *tree) (*Result, error) {
-	t.s.mu.state.lockLeases = sessionSetOf(c.IDs)
+	t.s.state.lockLeases = sessionSetOf(c.IDs)
 	return &Result{}, nil
 }
 
 // LockLeases returns the ids of the last [SetLockLeases], and reports whether the journal's format has that command.
-func (s *Store) LockLeases() (ids []uint64, supported bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.lockLeases.ids(), s.mu.state.format >= lockLeasesFormat
+func (c *core) LockLeases() (ids []uint64, supported bool) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.state.lockLeases.ids(), c.state.format >= lockLeasesFormat
 }

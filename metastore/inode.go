@@ -36,7 +36,7 @@ type Inode struct {
 	// A link is complete, and as long as its target's text. It has a Version once a UFS has it. It is Persisted only in a UFS that
 	// [KeepsMetadata]: the listings of others show what it leads to.
 	Symlink string
-	// FollowedLink is the target of a symbolic link that the UFS shows as the file or directory which it leads to; see followed_link.go.
+	// FollowedLink is the target of a symbolic link that the UFS shows as the file or directory which it leads to; see [Store.FollowedLinkAt].
 	FollowedLink string
 
 	Length    int64 // 0 for directories and for files that are not completed
@@ -146,7 +146,7 @@ func modeOr(mode, otherwise uint32) uint32 {
 	return otherwise
 }
 
-func (t *tree) numbering() bool { return t.s.mu.state.format >= filesFormat }
+func (t *records) numbering() bool { return t.db.state.format >= filesFormat }
 
 // FileNumber is what the file is known by, whatever its name and version are. A change in the UFS makes another file of it.
 func (n *Inode) FileNumber() int64 {
@@ -165,7 +165,7 @@ func numberOf(container int64) int64 {
 }
 
 // entriesOf finds all inodes of a file, with or without a path. The id of a present version stands for its file too.
-func (t *tree) entriesOf(number int64) (all []*Inode) {
+func (t *namespace) entriesOf(number int64) (all []*Inode) {
 	if n := t.inode(number); n != nil {
 		if !n.Linked {
 			return []*Inode{n}
@@ -180,7 +180,7 @@ func (t *tree) entriesOf(number int64) (all []*Inode) {
 }
 
 // namesOf finds the inodes of a file that paths lead to.
-func (t *tree) namesOf(number int64) (names []found) {
+func (t *namespace) namesOf(number int64) (names []found) {
 	for _, n := range t.entriesOf(number) {
 		if p, named := t.pathOf(n); named {
 			names = append(names, found{path: p, inode: n})
@@ -216,22 +216,21 @@ func (s *Store) Links(n *Inode) (links int) {
 	if !n.Linked {
 		return 1
 	}
-	_ = s.read(func(t *tree) error { // a closed store has none
+	s.peek(func(t *tree) {
 		links = len(t.namesOf(n.Number))
-		return nil
 	})
 	return links
 }
 
 // changedFile notes a file for [Result.Files].
-func (t *tree) changedFile(n *Inode) {
+func (t *editor) changedFile(n *Inode) {
 	if t.numbering() && !slices.Contains(t.files, n.FileNumber()) {
 		t.files = append(t.files, n.FileNumber())
 	}
 }
 
 // mirror gives the attributes of an inode to the other names of its file, and calls each, unless that is nil.
-func (t *tree) mirror(n *Inode, each func(old, now *Inode)) {
+func (t *editor) mirror(n *Inode, each func(old, now *Inode)) {
 	if t.changedFile(n); !n.Linked {
 		return
 	}
@@ -250,7 +249,7 @@ func (t *tree) mirror(n *Inode, each func(old, now *Inode)) {
 }
 
 // pathsOfFile are the names of the file that a command changes under all of them.
-func (t *tree) pathsOfFile(c command) (paths []string) {
+func (t *namespace) pathsOfFile(c command) (paths []string) {
 	var number int64
 	switch c := c.(type) {
 	case PatchFile:
@@ -272,21 +271,20 @@ func (t *tree) pathsOfFile(c command) (paths []string) {
 // worker's report of millions of files displaces no cached ones.
 func (s *Store) Nameless(ids []int64) (nameless []int64) {
 	for page := range slices.Chunk(ids, listPage) {
-		_ = s.read(func(t *tree) error { // a closed store knows of none
+		s.peek(func(t *tree) {
 			dirs := map[int64]bool{}
 			for _, id := range page {
 				if !t.inNamedDir(id, dirs) && !t.hasPath(id) && !t.isShared(id) {
 					nameless = append(nameless, id)
 				}
 			}
-			return nil
 		})
 	}
 	return nameless
 }
 
 // inNamedDir reports whether an id is that of an entry whose directory has a path. dirs has earlier answers.
-func (t *tree) inNamedDir(id int64, dirs map[int64]bool) bool {
+func (t *namespace) inNamedDir(id int64, dirs map[int64]bool) bool {
 	where := t.get(idKey(id))
 	if where == nil {
 		return false
@@ -298,7 +296,7 @@ func (t *tree) inNamedDir(id int64, dirs map[int64]bool) bool {
 	return dirs[dir]
 }
 
-func (t *tree) hasPath(id int64) (has bool) {
+func (t *namespace) hasPath(id int64) (has bool) {
 	if n := t.inode(id); n != nil {
 		_, has = t.pathOf(n)
 	}

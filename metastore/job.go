@@ -59,7 +59,7 @@ type JobOptions struct {
 	Atomic       bool  // the first failure ends it
 	Expires      int64 `pb:"ExpiresMs"` // ms after its beginning that it may take
 
-	List  string // of the paths to load, encoded by internal/pathlist; empty: all
+	List  string // of the paths to load, encoded by internal/wire/paths; empty: all
 	Hosts string // of the workers to load on, separated by commas; empty: any
 
 	Target       string      // path of the copy
@@ -96,18 +96,24 @@ func (t jobTable) sorted() []Job {
 	return slices.SortedFunc(maps.Values(t), func(a, b Job) int { return cmp.Compare(a.ID, b.ID) })
 }
 
+// jobList is the part of a store that keeps the jobs.
+type jobList struct {
+	*core
+	jobs jobTable // guarded by mu
+}
+
 // Jobs returns the jobs that have not ended, and the last ones that have, oldest first.
-func (s *Store) Jobs() []Job {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.jobs.sorted()
+func (l *jobList) Jobs() []Job {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.jobs.sorted()
 }
 
 // Job returns one job. ENOENT if there is none, or none any more.
-func (s *Store) Job(id int64) (Job, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	j, ok := s.mu.jobs[id]
+func (l *jobList) Job(id int64) (Job, error) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	j, ok := l.jobs[id]
 	if !ok {
 		return j, errNoJob("job", id)
 	}
@@ -119,8 +125,8 @@ func errNoJob(op string, id int64) *Error {
 }
 
 // unfinishedJob is the job that a command changes.
-func (t *tree) unfinishedJob(op string, id int64) (Job, error) {
-	j, ok := t.s.mu.jobs[id]
+func (l *jobList) unfinishedJob(op string, id int64) (Job, error) {
+	j, ok := l.jobs[id]
 	switch {
 	case !ok:
 		return j, errNoJob(op, id)
@@ -131,26 +137,26 @@ func (t *tree) unfinishedJob(op string, id int64) (Job, error) {
 }
 
 // setJob writes a job's record.
-func (t *tree) setJob(j Job) {
-	j.Changed = t.header.Time
+func (l *jobList) setJob(t *records, j Job, now int64) {
+	j.Changed = now
 	if j.Status != JobUnfinished {
 		j.Options.List = "" // it may be large
 	}
 	t.put(jobKey(j.ID), marshal(jobRecord(j)))
-	t.s.mu.jobs = maps.Clone(t.s.mu.jobs)
-	t.s.mu.jobs[j.ID] = j
+	l.jobs = maps.Clone(l.jobs)
+	l.jobs[j.ID] = j
 }
 
 // forgetJobs removes the oldest jobs that have ended, but for the last few.
-func (t *tree) forgetJobs() {
-	ended := slices.DeleteFunc(t.s.mu.jobs.sorted(), func(j Job) bool { return j.Status == JobUnfinished })
+func (l *jobList) forgetJobs(t *records) {
+	ended := slices.DeleteFunc(l.jobs.sorted(), func(j Job) bool { return j.Status == JobUnfinished })
 	if len(ended) <= jobsKept {
 		return
 	}
-	t.s.mu.jobs = maps.Clone(t.s.mu.jobs)
+	l.jobs = maps.Clone(l.jobs)
 	for _, j := range ended[:len(ended)-jobsKept] {
 		t.put(jobKey(j.ID), nil)
-		delete(t.s.mu.jobs, j.ID)
+		delete(l.jobs, j.ID)
 	}
 }
 
@@ -195,7 +201,7 @@ func (c StartJob) apply(t *tree) (*Result, error) {
 		return nil, err
 	}
 	id, unfinished := max(c.Time, 1), 0
-	for _, j := range t.s.mu.jobs {
+	for _, j := range t.s.jobs {
 		id = max(id, j.ID+1)
 		if j.Status == JobUnfinished {
 			unfinished++
@@ -204,7 +210,7 @@ func (c StartJob) apply(t *tree) (*Result, error) {
 	if unfinished >= jobsMost {
 		return nil, errorf(c.name(), f.path, syscall.EAGAIN, "%d jobs have not ended: wait for some, or cancel them", unfinished)
 	}
-	t.setJob(Job{ID: id, Kind: c.Kind, Path: f.path, Options: c.Options, User: c.User, Created: c.Time})
+	t.s.setJob(&t.records, Job{ID: id, Kind: c.Kind, Path: f.path, Options: c.Options, User: c.User, Created: c.Time}, c.Time)
 	return &Result{Path: f.path, Job: id}, nil
 }
 
@@ -221,12 +227,12 @@ func (c AdvanceJob) Encode() []byte { return encode(c) }
 func (c AdvanceJob) name() string { return "advancejob" }
 
 func (c AdvanceJob) apply(t *tree) (*Result, error) {
-	j, err := t.unfinishedJob(c.name(), c.ID)
+	j, err := t.s.unfinishedJob(c.name(), c.ID)
 	if err != nil {
 		return nil, err
 	}
 	j.Progress = c.Progress
-	t.setJob(j)
+	t.s.setJob(&t.records, j, c.Time)
 	return &Result{Path: j.Path, Job: j.ID}, nil
 }
 
@@ -244,7 +250,7 @@ func (c EndJob) Encode() []byte { return encode(c) }
 func (c EndJob) name() string { return "endjob" }
 
 func (c EndJob) apply(t *tree) (*Result, error) {
-	j, err := t.unfinishedJob(c.name(), c.ID)
+	j, err := t.s.unfinishedJob(c.name(), c.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -252,7 +258,7 @@ func (c EndJob) apply(t *tree) (*Result, error) {
 		return nil, errorf(c.name(), j.Path, syscall.EINVAL, "Status %d is not one that a job ends with.", c.Status)
 	}
 	j.Status, j.Reason = c.Status, c.Reason
-	t.setJob(j)
-	t.forgetJobs()
+	t.s.setJob(&t.records, j, c.Time)
+	t.s.forgetJobs(&t.records)
 	return &Result{Path: j.Path, Job: j.ID}, nil
 }

@@ -71,7 +71,7 @@ func TestNoSpaceForJobs(t *testing.T) {
 	s := open(t, t.TempDir())
 	s.Apply(1, [][]byte{CreateDirectory{Path: "/d"}.Encode()})
 	checkpoint(t, s)
-	if err := s.mu.db.Update(func(tx *bbolt.Tx) error { return tx.DeleteBucket(jobs.bucket()) }); err != nil {
+	if err := s.bolt.Update(func(tx *bbolt.Tx) error { return tx.DeleteBucket(jobs.bucket()) }); err != nil {
 		t.Fatal(err)
 	}
 	opened, restored := open(t, copyOf(t, s)), open(t, t.TempDir())

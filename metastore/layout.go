@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"encoding/binary"
+	"slices"
 	"strconv"
 )
 
@@ -27,8 +28,8 @@ const (
 	multiparts space = 'u' // path + 0 + id (8) → MultipartRecord
 	uploaded   space = 'q' // id of a multipart upload (8) + number (4) → PartRecord
 	accessKeys space = 'k' // id → AccessKeyRecord
-	recent     space = 'v' // time (8) + id of a mount (8) + name → 1: see recent_keys.go
-	vanished   space = 'g' // parent id (8) + name → InodeRecord: see vanished.go
+	recent     space = 'v' // time (8) + id of a mount (8) + name → 1: see [RecentKey]
+	vanished   space = 'g' // parent id (8) + name → InodeRecord: see [vanishedTable]
 	sharing    space = 'f' // the files of snapshots: see shared.go
 	queues     space = 'l' // id (8) → QueueRecord: see apply_list.go
 )
@@ -40,47 +41,7 @@ func spaces() []space {
 const spaceCount = 18
 
 // index numbers the spaces from 0.
-func (s space) index() int {
-	switch s {
-	case entries:
-		return 0
-	case ids:
-		return 1
-	case mounts:
-		return 2
-	case ops:
-		return 3
-	case jobs:
-		return 4
-	case reserved:
-		return 5
-	case contents:
-		return 6
-	case pending:
-		return 7
-	case numbers:
-		return 8
-	case lists:
-		return 9
-	case sources:
-		return 10
-	case multiparts:
-		return 11
-	case uploaded:
-		return 12
-	case accessKeys:
-		return 13
-	case recent:
-		return 14
-	case vanished:
-		return 15
-	case sharing:
-		return 16
-	case queues:
-		return 17
-	}
-	panic("metastore: no such space: " + strconv.Itoa(int(s)))
-}
+func (s space) index() int { return slices.Index(spaces(), s) }
 
 // bucket is the name of the space's bucket.
 func (s space) bucket() []byte {

@@ -42,10 +42,10 @@ func (c Link) apply(t *tree) (*Result, error) {
 	first := *t.endWithholding(names[0].inode)
 	first.Number, first.Linked = first.FileNumber(), true
 	t.update(t.stamp(&first))
-	t.useReserved(c.ID)
+	t.reserved().use(c.ID)
 	n := c.copyOf(t, first, v)
 	if len(c.Content) > 0 {
-		t.addContent(n.ID, c.Content, true)
+		t.contents().store(n.ID, c.Content, true)
 	}
 	t.insert(n)
 	t.touchDir(n.ParentID, 1)
@@ -80,7 +80,7 @@ func (c Link) allowed(t *tree, names []found, to string) error {
 	switch n, from := names[0].inode, names[0].path; {
 	case n.Dir || !n.Completed:
 		return errorf(c.name(), from, syscall.EPERM, "Cannot link to %s: it is a directory, or is being written", from)
-	case t.s.mu.mounts.nearest(from).ID != t.s.mu.mounts.nearest(to).ID:
+	case t.s.mounts.nearest(from).ID != t.s.mounts.nearest(to).ID:
 		return errorf(c.name(), from, syscall.EXDEV, "Linking %s to %s is a cross mount operation", to, from)
 	case len(names) >= mostLinks:
 		return errorf(c.name(), from, syscall.EMLINK, "%s has %d names already", from, mostLinks)
@@ -88,7 +88,7 @@ func (c Link) allowed(t *tree, names []found, to string) error {
 		return errorf(c.name(), from, syscall.ESTALE, "%s has been changed since revision %d", from, c.Revision)
 	case c.BlockSize < 0 || len(c.Content) > 0 && (int64(len(c.Content)) != n.Length || n.Length > MaxContent || n.Symlink != ""):
 		return errorf(c.name(), from, syscall.EINVAL, "%s has %d bytes, and %d came along", from, n.Length, len(c.Content))
-	case !t.isReserved(c.ID):
+	case !t.reserved().has(c.ID):
 		return errNotReserved(c.name(), to, c.ID)
 	}
 	return nil
@@ -181,7 +181,7 @@ func (c CopyStored) plan(t *tree) (*Record, error) {
 	switch n := from.inode; {
 	case r.Mount == 0 || r.Mount != source.Mount || source.Name == "", n.Persistence != Persisted || n.Weak || n.Length != c.Length:
 		return nil, c.errUnable(to.path)
-	case !t.isReserved(c.ID):
+	case !t.reserved().has(c.ID):
 		return nil, errNotReserved(c.name(), to.path, c.ID)
 	}
 	r.From = source.Name
@@ -227,10 +227,10 @@ func (c copyMade) replace(t *tree) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !t.isReserved(c.ID) {
+	if !t.reserved().has(c.ID) {
 		return nil, errNotReserved(c.name(), to.path, c.ID)
 	}
-	t.useReserved(c.ID)
+	t.reserved().use(c.ID)
 	t.replaceVersion(to.inode, c.ID, NotWithheld, func(n *Inode) { c.setContent(t, n) })
 	t.reaped = append(t.reaped, c.Replaces)
 	return &Result{Path: to.path}, nil
@@ -251,7 +251,7 @@ func (s *Store) PlannedCopy(r *Record) (version string, n Inode, err error) {
 	return version, n, err
 }
 
-// This file converts the symbolic links that journal formats before 12 have stored.
+// The following converts the symbolic links that journal formats before 12 have stored.
 
 // PersistLinks has a UFS get symbolic links that were made before it could keep any. It passes over ids that are no such links.
 type PersistLinks struct {
@@ -278,7 +278,7 @@ func (n *Inode) IsOldLink() bool { return n.Symlink != "" && n.Version == "" && 
 
 // describedOfNewLink tells a link that is meant for the namespace alone from an older one.
 func (t *tree) describedOfNewLink() int64 {
-	if t.s.mu.state.format >= metadataFormat && t.header.Store&KeepsLinks == 0 {
+	if t.s.state.format >= metadataFormat && t.header.Store&KeepsLinks == 0 {
 		return NamespaceOnly
 	}
 	return 0

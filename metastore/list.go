@@ -1,8 +1,6 @@
 package metastore
 
 import (
-	"errors"
-	"io/fs"
 	"iter"
 	"math"
 	"slices"
@@ -73,55 +71,6 @@ func (s *Store) appendPage(list []Inode, dir int64, after string, limit int) ([]
 	return list, err
 }
 
-// Count returns how many files and directories are known below a path, and their
-// bytes. The path itself counts if it is a file. It goes by pages, so what
-// changes meanwhile may or may not be counted.
-func (s *Store) Count(path string) (files, dirs, bytes int64, err error) {
-	r, err := s.Resolve(path)
-	if err != nil {
-		return 0, 0, 0, err
-	}
-	if r.Inode == nil {
-		return 0, 0, 0, errNotExist("count", r.Path)
-	}
-	if !r.Inode.Dir {
-		return 1, 0, r.Inode.Length, nil
-	}
-	return s.countBelow(r.Inode.ID)
-}
-
-func (s *Store) countBelow(dir int64) (files, dirs, bytes int64, err error) {
-	var page []Inode
-	todo := []int64{dir}
-	for len(todo) > 0 {
-		dir := todo[len(todo)-1]
-		todo = todo[:len(todo)-1]
-		for after := ""; ; {
-			page, err = s.appendPage(page[:0], dir, after, listPage)
-			if errors.Is(err, fs.ErrNotExist) {
-				break // it was deleted meanwhile
-			}
-			if err != nil {
-				return 0, 0, 0, err
-			}
-			for _, n := range page {
-				after = n.Name
-				if n.Dir {
-					dirs++
-					todo = append(todo, n.ID)
-				} else {
-					files++
-					bytes += n.Length
-				}
-			}
-			if len(page) < listPage {
-				break
-			}
-		}
-	}
-	return files, dirs, bytes, nil
-}
-
 func errNoInode(op string, id int64) *Error {
 	return errorf(op, "", syscall.ENOENT, "File id %d does not exist.", id)
 }
@@ -143,7 +92,7 @@ func (l *Listing) MountOf(child *Inode) Mount {
 	if child.MountID == 0 {
 		return Mount{}
 	}
-	return l.mounts[join(l.Path, child.Name)]
+	return l.mounts[ChildPath(l.Path, child.Name)]
 }
 
 // listTries is how often a path that leads elsewhere meanwhile is listed again by
@@ -194,7 +143,7 @@ func (s *Store) listing(l *Listing, clean string, limit int64) (done bool, err e
 
 // look begins a listing, or ends one: there are no children.
 func (l *Listing) look(t *tree, clean string) {
-	*l = Listing{Resolution: t.resolve(clean), mounts: t.s.mu.mounts}
+	*l = Listing{Resolution: t.resolve(clean), mounts: t.s.mounts}
 }
 
 // listByPages lists the directory of l. It is not done if the path led to another

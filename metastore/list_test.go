@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"reflect"
@@ -75,8 +76,8 @@ func TestListingsAreOfOneState(t *testing.T) {
 	readers.Wait()
 	close(done)
 	writer.Wait()
-	if len(s.mu.watches) > 0 {
-		t.Errorf("%v are watched when nobody lists", s.mu.watches)
+	if len(s.watches) > 0 {
+		t.Errorf("%v are watched when nobody lists", s.watches)
 	}
 }
 
@@ -357,8 +358,57 @@ func TestSubtreeAmongRandomCommands(t *testing.T) {
 				t.Fatalf("seed %d: %s was read as\n%+v\nand is\n%+v", seed, path, got, want)
 			}
 		}
-		if len(s.mu.watches) > 0 {
-			t.Errorf("%d directories are still watched", len(s.mu.watches))
+		if len(s.watches) > 0 {
+			t.Errorf("%d directories are still watched", len(s.watches))
 		}
 	}
+}
+
+// Count returns how many files and directories are known below a path, and their
+// bytes. The path itself counts if it is a file. It goes by pages, so what
+// changes meanwhile may or may not be counted.
+func (s *Store) Count(path string) (files, dirs, bytes int64, err error) {
+	r, err := s.Resolve(path)
+	if err != nil {
+		return 0, 0, 0, err
+	}
+	if r.Inode == nil {
+		return 0, 0, 0, errNotExist("count", r.Path)
+	}
+	if !r.Inode.Dir {
+		return 1, 0, r.Inode.Length, nil
+	}
+	return s.countBelow(r.Inode.ID)
+}
+
+func (s *Store) countBelow(dir int64) (files, dirs, bytes int64, err error) {
+	var page []Inode
+	todo := []int64{dir}
+	for len(todo) > 0 {
+		dir := todo[len(todo)-1]
+		todo = todo[:len(todo)-1]
+		for after := ""; ; {
+			page, err = s.appendPage(page[:0], dir, after, listPage)
+			if errors.Is(err, fs.ErrNotExist) {
+				break // it was deleted meanwhile
+			}
+			if err != nil {
+				return 0, 0, 0, err
+			}
+			for _, n := range page {
+				after = n.Name
+				if n.Dir {
+					dirs++
+					todo = append(todo, n.ID)
+				} else {
+					files++
+					bytes += n.Length
+				}
+			}
+			if len(page) < listPage {
+				break
+			}
+		}
+	}
+	return files, dirs, bytes, nil
 }

@@ -14,9 +14,9 @@ import (
 //
 //	inline   here, as content
 //	cached   on workers, which do not evict it
-//	stored   in the UFS: it is the version that the file's next put replaces, see [tree.placeOf]
+//	stored   in the UFS: it is the version that the file's next put replaces, see [namespace.placeOf]
 //
-// When a put is over, the later versions take from its object what they have in common with it, see [tree.rebaseOn].
+// When a put is over, the later versions take from its object what they have in common with it, see [editor.rebaseOn].
 
 // patchedVersion names a list.
 type patchedVersion struct{ number, id int64 }
@@ -55,8 +55,13 @@ func decodeList(raw []byte) list {
 	return list{extents, r.Parts}
 }
 
-// listOf is what a version consists of, also if it is plain.
-func (t *tree) listOf(n *Inode) list {
+// listTable holds the lists of patched versions, and their sources.
+type listTable struct{ *records }
+
+func (t *records) lists() listTable { return listTable{t} }
+
+// of is what a version consists of, also if it is plain.
+func (t listTable) of(n *Inode) list {
 	if n.Patched {
 		return decodeList(t.get(listKey(n.Number, n.ID)))
 	}
@@ -67,8 +72,8 @@ func (t *tree) listOf(n *Inode) list {
 	return l
 }
 
-// listsOf finds all lists of a file, by the ids of their versions.
-func (t *tree) listsOf(number int64) (ids []int64) {
+// versionsOf finds all lists of a file, by the ids of their versions.
+func (t listTable) versionsOf(number int64) (ids []int64) {
 	prefix := numberKey(lists, uint64(number), "")
 	for key := range t.scan(prefix, prefix) {
 		id, _ := splitNumber(key[len(prefix)-1:])
@@ -77,11 +82,11 @@ func (t *tree) listsOf(number int64) (ids []int64) {
 	return ids
 }
 
-func (t *tree) setList(v patchedVersion, l list) {
+func (t listTable) set(v patchedVersion, l list) {
 	t.put(listKey(v.number, v.id), marshal(&metapb.ListRecord{Parts: l.parts, Extents: l.extents.Encode(), Number: v.number}))
 }
 
-func (t *tree) source(id int64) *metapb.SourceRecord {
+func (t listTable) source(id int64) *metapb.SourceRecord {
 	if !t.numbering() {
 		return nil
 	}
@@ -95,21 +100,48 @@ func (t *tree) source(id int64) *metapb.SourceRecord {
 }
 
 // setSource writes the record of a source; nil removes it.
-func (t *tree) setSource(id int64, s *metapb.SourceRecord) {
+func (t listTable) setSource(id int64, s *metapb.SourceRecord) {
 	if old := t.source(id); old.GetInline() {
-		t.s.mu.state.patchBytes -= old.Length
+		t.db.state.patchBytes -= old.Length
 	}
 	if s == nil {
 		t.put(sourceKey(id), nil)
 		return
 	}
 	if t.put(sourceKey(id), marshal(s)); s.Inline {
-		t.s.mu.state.patchBytes += s.Length
+		t.db.state.patchBytes += s.Length
 	}
 }
 
+func (t listTable) anyStored(l extent.List) bool {
+	return slices.ContainsFunc(l.Sources(), func(id int64) bool { return t.source(id).GetStored() })
+}
+
+func (t listTable) parts(ids []int64) (parts []Part) {
+	for _, id := range ids {
+		s := t.source(id)
+		parts = append(parts, Part{id, s.GetLength(), s.GetBlockSize(), s.GetStored()})
+	}
+	return parts
+}
+
+// uncached reports whether one of some parts is not in the cache.
+func (t listTable) uncached(parts []UploadedPart) bool {
+	return slices.ContainsFunc(parts, func(p UploadedPart) bool { return t.source(p.ID) == nil })
+}
+
+// takesStored says whether a version has bytes of which only the UFS is sure to have a copy.
+func (t listTable) takesStored(v patched) bool {
+	for _, id := range v.list.parts {
+		if s := t.source(id); s != nil && s.Stored || s == nil && id == v.inode.ID && v.inode.Persistence == Persisted {
+			return true
+		}
+	}
+	return false
+}
+
 // dropUnneededList removes a list that neither an inode nor a put needs any more.
-func (t *tree) dropUnneededList(v patchedVersion) {
+func (t *editor) dropUnneededList(v patchedVersion) {
 	raw := t.get(listKey(v.number, v.id))
 	if n := t.inode(v.id); raw == nil || n != nil && n.Patched || t.log().putOf(v.id) != nil {
 		return
@@ -120,8 +152,8 @@ func (t *tree) dropUnneededList(v patchedVersion) {
 }
 
 // dropUnusedSources frees those of some sources that no list of their file has.
-func (t *tree) dropUnusedSources(number int64, unused []int64) {
-	for _, id := range slices.Backward(t.listsOf(number)) { // the newest has most of them
+func (t *editor) dropUnusedSources(number int64, unused []int64) {
+	for _, id := range slices.Backward(t.lists().versionsOf(number)) { // the newest has most of them
 		if len(unused) == 0 {
 			return
 		}
@@ -132,52 +164,48 @@ func (t *tree) dropUnusedSources(number int64, unused []int64) {
 		})
 	}
 	for _, id := range unused {
-		length := t.source(id).GetLength()
-		t.setSource(id, nil)
+		length := t.lists().source(id).GetLength()
+		t.lists().setSource(id, nil)
 		t.dropContent(&Inode{ID: id, Length: length})
 		t.reaped = append(t.reaped, id)
 	}
 }
 
 // rebaseOn has later versions take their bytes from the object that a put has just made. That has replaced the one they took them from.
-func (t *tree) rebaseOn(put *Record) {
+func (t *editor) rebaseOn(put *Record) {
 	number, arrived := put.Patched, extent.Whole(put.File, put.Length)
 	if number != 0 {
 		arrived = decodeList(t.get(listKey(number, put.File))).extents
 	} else {
-		number = t.source(put.File).GetNumber()
+		number = t.lists().source(put.File).GetNumber()
 	}
-	if number == 0 || t.inode(put.File) != nil || put.Length <= OwnBytes && !t.anyStored(arrived) {
+	if number == 0 || t.inode(put.File) != nil || put.Length <= OwnBytes && !t.lists().anyStored(arrived) {
 		return
 	}
 	heirs, used := t.heirsOf(put.File, number), false
 	var before []int64
-	for _, id := range t.listsOf(number) {
+	for _, id := range t.lists().versionsOf(number) {
 		l := decodeList(t.get(listKey(number, id)))
 		switch {
 		case slices.Contains(heirs, id):
 			before = append(before, l.extents.Sources()...)
 			l.parts = append(l.parts, put.File)
 			l = l.of(l.extents.Rebased(arrived, put.File))
-			t.setList(patchedVersion{number, id}, l)
+			t.lists().set(patchedVersion{number, id}, l)
 			used = used || l.uses(put.File)
 		case l.uses(put.File):
 			return // of a plain version, which then stays in the cache: no record of that list says where the object is
 		}
 	}
 	if used {
-		t.setSource(put.File, &metapb.SourceRecord{Number: number, Length: put.Length, BlockSize: put.BlockSize, Stored: true})
+		t.lists().setSource(put.File, &metapb.SourceRecord{Number: number, Length: put.Length, BlockSize: put.BlockSize, Stored: true})
 	}
 	slices.Sort(before)
 	t.dropUnusedSources(number, slices.Compact(before))
 }
 
-func (t *tree) anyStored(l extent.List) bool {
-	return slices.ContainsFunc(l.Sources(), func(id int64) bool { return t.source(id).GetStored() })
-}
-
 // heirsOf finds the later versions of a file for which records lead to the object of a version.
-func (t *tree) heirsOf(version, number int64) (heirs []int64) {
+func (t *namespace) heirsOf(version, number int64) (heirs []int64) {
 	for next := []int64{version}; len(next) > 0; next = next[1:] {
 		for _, seq := range t.log().byFile[next[0]] {
 			r := t.log().records[seq]
@@ -196,8 +224,8 @@ func (t *tree) heirsOf(version, number int64) (heirs []int64) {
 }
 
 // passOnSource has the records behind a put that is dropped lead to the source that the put would have replaced.
-func (t *tree) passOnSource(put *Record) {
-	if put.Kind != Put || !t.source(put.Over.File).GetStored() {
+func (t *editor) passOnSource(put *Record) {
+	if put.Kind != Put || !t.lists().source(put.Over.File).GetStored() {
 		return
 	}
 	for _, seq := range slices.Clone(t.log().byFile[put.File].after(put.Seq)) {
@@ -252,17 +280,17 @@ func (s *Store) Layout(id, from int64) (l Layout, err error) {
 }
 
 // patchedOf is the number of a version's file if the version has a list, and otherwise 0.
-func (t *tree) patchedOf(id int64) (number int64, known bool) {
+func (t *namespace) patchedOf(id int64) (number int64, known bool) {
 	if n := t.inode(id); n != nil && n.Patched {
 		return n.Number, true
 	} else if put := t.log().putOf(id); put != nil {
 		return put.Patched, true
 	} else {
-		return 0, n != nil || t.source(id) != nil
+		return 0, n != nil || t.lists().source(id) != nil
 	}
 }
 
-func (t *tree) layout(v patchedVersion, from int64) (Layout, error) {
+func (t *namespace) layout(v patchedVersion, from int64) (Layout, error) {
 	all := decodeList(t.get(listKey(v.number, v.id)))
 	l, size := Layout{End: 1<<63 - 1}, 0
 	var shown extent.List
@@ -274,7 +302,7 @@ func (t *tree) layout(v patchedVersion, from int64) (Layout, error) {
 		}
 		p := Piece{Extent: e}
 		if content := t.get(contentKey(e.Source)); content != nil {
-			if !verified[e.Source] && t.damaged(e.Source) {
+			if !verified[e.Source] && t.contents().damaged(e.Source) {
 				return Layout{}, errorf("read", "a changed file", syscall.EIO, "Bytes of this file are damaged in the master's metastore; check its disk")
 			}
 			verified[e.Source] = true
@@ -282,7 +310,7 @@ func (t *tree) layout(v patchedVersion, from int64) (Layout, error) {
 		}
 		l.Pieces, shown, size = append(l.Pieces, p), append(shown, e), size+len(p.Content)
 	}
-	l.Parts = t.parts(all.of(shown).parts)
+	l.Parts = t.lists().parts(all.of(shown).parts)
 	for _, p := range l.Parts {
 		for _, seq := range t.log().byFile[p.ID] {
 			l.Replacing = l.Replacing || p.Stored && t.log().records[seq].Receipt != ""
@@ -291,47 +319,37 @@ func (t *tree) layout(v patchedVersion, from int64) (Layout, error) {
 	return l, nil
 }
 
-func (t *tree) parts(ids []int64) (parts []Part) {
-	for _, id := range ids {
-		s := t.source(id)
-		parts = append(parts, Part{id, s.GetLength(), s.GetBlockSize(), s.GetStored()})
-	}
-	return parts
-}
-
 // Parts are those of a patched version; none if it is plain or gone.
 func (s *Store) Parts(id int64) (parts []Part) {
-	_ = s.read(func(t *tree) error { // a closed store has none
+	s.peek(func(t *tree) {
 		parts = t.partsOf(id)
-		return nil
 	})
 	return parts
 }
 
-func (t *tree) partsOf(id int64) []Part {
+func (t *namespace) partsOf(id int64) []Part {
 	number, _ := t.patchedOf(id)
 	if number == 0 {
 		return nil
 	}
 	var r metapb.ListRecord
 	unmarshal(t.get(listKey(number, id)), &r)
-	return t.parts(r.Parts)
+	return t.lists().parts(r.Parts)
 }
 
 // Crowded is [extent.List.Crowded] of a version.
 func (s *Store) Crowded(n *Inode) (from, to int64) {
-	_ = s.read(func(t *tree) error { // of a closed store nothing is
+	s.peek(func(t *tree) {
 		if raw := t.get(listKey(n.Number, n.ID)); raw != nil {
 			from, to = decodeList(raw).extents.Crowded()
 		}
-		return nil
 	})
 	return from, to
 }
 
 // CachedParts lists the sources of all files that only workers have.
 func (s *Store) CachedParts() (parts []Part) {
-	_ = s.read(func(t *tree) error { // a closed store has none
+	s.peek(func(t *tree) {
 		for key, raw := range t.scan(string(rune(sources)), string(rune(sources))) {
 			var r metapb.SourceRecord
 			if unmarshal(raw, &r); !r.Stored && !r.Inline {
@@ -339,7 +357,6 @@ func (s *Store) CachedParts() (parts []Part) {
 				parts = append(parts, Part{ID: int64(id), Length: r.Length, BlockSize: r.BlockSize})
 			}
 		}
-		return nil
 	})
 	return parts
 }
@@ -357,14 +374,13 @@ type Unnamed struct {
 
 // Unnamed describes such a version, and says whether id is one.
 func (s *Store) Unnamed(id int64) (u Unnamed, is bool) {
-	_ = s.read(func(t *tree) error { // a closed store has none
+	s.peek(func(t *tree) {
 		u, is = t.unnamed(id)
-		return nil
 	})
 	return u, is
 }
 
-func (t *tree) unnamed(id int64) (u Unnamed, is bool) {
+func (t *namespace) unnamed(id int64) (u Unnamed, is bool) {
 	if n := t.inode(id); n != nil && n.ParentID == openID {
 		f := fileOfRetained(n)
 		r := t.resolve(f.Path)
@@ -374,7 +390,7 @@ func (t *tree) unnamed(id int64) (u Unnamed, is bool) {
 		}
 		return u, true
 	}
-	source := t.source(id)
+	source := t.lists().source(id)
 	if source == nil {
 		return u, false
 	}
@@ -389,7 +405,7 @@ func (t *tree) unnamed(id int64) (u Unnamed, is bool) {
 }
 
 // placeOf finds the object of a version by the first record that is going to move, replace or remove it.
-func (t *tree) placeOf(u *Unnamed) bool {
+func (t *namespace) placeOf(u *Unnamed) bool {
 	for _, seq := range t.log().byFile[u.ID] {
 		r := t.log().records[seq]
 		name, object := r.Name, r.Over
@@ -398,7 +414,7 @@ func (t *tree) placeOf(u *Unnamed) bool {
 		}
 		if object.File == u.ID {
 			at := t.log().of(r.Mount).locateBefore(name, seq)
-			u.Mount, u.Name, u.Version = t.s.mu.mounts.byID(r.Mount), at.name, object.Version
+			u.Mount, u.Name, u.Version = t.s.mounts.byID(r.Mount), at.name, object.Version
 			u.Moving = at.moving != 0 || r.Claimed() && r.File == u.ID
 			return true
 		}
@@ -408,10 +424,9 @@ func (t *tree) placeOf(u *Unnamed) bool {
 
 // Cached says whether lists take bytes from a version, and count on the workers to keep it.
 func (s *Store) Cached(id int64) (cached bool) {
-	_ = s.read(func(t *tree) error { // a closed store has none
-		source := t.source(id)
+	s.peek(func(t *tree) {
+		source := t.lists().source(id)
 		cached = source != nil && !source.Stored
-		return nil
 	})
 	return cached
 }

@@ -85,7 +85,7 @@ func (c LoadEntries) apply(t *tree) (*Result, error) {
 	if err := c.allowed(f); err != nil {
 		return nil, err
 	}
-	mount := t.s.mu.mounts.nearest(f.path)
+	mount := t.s.mounts.nearest(f.path)
 	log := t.log().of(mount.ID)
 	if mount.Vacated(f.path) || log.locate(relative(f.path, mount.Path)).unstored {
 		return &Result{Inode: *f.inode, Path: f.path}, nil // what was found there is another directory's
@@ -95,7 +95,7 @@ func (c LoadEntries) apply(t *tree) (*Result, error) {
 		if len(mount.Intents) == 0 && log.empty() {
 			return true
 		}
-		p := join(f.path, name)
+		p := ChildPath(f.path, name)
 		at := log.locate(relative(p, mount.Path))
 		return !mount.Vacated(p) && !mount.Arriving(p) && !at.pending && !(going && (at.changesBelow || at.moving != 0))
 	}
@@ -214,7 +214,7 @@ func (l *loading) add(e Entry) {
 	n := l.inodeOf(e, &Inode{Owner: l.dir.Owner, Group: l.dir.Group})
 	n.inheritWriteType(l.dir)
 	e.markArchived(n)
-	l.restoreRights(n, e)
+	l.vanished().restoreRights(n, e)
 	e.describe(n)
 	n.Origin = l.originOf(n, e)
 	if !l.noteName(e) {
@@ -240,7 +240,7 @@ func (l *loading) replace(old *Inode, e Entry) {
 	}
 	e.describe(n)
 	n.Origin = l.originOf(n, e)
-	if l.supersede(old, join(l.path, old.Name)) {
+	if l.supersede(old, ChildPath(l.path, old.Name)) {
 		l.insert(n)
 	} else {
 		l.update(n)
@@ -279,7 +279,7 @@ func (l *loading) drop(n *Inode) bool {
 		return false
 	}
 	l.changed++
-	path := join(l.path, n.Name)
+	path := ChildPath(l.path, n.Name)
 	if n.Dir {
 		n = l.supersedeBelow(n, path)
 	}
@@ -315,7 +315,7 @@ func (l *loading) supersedeBelow(dir *Inode, path string) *Inode {
 			continue
 		}
 		at, named := l.pathOf(n)
-		if named && inside(at, path) && l.s.mu.mounts.nearest(at).ID == l.s.mu.mounts.nearest(path).ID && l.supersede(n, at) {
+		if named && inside(at, path) && l.s.mounts.nearest(at).ID == l.s.mounts.nearest(path).ID && l.supersede(n, at) {
 			parent := *l.inode(n.ParentID)
 			parent.Children--
 			l.touchFound(&parent)
@@ -330,10 +330,10 @@ const loadPage = 1000 // inodes looked at in one go
 
 // holdsOwn: below the directory is a mount point, or something the UFS lacks.
 func (l *loading) holdsOwn(dir *Inode, path string) bool {
-	if len(l.s.mu.mounts.below(path)) > 0 {
+	if len(l.s.mounts.below(path)) > 0 {
 		return true
 	}
-	if l.s.mu.state.unpersisted == 0 {
+	if l.s.state.unpersisted == 0 {
 		return false // nowhere is any
 	}
 	dirs := []int64{dir.ID}

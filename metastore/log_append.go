@@ -21,18 +21,25 @@ type logState struct {
 	restored bool // from a backup, while the log was not open
 }
 
-func (t *tree) log() *logIndex { return t.s.mu.log }
+func (t *namespace) log() *logIndex { return t.s.log }
+
+// logWriter appends records to the write-back log, merges them and ends them, and updates the inodes that they are about.
+type logWriter struct {
+	editor
+	// settling says that the UFS has made the command's change already, so nothing is logged or refused.
+	settling bool
+}
 
 // logging says whether the command has to log what it changes.
-func (t *tree) logging() bool { return t.s.mu.state.log.open && !t.settling }
+func (t *logWriter) logging() bool { return t.s.state.log.open && !t.settling }
 
 // recordAt begins a record about a clean path. Its Mount is 0 if the path is in none.
-func (t *tree) recordAt(kind RecordKind, p string) *Record {
-	m := t.s.mu.mounts.nearest(p)
+func (t *logWriter) recordAt(kind RecordKind, p string) *Record {
+	m := t.s.mounts.nearest(p)
 	return &Record{Kind: kind, Mount: m.ID, Name: relative(p, max(m.Path, "/")), Client: t.header.Client, Time: t.header.Time}
 }
 
-func (t *tree) putRecord(p string, n *Inode, over Stored) *Record {
+func (t *logWriter) putRecord(p string, n *Inode, over Stored) *Record {
 	r := t.recordAt(Put, p)
 	r.File, r.Over, r.Length, r.BlockSize, r.Link = n.ID, over, n.Length, n.BlockSize, n.Symlink
 	r.Mode, r.HasMode, r.ModTime = n.UFSMode(), true, n.ufsModTime()
@@ -46,7 +53,7 @@ func (t *tree) putRecord(p string, n *Inode, over Stored) *Record {
 	return r
 }
 
-func (t *tree) mkdirRecord(p string, n *Inode) *Record {
+func (t *logWriter) mkdirRecord(p string, n *Inode) *Record {
 	r := t.recordAt(Mkdir, p)
 	r.File, r.Dir, r.Mode, r.HasMode = n.ID, true, n.UFSMode(), true
 	r.Owner, r.Group = t.ownersOf(n)
@@ -54,24 +61,24 @@ func (t *tree) mkdirRecord(p string, n *Inode) *Record {
 }
 
 // logPut has the UFS get a file, if that is to be persisted.
-func (t *tree) logPut(p string, n *Inode, over Stored) {
+func (t *logWriter) logPut(p string, n *Inode, over Stored) {
 	if t.logging() && n.queued() {
 		t.logFile(t.putRecord(p, n, over))
 	}
 }
 
 // logFile appends a put, after the directories that it needs.
-func (t *tree) logFile(r *Record) {
+func (t *logWriter) logFile(r *Record) {
 	if r.Mount != 0 {
-		t.logDirs(path.Dir(join(t.s.mu.mounts.byID(r.Mount).Path, r.Name)))
+		t.logDirs(path.Dir(ChildPath(t.s.mounts.byID(r.Mount).Path, r.Name)))
 		t.appendRecord(r)
 	}
 }
 
 // logDirs has the UFS get a directory and those above it, as far as they are only here. Nothing else can be in them there.
-func (t *tree) logDirs(p string) {
+func (t *logWriter) logDirs(p string) {
 	dir := *t.walk(p).inode
-	if dir.Persistence != NotPersisted || dir.MountID != 0 || t.s.mu.mounts.nearest(p).ID == 0 {
+	if dir.Persistence != NotPersisted || dir.MountID != 0 || t.s.mounts.nearest(p).ID == 0 {
 		return
 	}
 	t.logDirs(path.Dir(p))
@@ -81,8 +88,8 @@ func (t *tree) logDirs(p string) {
 }
 
 // appendRecord gives a record its number, and merges it with an earlier one if it can.
-func (t *tree) appendRecord(r *Record) {
-	st := &t.s.mu.state.log
+func (t *logWriter) appendRecord(r *Record) {
+	st := &t.s.state.log
 	st.last++
 	r.Seq = st.last
 	t.setRecord(r)
@@ -100,9 +107,9 @@ func (t *tree) appendRecord(r *Record) {
 }
 
 // setRecord writes a record, which is not to be changed afterwards.
-func (t *tree) setRecord(r *Record) {
+func (t *editor) setRecord(r *Record) {
 	t.put(pendingKey(r.Seq), encodeRecord(r))
-	t.s.mu.logWatch.note(r.Seq)
+	t.s.logWatch.note(r.Seq)
 	if old := t.log().records[r.Seq]; old != nil {
 		t.log().replace(old, r)
 		t.release(old)
@@ -112,9 +119,9 @@ func (t *tree) setRecord(r *Record) {
 }
 
 // endRecord takes a record out of the log.
-func (t *tree) endRecord(r *Record) {
+func (t *logWriter) endRecord(r *Record) {
 	t.put(pendingKey(r.Seq), nil)
-	t.s.mu.logWatch.note(r.Seq)
+	t.s.logWatch.note(r.Seq)
 	t.log().index(r, false)
 	t.release(r)
 	if r.Kind == RemoveTree {
@@ -125,7 +132,7 @@ func (t *tree) endRecord(r *Record) {
 }
 
 // release frees the bytes that only a record has kept.
-func (t *tree) release(r *Record) {
+func (t *editor) release(r *Record) {
 	if r.Patched != 0 {
 		t.ended = append(t.ended, patchedVersion{r.Patched, r.File})
 	}
@@ -137,19 +144,19 @@ func (t *tree) release(r *Record) {
 }
 
 // touchUpload tells the leader that a file is no longer being written.
-func (t *tree) touchUpload(file int64) {
+func (t *editor) touchUpload(file int64) {
 	if r := t.log().recordOf(file, Upload); r != nil {
-		t.s.mu.logWatch.note(r.Seq)
+		t.s.logWatch.note(r.Seq)
 	}
 }
 
 // isStored says whether the UFS has, or is to get, this very version of a file.
-func (t *tree) isStored(n *Inode) bool {
+func (t *namespace) isStored(n *Inode) bool {
 	return n.Persistence == Persisted || n.Symlink != "" && n.Version != "" || t.log().putOf(n.ID) != nil
 }
 
 // stored is what the UFS has under the name of a file once it has followed all records.
-func (t *tree) stored(n *Inode) Stored {
+func (t *logWriter) stored(n *Inode) Stored {
 	switch id, awaited := strings.CutPrefix(n.Outdated, awaitingMark); {
 	case n.Dir:
 		return Stored{}
@@ -169,7 +176,7 @@ const awaitingMark = "\x00"
 func awaiting(file int64) string { return awaitingMark + strconv.FormatInt(file, 16) }
 
 // outdated is the [Inode.Outdated] of a file that takes the place of what is stored.
-func (t *tree) outdated(s Stored) string {
+func (t *logWriter) outdated(s Stored) string {
 	if t.log().changing(s.File) {
 		return awaiting(s.File)
 	}
@@ -237,7 +244,7 @@ func (c SetWithholding) apply(t *tree) (*Result, error) {
 }
 
 // withheld returns a version and its path if it is withheld, and otherwise nil. One that has lost its name is not.
-func (t *tree) withheld(id int64) (*Inode, string) {
+func (t *logWriter) withheld(id int64) (*Inode, string) {
 	if n := t.inode(id); n != nil && n.Withheld && n.queued() {
 		if p, named := t.pathOf(n); named {
 			return n, p
@@ -247,7 +254,7 @@ func (t *tree) withheld(id int64) (*Inode, string) {
 }
 
 // awaitsClose reports whether a record only keeps the place of a withheld file.
-func (t *tree) awaitsClose(r *Record) bool {
+func (t *logWriter) awaitsClose(r *Record) bool {
 	if r.Kind != Put {
 		return false
 	}
@@ -256,7 +263,7 @@ func (t *tree) awaitsClose(r *Record) bool {
 }
 
 // endWithholding has the UFS get a file, and returns its inode.
-func (t *tree) endWithholding(old *Inode) *Inode {
+func (t *logWriter) endWithholding(old *Inode) *Inode {
 	if !old.Withheld {
 		return old
 	}
@@ -264,7 +271,7 @@ func (t *tree) endWithholding(old *Inode) *Inode {
 	n.Withheld = false
 	t.update(&n)
 	if r := t.log().putOf(n.ID); r != nil {
-		t.s.mu.logWatch.note(r.Seq)
+		t.s.logWatch.note(r.Seq)
 		t.merge(r)
 	} else if p, named := t.pathOf(&n); named {
 		t.logPut(p, &n, over)
@@ -274,13 +281,13 @@ func (t *tree) endWithholding(old *Inode) *Inode {
 }
 
 // mayStayWithheld reports whether a file is withheld, and no other change depends on its put.
-func (t *tree) mayStayWithheld(n *Inode) bool {
+func (t *logWriter) mayStayWithheld(n *Inode) bool {
 	r := t.log().putOf(n.ID)
 	return n.Withheld && (r == nil || r.mergeable() && r.From == "" && len(t.log().byFile[n.ID].after(r.Seq)) == 0)
 }
 
 // withdrawPut takes the put of a withheld file out of the log, or else lets it run. It returns the file's inode.
-func (t *tree) withdrawPut(old *Inode) *Inode {
+func (t *logWriter) withdrawPut(old *Inode) *Inode {
 	if !t.mayStayWithheld(old) {
 		return t.endWithholding(old)
 	}
@@ -309,7 +316,7 @@ func (c PatchFile) withholding(t *tree, old *Inode) Withholding {
 }
 
 // replacedOpenFile returns the id of the retained file whose object a withheld one will replace, or 0. The put waits until that is cached.
-func (t *tree) replacedOpenFile(n *Inode) int64 {
+func (t *logWriter) replacedOpenFile(n *Inode) int64 {
 	if !n.Withheld || n.Outdated == "" {
 		return 0
 	}
@@ -324,9 +331,8 @@ func (t *tree) replacedOpenFile(n *Inode) int64 {
 
 // AwaitsClose reports whether a record cannot be claimed because its file is withheld.
 func (s *Store) AwaitsClose(r *Record) (awaits bool) {
-	_ = s.read(func(t *tree) error { // a closed store claims nothing either
+	s.peek(func(t *tree) {
 		awaits = t.awaitsClose(r)
-		return nil
 	})
 	return awaits
 }
@@ -337,7 +343,7 @@ func (s *Store) Withheld(ctx context.Context) (files []File, err error) {
 		return nil, err
 	}
 	err = s.read(func(t *tree) error {
-		for _, id := range slices.Sorted(maps.Keys(s.mu.unfinished.withheld)) {
+		for _, id := range slices.Sorted(maps.Keys(s.unfinished.withheld)) {
 			if n, p := t.withheld(id); n != nil {
 				files = append(files, File{Inode: *n, Path: p})
 			}

@@ -72,7 +72,7 @@ func (t *tree) hold(c command) (*Result, error) {
 		t.attachEarly(patch, r.File)
 	}
 	r.Held, r.OpID = string(encode(c)), t.header.OpID
-	if r.Seq = newest; t.log().of(r.Mount).blocker(r, t.s.mu.state.format) == 0 && (r.Kind != Put || r.Claimed()) { // it starts at once: that saves an entry
+	if r.Seq = newest; t.log().of(r.Mount).blocker(r, t.s.state.format) == 0 && (r.Kind != Put || r.Claimed()) { // it starts at once: that saves an entry
 		r.Token, r.Tried = cmp.Or(r.Token, "held"), true
 	}
 	t.appendRecord(r)
@@ -112,8 +112,8 @@ func (t *tree) disturbs(c command, r *Record) bool {
 	if c, ok := c.(Link); ok && (r.IsCopy() || follows) { // which gives new bytes to only one name
 		paths = append(paths, t.pathsOfFile(PatchFile{Number: c.Number})...)
 	}
-	root := t.s.mu.mounts.byID(r.Mount).Path
-	if d, ok := c.(Delete); ok && r.Doubted && r.Kind == Put && path.Clean(d.Path) == join(root, r.Name) {
+	root := t.s.mounts.byID(r.Mount).Path
+	if d, ok := c.(Delete); ok && r.Doubted && r.Kind == Put && path.Clean(d.Path) == ChildPath(root, r.Name) {
 		return false // the writer takes its incomplete file away
 	}
 	for _, held := range t.heldPaths(r) {
@@ -129,7 +129,7 @@ func (t *tree) disturbs(c command, r *Record) bool {
 // heldPaths are those of the names of a held record, and that of its file if it completes an upload under another key.
 func (t *tree) heldPaths(r *Record) (paths []string) {
 	for _, name := range r.Names() {
-		paths = append(paths, join(t.s.mu.mounts.byID(r.Mount).Path, name))
+		paths = append(paths, ChildPath(t.s.mounts.byID(r.Mount).Path, name))
 	}
 	if u := t.log().recordOf(r.File, Upload); u != nil && u.Binding != ToName {
 		paths = append(paths, t.pathsOfFile(PatchFile{Number: u.Early})...)
@@ -200,7 +200,7 @@ func (t *tree) applyHeld(r *Record, s Step) error {
 	t.header, t.settling = c.head(), true
 	t.header.Time = outer.Time
 	result, err := c.apply(t)
-	t.remember(c, result, err)
+	t.s.ops.remember(&t.records, &t.header, c, result, err)
 	t.header, t.settling = outer, false
 	return err
 }

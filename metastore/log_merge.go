@@ -28,7 +28,7 @@ const mostMerged = 4096
 func (r *Record) mergeable() bool { return r != nil && !r.Claimed() && r.Held == "" }
 
 // merge merges a record with the one before it on its name, if it can.
-func (t *tree) merge(r *Record) {
+func (t *logWriter) merge(r *Record) {
 	m := t.log().of(r.Mount)
 	name := r.Name
 	if r.Kind == Move {
@@ -71,7 +71,7 @@ func (t *tree) merge(r *Record) {
 }
 
 // showOthers has the namespace learn what another program has put under the name of a record, if the record has left that name.
-func (t *tree) showOthers(p *Record) {
+func (t *logWriter) showOthers(p *Record) {
 	if now := t.log().records[p.Seq]; now == nil || now.Name != p.Name {
 		if dir := t.walk(path.Dir(t.pathNow(p, p.Name))).deepest; dir.Dir {
 			t.unload(dir.ID)
@@ -80,7 +80,7 @@ func (t *tree) showOthers(p *Record) {
 }
 
 // mergeNext merges a record that is no longer claimed with those that came on its name meanwhile.
-func (t *tree) mergeNext(seq uint64) {
+func (t *logWriter) mergeNext(seq uint64) {
 	for p := t.log().records[seq]; p != nil; {
 		later := t.log().of(p.Mount).at[p.Name].after(seq)
 		if len(later) == 0 {
@@ -96,13 +96,13 @@ func (t *tree) mergeNext(seq uint64) {
 }
 
 // follows says whether no record lies between two.
-func (t *tree) follows(p, r *Record) bool {
+func (t *logWriter) follows(p, r *Record) bool {
 	return t.log().of(r.Mount).all.before(r.Seq).last() == p.Seq
 }
 
 // overtakes reports whether a put would break the order of the log in the place of an earlier record.
-func (t *tree) overtakes(put, p *Record) bool {
-	switch format := t.s.mu.state.format; {
+func (t *logWriter) overtakes(put, p *Record) bool {
+	switch format := t.s.state.format; {
 	case t.follows(p, put):
 		return false
 	case format < pointerFormat:
@@ -115,16 +115,16 @@ func (t *tree) overtakes(put, p *Record) bool {
 }
 
 // mayMoveBack reports whether the put p can take the place of a later one without being overtaken by what waits for that rank.
-func (t *tree) mayMoveBack(p, put *Record) bool {
+func (t *logWriter) mayMoveBack(p, put *Record) bool {
 	for above := put.rank() + 1; above < removalRank; above++ {
 		if t.log().of(p.Mount).lastOf(rankKey{above, false, ""}, put.Seq, true) > p.Seq {
 			return false
 		}
 	}
-	return p.From == "" && p.Seq >= t.s.mu.state.log.lastRemoval
+	return p.From == "" && p.Seq >= t.s.state.log.lastRemoval
 }
 
-func (t *tree) putNewer(p, r *Record) {
+func (t *logWriter) putNewer(p, r *Record) {
 	if r.From != "" || p.mustEdit() && r.Edit == NoEdit {
 		return
 	}
@@ -135,22 +135,22 @@ func (t *tree) putNewer(p, r *Record) {
 	one := *r
 	one.Seq, one.Time, one.Over, one.From, one.Source, one.Placed = p.Seq, p.Time, p.Over, p.From, p.Source, p.Placed
 	one.Edit = p.Edit.then(r.Edit)
-	one.AfterRemoval = p.AfterRemoval || p.Kind == Remove && t.s.mu.state.format >= ownersFormat
+	one.AfterRemoval = p.AfterRemoval || p.Kind == Remove && t.s.state.format >= ownersFormat
 	if p.Kind == Put && p.Park != BytesLost {
 		one.Park, one.Reason, one.Restored = p.Park, p.Reason, p.Restored
 	}
 	if p.Client != r.Client && t.reliedOn(p) {
 		return // the removals of the first client would no longer wait for it
 	}
-	if st := &t.s.mu.state.log; p.Kind == Remove {
+	if st := &t.s.state.log; p.Kind == Remove {
 		st.guarded = max(st.guarded, p.Seq-1)
 	}
 	t.setMerged(&one, p, r)
 }
 
 // setMerged has a put stand for two records. It has the number of one of them.
-func (t *tree) setMerged(one, p, r *Record) {
-	if since := min(p.Since(), r.Since()); since < one.Seq && t.s.mu.state.format >= pointerFormat {
+func (t *logWriter) setMerged(one, p, r *Record) {
+	if since := min(p.Since(), r.Since()); since < one.Seq && t.s.state.format >= pointerFormat {
 		one.First = since
 	}
 	t.setRecord(one)
@@ -165,7 +165,7 @@ func (t *tree) setMerged(one, p, r *Record) {
 const skipAge = 1000
 
 // skipOlder drops a version of a small file that is replaced at once.
-func (t *tree) skipOlder(p, r *Record) {
+func (t *logWriter) skipOlder(p, r *Record) {
 	if p.Kind != Put || p.Park != NotParked || p.Older || t.header.Time-p.Time >= skipAge ||
 		p.rank() != r.rank() || !r.rank().small() || !t.mayMoveBack(p, r) {
 		return
@@ -175,7 +175,7 @@ func (t *tree) skipOlder(p, r *Record) {
 	t.setMerged(&one, p, r)
 }
 
-func (t *tree) putAttributes(p, r *Record) {
+func (t *logWriter) putAttributes(p, r *Record) {
 	if p.Edit != NoEdit && r.setsOwner() { // an edit keeps the owner
 		return
 	}
@@ -188,7 +188,7 @@ func (t *tree) putAttributes(p, r *Record) {
 	t.endRecord(r)
 }
 
-func (t *tree) putElsewhere(p, r *Record) {
+func (t *logWriter) putElsewhere(p, r *Record) {
 	one := *p
 	one.Seq, one.Client, one.Name, one.Over, one.Placed, one.Renamed = r.Seq, r.Client, r.Name, r.Over, "", true
 	if one.AfterRemoval = false; p.Edit.ofFile() {
@@ -207,7 +207,7 @@ func (t *tree) putElsewhere(p, r *Record) {
 		one.From, one.Source = p.Name, p.Over
 	}
 	late := t.overtakes(&one, p)
-	if t.s.mu.state.format < pointerFormat {
+	if t.s.state.format < pointerFormat {
 		late = late && one.rank() == markerRank
 	}
 	if late && (one.rank() == markerRank || !t.mayMoveBack(p, &one)) || p.Client != r.Client && t.reliedOn(p) {
@@ -223,14 +223,14 @@ func (t *tree) putElsewhere(p, r *Record) {
 	t.merge(&one)
 }
 
-func (t *tree) cancelPut(p, r *Record) {
+func (t *logWriter) cancelPut(p, r *Record) {
 	if p.From == "" && !p.mustEdit() && !t.reliedOn(p) {
 		t.removeInstead(p, r)
 	}
 }
 
 // removeInstead ends a put, and has the removal of its file take what it would have replaced.
-func (t *tree) removeInstead(p, r *Record) {
+func (t *logWriter) removeInstead(p, r *Record) {
 	t.endRecord(p)
 	rest := *r
 	if rest.Over = p.Over; rest.Over.Exists() {
@@ -242,11 +242,11 @@ func (t *tree) removeInstead(p, r *Record) {
 
 // reliedOn says whether a later record may remove something because this one replaces it, while the next replacement is still on its
 // way. Checkpoints that rotate faster than the UFS takes them would leave it empty if such a record were canceled.
-func (t *tree) reliedOn(p *Record) bool {
+func (t *logWriter) reliedOn(p *Record) bool {
 	if t.precedesOldPointer(p) {
 		return true
 	}
-	if p.Seq > t.s.mu.state.log.guarded {
+	if p.Seq > t.s.state.log.guarded {
 		return false
 	}
 	return p.Park == NotParked || t.precedesRotation(p) // few are parked, so only for those it pays to look closely
@@ -254,8 +254,8 @@ func (t *tree) reliedOn(p *Record) bool {
 
 // precedesOldPointer reports whether a small file waits for a large put, and has a later version in the log. The earlier version may name the
 // large file, and would be stored without it.
-func (t *tree) precedesOldPointer(p *Record) bool {
-	if p.rank() != dataRank || t.s.mu.state.format < pointerFormat {
+func (t *logWriter) precedesOldPointer(p *Record) bool {
+	if p.rank() != dataRank || t.s.state.format < pointerFormat {
 		return false
 	}
 	m := t.log().of(p.Mount)
@@ -267,7 +267,7 @@ func (t *tree) precedesOldPointer(p *Record) bool {
 }
 
 // precedesRotation reports whether the client of a record has removed another name since, and something new has come after that.
-func (t *tree) precedesRotation(p *Record) bool {
+func (t *logWriter) precedesRotation(p *Record) bool {
 	m, removed := t.log().of(p.Mount), false
 	for _, seq := range m.all.after(p.Seq) {
 		r := m.records[seq]
@@ -279,7 +279,7 @@ func (t *tree) precedesRotation(p *Record) bool {
 	return false
 }
 
-func (t *tree) moveOnce(p, r *Record) {
+func (t *logWriter) moveOnce(p, r *Record) {
 	if p.File != r.File || p.Over.Exists() || p.Restored && p.From != r.Name {
 		return
 	}
@@ -301,7 +301,7 @@ func (t *tree) moveOnce(p, r *Record) {
 	t.endRecord(r)
 }
 
-func (t *tree) removeUnmoved(p, r *Record) {
+func (t *logWriter) removeUnmoved(p, r *Record) {
 	if p.Dir || p.Over.Exists() || p.Restored || t.reliedOn(p) || t.log().of(p.Mount).lastTouching(p.From, r.Seq) != p.Seq || !t.isLast(r) {
 		return
 	}
@@ -311,11 +311,11 @@ func (t *tree) removeUnmoved(p, r *Record) {
 	t.setRecord(&rest)
 }
 
-func (t *tree) isLast(r *Record) bool { return t.log().of(r.Mount).all.last() == r.Seq }
+func (t *logWriter) isLast(r *Record) bool { return t.log().of(r.Mount).all.last() == r.Seq }
 
 // makeElsewhere has a new directory made under the name that it is moved to. A UFS that moves it in one step does that instead: there
 // it then appears whole.
-func (t *tree) makeElsewhere(p, r *Record) {
+func (t *logWriter) makeElsewhere(p, r *Record) {
 	m := t.log().of(p.Mount)
 	within := append(seqs{p.Seq}, m.below[p.Name].before(r.Seq).after(p.Seq)...)
 	if p.File != r.File || r.Over.Exists() || !r.Copies && p.Park == NotParked || len(within) > mostMerged {
@@ -360,7 +360,7 @@ func (m *mountLog) supersedes(some seqs) bool {
 }
 
 // cancelBelow cancels what would only be made to be removed with a directory. It says whether that leaves nothing of the directory.
-func (t *tree) cancelBelow(r *Record) (gone bool) {
+func (t *logWriter) cancelBelow(r *Record) (gone bool) {
 	m := t.log().of(r.Mount)
 	below := m.below[r.Name]
 	for _, seq := range slices.Backward(append(slices.Clone(m.at[r.Name]), below[max(0, len(below)-mostMerged):]...)) {
@@ -382,7 +382,7 @@ func (t *tree) cancelBelow(r *Record) (gone bool) {
 }
 
 // leaveUnsent ends the put of a file in a deleted directory, whose removal then takes what the put would have replaced.
-func (t *tree) leaveUnsent(p *Record, n Inode) {
+func (t *logWriter) leaveUnsent(p *Record, n Inode) {
 	n.Persistence, n.Outdated = NotPersisted, p.Over.Version
 	t.endRecord(p)
 	t.update(&n)

@@ -21,7 +21,7 @@ import (
 //
 // A parked record of another client holds back only a marker by the second rule: one conflict must not stop all users of a mount. Nor
 // does a parked small file hold back another small one. Commands are applied by these rules, so they change only with the format.
-// log_overtake.go has the exceptions that the leader makes.
+// [overtaking] has the exceptions that the leader makes.
 
 type rank uint8
 
@@ -169,7 +169,7 @@ func (k rank) awaitedBefore17(earlier rank) (waits, parked bool) {
 	return waits && k != pointerRank, k != commitRank || earlier != dataRank
 }
 
-// overtaking relaxes the second rule of the log's order (see log_order.go) while conflicts are parked. A record is stuck if it is parked as
+// overtaking relaxes the second rule of the log's order (see [rank]) while conflicts are parked. A record is stuck if it is parked as
 // a conflict, or waits for a stuck one. Beyond its names, a stuck record holds back only what may depend on it:
 //
 //   - a small or empty file or a marker, which may point to it: in a directory above it, or anywhere if it is that client's large file;
@@ -190,19 +190,19 @@ const (
 )
 
 // blockerLocked is the latest record that r has to wait for; 0: none.
-func (s *Store) blockerLocked(r *Record) uint64 {
-	m := s.mu.log.of(r.Mount)
-	if m.parked[Conflict] == 0 || s.mu.state.format < overtakeFormat {
-		return m.blocker(r, s.mu.state.format)
+func (l *writeBackLog) blockerLocked(r *Record) uint64 {
+	m := l.log.of(r.Mount)
+	if m.parked[Conflict] == 0 || l.state.format < overtakeFormat {
+		return m.blocker(r, l.state.format)
 	}
-	return (&overtaking{log: m, format: s.mu.state.format, stuck: map[uint64]bool{}, budget: mostExamined}).blocker(r)
+	return (&overtaking{log: m, format: l.state.format, stuck: map[uint64]bool{}, budget: mostExamined}).blocker(r)
 }
 
 // ClaimStep is the step that starts a record under a token, unless it has to wait.
-func (s *Store) ClaimStep(seq uint64, token string) Step {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if r := s.mu.log.records[seq]; r != nil && s.mu.log.of(r.Mount).blocker(r, s.mu.state.format) != 0 && s.blockerLocked(r) == 0 {
+func (l *writeBackLog) ClaimStep(seq uint64, token string) Step {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if r := l.log.records[seq]; r != nil && l.log.of(r.Mount).blocker(r, l.state.format) != 0 && l.blockerLocked(r) == 0 {
 		return Step{Seq: seq, Kind: Overtake, Token: token, Source: r.identity()}
 	}
 	return Step{Seq: seq, Kind: Claim, Token: token}
@@ -331,7 +331,7 @@ var errUnknownAge = errors.New("the age of a tree is not known")
 
 // oldestWrite is the hint of when the oldest file at or below an inode was written; 0: unknown. A file that was found in its UFS
 // was created here only then, and has its age in its modification time.
-func (t *tree) oldestWrite(top *Inode) int64 {
+func (t *editor) oldestWrite(top *Inode) int64 {
 	oldest, examined := t.header.Time, 0
 	examine := func(n *Inode) error {
 		if examined++; examined > mostExamined || n.Dir && !n.ChildrenLoaded {
@@ -422,15 +422,6 @@ func (m *mountLog) nameNow(name string, after uint64) string {
 }
 
 // pathNow is the path in the namespace of a name of a record.
-func (t *tree) pathNow(r *Record, name string) string {
-	return join(t.s.mu.mounts.byID(r.Mount).Path, t.log().of(r.Mount).nameNow(name, r.Seq))
-}
-
-func (t mountTable) byID(id int64) Mount {
-	for _, m := range t {
-		if m.ID == id {
-			return m
-		}
-	}
-	return Mount{}
+func (t *namespace) pathNow(r *Record, name string) string {
+	return ChildPath(t.s.mounts.byID(r.Mount).Path, t.log().of(r.Mount).nameNow(name, r.Seq))
 }

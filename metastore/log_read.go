@@ -7,41 +7,51 @@ import (
 	"strings"
 )
 
+// writeBackLog is the part of a store that answers questions about the records of the write-back log. Commands change it through a
+// [logWriter].
+type writeBackLog struct {
+	*core
+
+	// Guarded by mu:
+	log      *logIndex
+	logWatch *LogWatch // nil: nobody watches
+}
+
 // LogState says whether the write-back log is open and, if not, whether the state comes from a backup.
-func (s *Store) LogState() (open, restored bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.log.open, s.mu.state.log.restored
+func (l *writeBackLog) LogState() (open, restored bool) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.state.log.open, l.state.log.restored
 }
 
 // Record returns a record, which is not to be modified, and the latest one that it waits for, if any. It is nil if it is over.
-func (s *Store) Record(seq uint64) (r *Record, blocker uint64) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if r = s.mu.log.records[seq]; r == nil {
+func (l *writeBackLog) Record(seq uint64) (r *Record, blocker uint64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if r = l.log.records[seq]; r == nil {
 		return nil, 0
 	}
-	return r, s.blockerLocked(r)
+	return r, l.blockerLocked(r)
 }
 
 // RecordOf returns the record of a kind about a file, or nil.
-func (s *Store) RecordOf(file int64, kind RecordKind) *Record {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.log.recordOf(file, kind)
+func (l *writeBackLog) RecordOf(file int64, kind RecordKind) *Record {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.log.recordOf(file, kind)
 }
 
 // Renaming says whether the UFS has a file under an old name only.
-func (s *Store) Renaming(file int64) bool {
-	r := s.RecordOf(file, Move)
+func (l *writeBackLog) Renaming(file int64) bool {
+	r := l.RecordOf(file, Move)
 	return r != nil && r.Held == ""
 }
 
 // Records returns those of a mount, in their order.
-func (s *Store) Records(mount int64) []*Record {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	m := s.mu.log.of(mount)
+func (l *writeBackLog) Records(mount int64) []*Record {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	m := l.log.of(mount)
 	all := make([]*Record, len(m.all))
 	for i, seq := range m.all {
 		all[i] = m.records[seq]
@@ -50,47 +60,47 @@ func (s *Store) Records(mount int64) []*Record {
 }
 
 // Backlog counts the changes that the UFS of a mount has yet to follow, and the bytes that it is to get.
-func (s *Store) Backlog(mount int64) (changes, bytes int64) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	m := s.mu.log.of(mount)
+func (l *writeBackLog) Backlog(mount int64) (changes, bytes int64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	m := l.log.of(mount)
 	return m.changes, m.bytes
 }
 
 // Parked counts the records of a mount that are parked for a reason.
-func (s *Store) Parked(mount int64, reason Park) int {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.log.of(mount).parked[reason]
+func (l *writeBackLog) Parked(mount int64, reason Park) int {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.log.of(mount).parked[reason]
 }
 
 // HeldRecords are those whose command is not applied yet.
-func (s *Store) HeldRecords() (held []*Record) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	for _, seq := range s.mu.log.held {
-		held = append(held, s.mu.log.records[seq])
+func (l *writeBackLog) HeldRecords() (held []*Record) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, seq := range l.log.held {
+		held = append(held, l.log.records[seq])
 	}
 	return held
 }
 
 // LastRecord is the number of the newest record that there has been.
-func (s *Store) LastRecord() uint64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.log.last
+func (l *writeBackLog) LastRecord() uint64 {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.state.log.last
 }
 
 // LastTouching is the latest record about a name of a mount, or one above or below it; 0: none.
-func (s *Store) LastTouching(mount int64, name string) uint64 {
-	return s.LastTouchingBefore(mount, name, newest)
+func (l *writeBackLog) LastTouching(mount int64, name string) uint64 {
+	return l.LastTouchingBefore(mount, name, newest)
 }
 
 // LastTouchingBefore is [Store.LastTouching] among the records whose numbers are below seq.
-func (s *Store) LastTouchingBefore(mount int64, name string, seq uint64) uint64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.log.of(mount).lastTouching(name, seq)
+func (l *writeBackLog) LastTouchingBefore(mount int64, name string, seq uint64) uint64 {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.log.of(mount).lastTouching(name, seq)
 }
 
 // Moving is a claimed record that gives a clean path another name or version in its UFS in one step; 0: none. Until it is over, nobody
@@ -98,11 +108,11 @@ func (s *Store) LastTouchingBefore(mount int64, name string, seq uint64) uint64 
 func (s *Store) Moving(p string) uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	m := s.mu.mounts.nearest(p)
+	m := s.mounts.nearest(p)
 	if m.ID == 0 {
 		return 0
 	}
-	return s.mu.log.of(m.ID).locate(relative(p, m.Path)).moving
+	return s.log.of(m.ID).locate(relative(p, m.Path)).moving
 }
 
 // PathsOf are the paths in the namespace that the names of a record have by now.
@@ -135,41 +145,41 @@ func (s *Store) StoredBelow(dir int64, name string) (n *Inode, version string, e
 	return n, version, err
 }
 
-// LogWatch collects which records were added, changed or removed. Store.mu guards it.
+// LogWatch collects which records were added, changed or removed. core.mu guards it.
 type LogWatch struct {
-	s       *Store
+	log     *writeBackLog
 	changed map[uint64]bool
 	// Wake has a token when there is something to take.
 	Wake chan struct{}
 }
 
 // WatchLog begins with all records as changed, and ends the watch before it.
-func (s *Store) WatchLog() *LogWatch {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	w := &LogWatch{s: s, changed: map[uint64]bool{}, Wake: make(chan struct{}, 1)}
-	for seq := range s.mu.log.records {
+func (l *writeBackLog) WatchLog() *LogWatch {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	w := &LogWatch{log: l, changed: map[uint64]bool{}, Wake: make(chan struct{}, 1)}
+	for seq := range l.log.records {
 		w.note(seq)
 	}
-	s.mu.logWatch = w
+	l.logWatch = w
 	return w
 }
 
 // Take returns the numbers of the records that changed since the last call, in rising order.
 func (w *LogWatch) Take() []uint64 {
-	w.s.mu.Lock()
+	w.log.mu.Lock()
 	changed := w.changed
 	w.changed = map[uint64]bool{}
-	w.s.mu.Unlock()
+	w.log.mu.Unlock()
 	return slices.Sorted(maps.Keys(changed))
 }
 
 // End ends the watch.
 func (w *LogWatch) End() {
-	w.s.mu.Lock()
-	defer w.s.mu.Unlock()
-	if w.s.mu.logWatch == w {
-		w.s.mu.logWatch = nil
+	w.log.mu.Lock()
+	defer w.log.mu.Unlock()
+	if w.log.logWatch == w {
+		w.log.logWatch = nil
 	}
 }
 
@@ -208,11 +218,10 @@ func (s *Store) StoredTwin(n *Inode) (twin Twin) {
 
 // Successor returns the inode that has the name of a record now. ok says that it is a later version of a stored file.
 func (s *Store) Successor(r *Record) (n Inode, ok bool) {
-	_ = s.read(func(t *tree) error { // a closed store has none
+	s.peek(func(t *tree) {
 		if now := t.walk(t.pathNow(r, r.Name)).inode; now != nil {
 			n, ok = *now, now.Edit != NoEdit
 		}
-		return nil
 	})
 	return n, ok
 }
@@ -243,13 +252,13 @@ func (n *Inode) mayBeUnstored() bool {
 }
 
 // lackedByUFS returns the path of an inode if it lies in a UFS that lacks it or some of its attributes, and is not about to get them.
-func (t *tree) lackedByUFS(id int64) (p string, lacked bool) {
+func (t *namespace) lackedByUFS(id int64) (p string, lacked bool) {
 	n := t.inode(id)
 	if n == nil || !n.mayBeUnstored() || t.log().changing(id) {
 		return "", false
 	}
 	p, named := t.pathOf(n)
-	if !named || t.s.mu.mounts.nearest(p).ID == 0 {
+	if !named || t.s.mounts.nearest(p).ID == 0 {
 		return "", false
 	}
 	if n.Symlink != "" {
@@ -276,7 +285,7 @@ func (s *Store) eachUnstored(ctx context.Context, none func(*state) bool, visit 
 		return err
 	}
 	s.mu.RLock()
-	ids := slices.Sorted(maps.Keys(s.mu.unfinished.unstored))
+	ids := slices.Sorted(maps.Keys(s.unfinished.unstored))
 	s.mu.RUnlock()
 	for _, id := range ids {
 		var n Inode

@@ -248,7 +248,7 @@ func edit[K comparable](sets map[K]seqs, key K, seq uint64, add bool) {
 	}
 }
 
-// logIndex is the write-back log in memory. It follows from the records alone, but for hints. Store.mu guards it. A record is never changed: a new
+// logIndex is the write-back log in memory. It follows from the records alone, but for hints. core.mu guards it. A record is never changed: a new
 // one takes its place.
 type logIndex struct {
 	records    map[uint64]*Record

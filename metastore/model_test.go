@@ -59,7 +59,7 @@ func TestModel(t *testing.T) {
 }
 
 func step(rt *rapid.T, s *Store, m model, index uint64, cmd command) {
-	before := s.mu.state
+	before := s.state
 	result := s.Apply(index, [][]byte{encode(cmd)})[0]
 	var errno syscall.Errno
 	var removed []int64
@@ -76,7 +76,7 @@ func step(rt *rapid.T, s *Store, m model, index uint64, cmd command) {
 	if !slices.Equal(removed, wantRemoved) {
 		rt.Fatalf("%#v removed %v, the model says %v", cmd, removed, wantRemoved)
 	}
-	after := s.mu.state
+	after := s.state
 	after.applied, after.commands = before.applied, before.commands
 	if errno != 0 && after != before {
 		rt.Fatalf("%#v failed with %v and changed the state", cmd, errno)
@@ -107,10 +107,10 @@ func dump(rt *rapid.T, s *Store) string {
 		}
 		for _, n := range list {
 			if n.Dir {
-				dirs = append(dirs, join(at, n.Name))
+				dirs = append(dirs, ChildPath(at, n.Name))
 				continue
 			}
-			lines = append(lines, describeThing(join(at, n.Name), &thing{completed: n.Completed,
+			lines = append(lines, describeThing(ChildPath(at, n.Name), &thing{completed: n.Completed,
 				length: n.Length, version: n.Version, persistence: n.Persistence, target: n.Symlink}))
 		}
 	}
@@ -453,13 +453,13 @@ func (m model) load(c LoadEntries) (removed []int64, errno syscall.Errno) {
 		return nil, syscall.ENOTDIR
 	}
 	if len(c.Entries) > 0 || c.Final {
-		m.parents(join(c.Dir, "x"), true)
+		m.parents(ChildPath(c.Dir, "x"), true)
 	}
 	for _, g := range c.Gone {
-		removed = append(removed, m.vanish(join(c.Dir, g.Name))...)
+		removed = append(removed, m.vanish(ChildPath(c.Dir, g.Name))...)
 	}
 	for _, e := range c.Entries {
-		at := join(c.Dir, e.Name)
+		at := ChildPath(c.Dir, e.Name)
 		old := m[at]
 		if old != nil && (old.ufs != "" || old.persistence != Persisted) {
 			continue

@@ -51,6 +51,11 @@ func (t mountTable) nearest(p string) Mount {
 	}
 }
 
+// sorted returns the mounts by path.
+func (t mountTable) sorted() []Mount {
+	return slices.SortedFunc(maps.Values(t), func(a, b Mount) int { return strings.Compare(a.Path, b.Path) })
+}
+
 // below returns the mounts strictly under p, by path.
 func (t mountTable) below(p string) []Mount {
 	var found []Mount
@@ -88,6 +93,51 @@ func (t mountTable) without(p string) mountTable {
 	t = maps.Clone(t)
 	delete(t, p)
 	return t
+}
+
+func (t mountTable) byID(id int64) Mount {
+	for _, m := range t {
+		if m.ID == id {
+			return m
+		}
+	}
+	return Mount{}
+}
+
+// mountList is the part of a store that keeps the mounts.
+type mountList struct {
+	*core
+	mounts mountTable // guarded by mu
+}
+
+// Mounts returns all mounts, by path.
+func (l *mountList) Mounts() []Mount {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.mounts.sorted()
+}
+
+// MountAt is the deepest mount that an absolute path is in, whether anything is
+// there or not; zero if there is none.
+func (l *mountList) MountAt(p string) Mount {
+	p = path.Clean("/" + p)
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.mounts.nearest(p)
+}
+
+// setMount writes a mount's record.
+func (l *mountList) setMount(t *records, m Mount) {
+	t.put(mountKey(m.Path), marshal(mountRecord(m)))
+	l.mounts = l.mounts.with(m)
+	t.countMountChange()
+}
+
+// removeMount removes a mount's record.
+func (l *mountList) removeMount(t *records, m Mount) {
+	t.put(mountKey(m.Path), nil)
+	l.mounts = l.mounts.without(m.Path)
+	t.countMountChange()
 }
 
 // canonicalUFS brings the spellings of one UFS to one: the case of scheme and
@@ -140,14 +190,14 @@ func (c AddMount) apply(t *tree) (*Result, error) {
 	if err := c.allowed(t, f); err != nil {
 		return nil, err
 	}
-	m := Mount{ID: t.s.mu.state.nextMount, Path: clean, UFS: c.UFS,
+	m := Mount{ID: t.s.state.nextMount, Path: clean, UFS: c.UFS,
 		ReadOnly: c.ReadOnly, Shared: c.Shared, Options: c.Options, Secrets: secretsAmong(c.Options, c.Secrets),
 		Policy: Policy{Write: c.Write, Read: c.Read}, Followed: c.Followed}
 	if err := policyAllowed(c.name(), m); err != nil {
 		return nil, err
 	}
-	t.s.mu.state.nextMount++
-	t.setMount(m)
+	t.s.state.nextMount++
+	t.s.setMount(&t.records, m)
 	n := c.mountPoint(t, f)
 	n.MountID = m.ID
 	t.update(n)
@@ -155,7 +205,7 @@ func (c AddMount) apply(t *tree) (*Result, error) {
 }
 
 func (c AddMount) allowed(t *tree, f found) error {
-	table := t.s.mu.mounts
+	table := t.s.mounts
 	if m, ok := table[f.path]; ok {
 		return errorf(c.name(), f.path, syscall.EEXIST, "Mount point %s already exists: it shows %s; unmount it, or choose another path", f.path, secrets.MaskURI(m.UFS))
 	}
@@ -222,7 +272,7 @@ func (c UpdateMount) apply(t *tree) (*Result, error) {
 	if err := policyAllowed(c.name(), m); err != nil {
 		return nil, err
 	}
-	t.setMount(m)
+	t.s.setMount(&t.records, m)
 	return &Result{Inode: *f.inode, Path: f.path, Mount: m}, nil
 }
 
@@ -248,7 +298,7 @@ func (c RemoveMount) apply(t *tree) (*Result, error) {
 	if f.path == "/" {
 		return nil, errorf(c.name(), f.path, syscall.EINVAL, "Cannot unmount the root mount point")
 	}
-	if below := t.s.mu.mounts.below(f.path); len(below) > 0 {
+	if below := t.s.mounts.below(f.path); len(below) > 0 {
 		return nil, errorf(c.name(), f.path, syscall.EBUSY,
 			"Cannot unmount %s: it contains mount point %s", f.path, below[0].Path)
 	}
@@ -258,7 +308,7 @@ func (c RemoveMount) apply(t *tree) (*Result, error) {
 	for _, seq := range slices.Clone(t.log().of(m.ID).all) {
 		t.endRecord(t.log().records[seq])
 	}
-	t.removeMount(m)
+	t.s.removeMount(&t.records, m)
 	t.discard(f.inode)
 	t.touchDir(f.inode.ParentID, -1)
 	// The mount may have hidden a directory of the mount around it.
@@ -267,12 +317,12 @@ func (c RemoveMount) apply(t *tree) (*Result, error) {
 }
 
 // existingMount is the mount at a path, which must be one.
-func (t *tree) existingMount(op, path string) (found, Mount, error) {
+func (t *namespace) existingMount(op, path string) (found, Mount, error) {
 	f, err := t.existing(op, path)
 	if err != nil {
 		return found{}, Mount{}, err
 	}
-	m, ok := t.s.mu.mounts[f.path]
+	m, ok := t.s.mounts[f.path]
 	if !ok {
 		return found{}, Mount{}, errorf(op, f.path, syscall.EINVAL, "%s is not a mount point", f.path)
 	}

@@ -54,12 +54,17 @@ func decodeMultipart(key string, raw []byte) Multipart {
 	return Multipart{path, id, r.Owner, r.Started, r.Touched, r.Description}
 }
 
-func (t *tree) setMultipart(u Multipart) {
+// multipartTable holds the multipart uploads and their parts.
+type multipartTable struct{ *records }
+
+func (t *records) multiparts() multipartTable { return multipartTable{t} }
+
+func (t multipartTable) set(u Multipart) {
 	t.put(multipartKey(u.Path, u.ID), marshal(&metapb.MultipartRecord{Owner: u.Owner, Started: u.Started, Touched: u.Touched, Description: u.Description}))
 }
 
-// multipart finds an upload. EIDRM says that there is none.
-func (t *tree) multipart(op, path string, id int64) (Multipart, error) {
+// find finds an upload. EIDRM says that there is none.
+func (t multipartTable) find(op, path string, id int64) (Multipart, error) {
 	key := multipartKey(path, id)
 	raw := t.get(key)
 	if raw == nil {
@@ -68,7 +73,7 @@ func (t *tree) multipart(op, path string, id int64) (Multipart, error) {
 	return decodeMultipart(key, raw), nil
 }
 
-func (t *tree) uploadedParts(upload int64) (parts []UploadedPart) {
+func (t multipartTable) parts(upload int64) (parts []UploadedPart) {
 	prefix := numberKey(uploaded, uint64(upload), "")
 	for _, raw := range t.scan(prefix, prefix) {
 		parts = append(parts, decodePart(raw))
@@ -78,14 +83,14 @@ func (t *tree) uploadedParts(upload int64) (parts []UploadedPart) {
 
 // chosenParts finds parts of an upload by their ids, and leaves out the empty ones.
 func (t *tree) chosenParts(op, path string, upload int64, ids []int64) (chosen []UploadedPart, err error) {
-	if _, err := t.multipart(op, path, upload); err != nil {
+	if _, err := t.multiparts().find(op, path, upload); err != nil {
 		return nil, err
 	}
-	for _, p := range t.uploadedParts(upload) {
+	for _, p := range t.multiparts().parts(upload) {
 		if len(ids) == 0 || p.ID != ids[0] {
 			continue
 		}
-		if p.Length > 0 && t.source(p.ID) == nil && !t.storesPart(path, upload, p) {
+		if p.Length > 0 && t.lists().source(p.ID) == nil && !t.storesPart(path, upload, p) {
 			return nil, errorf(op, path, syscall.ENODATA, "Part %d of %s is in an under file system that is no longer mounted there", p.Number, path)
 		}
 		if ids = ids[1:]; p.Length > 0 {
@@ -100,7 +105,7 @@ func (t *tree) chosenParts(op, path string, upload int64, ids []int64) (chosen [
 
 // endMultipart removes an upload. It frees its parts, but for those with some ids, which are sorted.
 func (t *tree) endMultipart(path string, upload int64, kept []int64) {
-	for _, p := range t.uploadedParts(upload) {
+	for _, p := range t.multiparts().parts(upload) {
 		t.put(partKey(upload, p.Number), nil)
 		if _, found := slices.BinarySearch(kept, p.ID); !found {
 			t.freePart(upload, p)
@@ -112,8 +117,8 @@ func (t *tree) endMultipart(path string, upload int64, kept []int64) {
 
 func (t *tree) freePart(upload int64, p UploadedPart) {
 	t.givePartUp(t.log().partRecord(upload, p.ID))
-	if t.source(p.ID) != nil {
-		t.setSource(p.ID, nil)
+	if t.lists().source(p.ID) != nil {
+		t.lists().setSource(p.ID, nil)
 		t.reaped = append(t.reaped, p.ID)
 	}
 }
@@ -121,7 +126,7 @@ func (t *tree) freePart(upload int64, p UploadedPart) {
 // Multipart finds an upload of a clean path. EIDRM says that there is none.
 func (s *Store) Multipart(path string, id int64) (u Multipart, err error) {
 	err = s.read(func(t *tree) (err error) {
-		u, err = t.multipart("upload", path, id)
+		u, err = t.multiparts().find("upload", path, id)
 		return err
 	})
 	return u, err
@@ -129,14 +134,13 @@ func (s *Store) Multipart(path string, id int64) (u Multipart, err error) {
 
 // UploadedParts lists up to limit parts of an upload whose numbers are above one.
 func (s *Store) UploadedParts(upload int64, after int32, limit int) (parts []UploadedPart) {
-	_ = s.read(func(t *tree) error { // a closed store has none
+	s.peek(func(t *tree) {
 		for _, raw := range t.scan(numberKey(uploaded, uint64(upload), ""), partKey(upload, max(0, after))) {
 			if len(parts) >= limit {
 				break
 			}
 			parts = append(parts, decodePart(raw))
 		}
-		return nil
 	})
 	return parts
 }
@@ -147,14 +151,13 @@ func (s *Store) Multiparts(prefix, afterPath string, afterID int64, limit int) (
 	if strings.Contains(prefix, "\x00") {
 		return nil
 	}
-	_ = s.read(func(t *tree) error { // a closed store has none
+	s.peek(func(t *tree) {
 		for key, raw := range t.scan(string(rune(multiparts))+prefix, multipartKey(afterPath, afterID)) {
 			if len(list) >= limit {
 				break
 			}
 			list = append(list, decodeMultipart(key, raw))
 		}
-		return nil
 	})
 	return list
 }
@@ -177,7 +180,7 @@ func (c StartMultipart) apply(t *tree) (*Result, error) {
 		return nil, err
 	}
 	u := Multipart{Path: f.path, ID: t.newID(), Owner: c.User, Started: c.Time, Touched: c.Time, Description: c.Description}
-	t.setMultipart(u)
+	t.multiparts().set(u)
 	return &Result{Path: f.path, Reserved: u.ID}, nil
 }
 
@@ -199,13 +202,13 @@ func (c AddPart) name() string { return "addpart" }
 
 func (c AddPart) apply(t *tree) (*Result, error) {
 	p := c.Part
-	u, err := t.multipart(c.name(), c.Path, c.Upload)
+	u, err := t.multiparts().find(c.name(), c.Path, c.Upload)
 	switch {
 	case err != nil:
 		return nil, err
 	case p.Number < 1 || p.Number > MaxPartNumber || p.Length < 0 || p.Length > maxPart || p.BlockSize <= 0:
 		return nil, errorf(c.name(), c.Path, syscall.EINVAL, "Invalid part %d of %d bytes for %s", p.Number, p.Length, c.Path)
-	case !t.isReserved(p.ID):
+	case !t.reserved().has(p.ID):
 		return nil, errNotReserved(c.name(), c.Path, p.ID)
 	case t.log().partRecord(u.ID, p.ID) != nil && !t.storesPart(c.Path, u.ID, p):
 		return nil, errorf(c.name(), c.Path, syscall.EIO, "The under file system has not got the %d bytes of part %d of %s", p.Length, p.Number, c.Path)
@@ -214,12 +217,12 @@ func (c AddPart) apply(t *tree) (*Result, error) {
 	if old := t.get(key); old != nil {
 		t.freePart(u.ID, decodePart(old))
 	}
-	if t.useReserved(p.ID); p.Length > 0 && !t.storesPart(c.Path, u.ID, p) {
-		t.setSource(p.ID, &metapb.SourceRecord{Number: u.ID, Length: p.Length, BlockSize: p.BlockSize})
+	if t.reserved().use(p.ID); p.Length > 0 && !t.storesPart(c.Path, u.ID, p) {
+		t.lists().setSource(p.ID, &metapb.SourceRecord{Number: u.ID, Length: p.Length, BlockSize: p.BlockSize})
 	}
 	p.Time, u.Touched = c.Time, c.Time
 	t.put(key, marshal(p.record()))
-	t.setMultipart(u)
+	t.multiparts().set(u)
 	return &Result{Path: c.Path}, nil
 }
 
@@ -237,7 +240,7 @@ func (c AbortMultipart) Encode() []byte { return encode(c) }
 func (c AbortMultipart) name() string { return "abortmultipart" }
 
 func (c AbortMultipart) apply(t *tree) (*Result, error) {
-	u, err := t.multipart(c.name(), c.Path, c.Upload)
+	u, err := t.multiparts().find(c.name(), c.Path, c.Upload)
 	if err != nil {
 		return nil, err
 	}
@@ -268,14 +271,14 @@ func (c BeginPart) Encode() []byte { return encode(c) }
 func (c BeginPart) name() string { return "beginpart" }
 
 func (c BeginPart) apply(t *tree) (*Result, error) {
-	u, err := t.multipart(c.name(), c.Path, c.Multipart)
+	u, err := t.multiparts().find(c.name(), c.Path, c.Multipart)
 	r, old := t.recordAt(Upload, c.Path), t.log().recordOf(c.File, Upload)
 	switch {
 	case err != nil:
 		return nil, err
 	case r.Mount == 0 || !t.logging():
 		return nil, errorf(c.name(), c.Path, syscall.ENOTSUP, "No under file system takes the parts of %s", c.Path)
-	case c.File != u.ID && !t.isReserved(c.File) && t.source(c.File).GetNumber() != u.ID:
+	case c.File != u.ID && !t.reserved().has(c.File) && t.lists().source(c.File).GetNumber() != u.ID:
 		return nil, errNotReserved(c.name(), c.Path, c.File)
 	case old != nil && (old.Multipart != u.ID || c.File == u.ID):
 		return nil, errorf(c.name(), c.Path, syscall.EEXIST, "File %d has an upload already", c.File)
@@ -287,7 +290,7 @@ func (c BeginPart) apply(t *tree) (*Result, error) {
 	r.File, r.Multipart, r.Token, r.Upload = c.File, u.ID, c.Token, c.Upload
 	t.appendRecord(r)
 	u.Touched = c.Time
-	t.setMultipart(u)
+	t.multiparts().set(u)
 	return &Result{Path: c.Path}, nil
 }
 
@@ -300,16 +303,16 @@ func (l *logIndex) partRecord(multipart, file int64) *Record {
 }
 
 // PartRecord is the record of a [BeginPart], or nil. It has a Receipt if the UFS has the part.
-func (s *Store) PartRecord(multipart, file int64) *Record {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.log.partRecord(multipart, file)
+func (l *writeBackLog) PartRecord(multipart, file int64) *Record {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.log.partRecord(multipart, file)
 }
 
 // storesPart reports whether the UFS of a path has a part.
 func (t *tree) storesPart(path string, multipart int64, p UploadedPart) bool {
 	r := t.log().partRecord(multipart, p.ID)
-	return r != nil && r.Receipt != "" && r.Length == p.Length && r.Mount == t.s.mu.mounts.nearest(path).ID
+	return r != nil && r.Receipt != "" && r.Length == p.Length && r.Mount == t.s.mounts.nearest(path).ID
 }
 
 // givePartUp leaves the record of a [BeginPart], which may be nil, to the leader to cancel.
@@ -328,9 +331,4 @@ func (t *tree) givePartsUp(multipart int64) {
 			t.givePartUp(r)
 		}
 	}
-}
-
-// uncached reports whether one of some parts is not in the cache.
-func (t *tree) uncached(parts []UploadedPart) bool {
-	return slices.ContainsFunc(parts, func(p UploadedPart) bool { return t.source(p.ID) == nil })
 }

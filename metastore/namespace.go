@@ -115,12 +115,12 @@ func NamespacePath(op, name string) (string, error) {
 }
 
 // existingNamespace is the namespace of a name, which must be there.
-func (t *tree) existingNamespace(op, name string) (found, Mount, error) {
+func (t *namespace) existingNamespace(op, name string) (found, Mount, error) {
 	path, err := NamespacePath(op, name)
 	if err != nil {
 		return found{}, Mount{}, err
 	}
-	m, ok := t.s.mu.mounts[path]
+	m, ok := t.s.mounts[path]
 	if !ok {
 		return found{}, Mount{}, NoNamespace(op, name)
 	}
@@ -207,7 +207,7 @@ func (c SetNamespace) apply(t *tree) (*Result, error) {
 	if err := policyAllowed(c.name(), changed); err != nil {
 		return nil, err
 	}
-	t.setMount(changed)
+	t.s.setMount(&t.records, changed)
 	n := SetAttribute{Owner: c.Owner, Group: c.Group, Mode: c.Mode}.changed(f.inode)
 	t.update(t.stampIfShown(f.inode, n))
 	return &Result{Inode: *n, Path: f.path, Mount: changed}, nil
@@ -259,30 +259,30 @@ func (c ReplaceSecrets) Encode() []byte { return encode(c) }
 func (c ReplaceSecrets) name() string { return "replacesecrets" }
 
 func (c ReplaceSecrets) apply(t *tree) (*Result, error) {
-	st := &t.s.mu.state
+	st := &t.s.state
 	if c.Seen != st.secrets.MountChanges {
 		return nil, errorf(c.name(), "/", syscall.ESTALE, "A mount has changed meanwhile; try again")
 	}
 	for _, given := range c.Mounts {
-		if m, ok := t.s.mu.mounts[given.Path]; !ok || secrets.MaskURI(m.UFS) != secrets.MaskURI(given.UFS) {
+		if m, ok := t.s.mounts[given.Path]; !ok || secrets.MaskURI(m.UFS) != secrets.MaskURI(given.UFS) {
 			return nil, errorf(c.name(), given.Path, syscall.EINVAL, "%s is not a mount point of %s", given.Path, secrets.MaskURI(given.UFS))
 		}
 	}
 	for _, given := range c.Mounts {
-		m := t.s.mu.mounts[given.Path]
+		m := t.s.mounts[given.Path]
 		m.UFS, m.Options, m.Secrets = given.UFS, given.Options, secretsAmong(given.Options, slices.Concat(m.Secrets, given.Secrets))
-		t.setMount(m)
+		t.s.setMount(&t.records, m)
 	}
 	for _, given := range c.Keys {
-		if k, known := t.accessKey(given.ID); known {
+		if k, known := t.accessKeys().find(given.ID); known {
 			k.Secret = given.Secret
-			t.setAccessKey(k)
+			t.accessKeys().set(k)
 		}
 	}
 	if c.Purge {
 		st.secrets.Sealed = true
 		if st.nextMount > 1 || len(c.Keys) > 0 { // else there has never been a secret
-			t.forgetSecretsOfOps()
+			forgetSecretsOfOps(&t.records)
 			st.secrets.Purges++
 		}
 	}
@@ -290,7 +290,7 @@ func (c ReplaceSecrets) apply(t *tree) (*Result, error) {
 }
 
 // forgetSecretsOfOps takes options and passwords out of the remembered results of commands about mounts.
-func (t *tree) forgetSecretsOfOps() {
+func forgetSecretsOfOps(t *records) {
 	for key, raw := range t.scan(string(rune(ops)), "") {
 		var r metapb.OpRecord
 		unmarshal(raw, &r)
@@ -310,18 +310,14 @@ type SecretsState struct {
 }
 
 // SecretsState returns the state, and the mounts that belong to it, by path.
-func (s *Store) SecretsState() (SecretsState, []Mount) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	var all []Mount
-	for _, at := range slices.Sorted(maps.Keys(s.mu.mounts)) {
-		all = append(all, s.mu.mounts[at])
-	}
-	return s.mu.state.secrets, all
+func (l *mountList) SecretsState() (SecretsState, []Mount) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.state.secrets, l.mounts.sorted()
 }
 
-func (t *tree) countMountChange() {
-	if st := &t.s.mu.state; st.format >= sealedFormat {
+func (t *records) countMountChange() {
+	if st := &t.db.state; st.format >= sealedFormat {
 		st.secrets.MountChanges++
 	}
 }

@@ -252,7 +252,7 @@ func TestRewrite(t *testing.T) {
 	commits := 0
 	s.options.rewriteBytes = 500
 	s.options.disk.commit = func(tx *bbolt.Tx) error {
-		if tx.DB() != s.mu.db {
+		if tx.DB() != s.bolt {
 			commits++
 			applyNext(s, CreateFile{Path: fmt.Sprint("/meanwhile", commits)})
 		}

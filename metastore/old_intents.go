@@ -9,7 +9,7 @@ import (
 	"goosefs/metastore/metapb"
 )
 
-// This file replays journals of formats 2 to 7, and reads their databases.
+// The following replays journals of formats 2 to 7, and reads their databases.
 
 // Intent is a change of a directory that the namespace has made and the mount's under file system has not followed yet: a
 // move, or a removal if To is empty. Names are paths within the mount. No two intents overlap: a change of what one is about
@@ -70,13 +70,13 @@ func (c FinishIntent) apply(t *tree) (*Result, error) {
 	if c.To != "" {
 		m.Intents = append(m.Intents, Intent{From: c.From, Newest: c.Newest})
 	}
-	t.setMount(m)
+	t.s.setMount(&t.records, m)
 	return &Result{Inode: *f.inode, Path: f.path, Mount: m}, nil
 }
 
 // intend records a change of a directory that the UFS is to follow.
 func (t *tree) intend(from, to string, i Intent) {
-	m := t.s.mu.mounts.nearest(from)
+	m := t.s.mounts.nearest(from)
 	if m.ID == 0 {
 		return
 	}
@@ -85,7 +85,7 @@ func (t *tree) intend(from, to string, i Intent) {
 		i.To = relative(to, m.Path)
 	}
 	m.Intents = append(slices.Clone(m.Intents), i)
-	t.setMount(m)
+	t.s.setMount(&t.records, m)
 }
 
 func intentRecords(list []Intent) (records []*metapb.Intent) {
@@ -102,7 +102,7 @@ func intentsOf(records []*metapb.Intent) (list []Intent) {
 	return list
 }
 
-// This file opens the write-back log of a new journal, and converts the pending work that formats up to 7 have stored.
+// The following opens the write-back log of a new journal, and converts the pending work that formats up to 7 have stored.
 
 // OpenLog begins the write-back log. The work that format 7 kept elsewhere becomes records: all [Intent]s at once, and the files that
 // are to be persisted in as many commands as the leader likes. Commands log their changes from the last one on.
@@ -119,13 +119,13 @@ func (c OpenLog) Encode() []byte { return encode(c) }
 func (c OpenLog) name() string { return "openlog" }
 
 func (c OpenLog) apply(t *tree) (*Result, error) {
-	for _, m := range append(t.s.mu.mounts.below("/"), t.s.mu.mounts["/"]) {
+	for _, m := range append(t.s.mounts.below("/"), t.s.mounts["/"]) {
 		for _, i := range m.Intents {
 			t.appendRecord(c.recordOf(t, m, i))
 		}
 		if len(m.Intents) > 0 {
 			m.Intents = nil
-			t.setMount(m)
+			t.s.setMount(&t.records, m)
 		}
 	}
 	for _, id := range c.Files {
@@ -136,7 +136,7 @@ func (c OpenLog) apply(t *tree) (*Result, error) {
 			t.logFile(r)
 		}
 	}
-	if st := &t.s.mu.state.log; c.Last {
+	if st := &t.s.state.log; c.Last {
 		st.open, st.restored = true, false
 	}
 	return &Result{}, nil
@@ -149,7 +149,7 @@ func (c OpenLog) recordOf(t *tree, m Mount, i Intent) *Record {
 		return r.parkedIfRestored()
 	}
 	r.Kind, r.Name, r.From, r.Copies = Move, i.To, i.From, true
-	if n := t.walk(join(m.Path, i.To)).inode; n != nil {
+	if n := t.walk(ChildPath(m.Path, i.To)).inode; n != nil {
 		r.File = n.ID
 	}
 	return r // of a backup, the leader first compares it with the UFS
@@ -162,9 +162,9 @@ func (s *Store) Unlogged(ctx context.Context) (records []*Record, err error) {
 		return nil, err
 	}
 	err = s.read(func(t *tree) error {
-		for _, m := range t.s.mu.mounts {
+		for _, m := range t.s.mounts {
 			for _, i := range m.Intents {
-				records = append(records, OpenLog{Restored: t.s.mu.state.log.restored}.recordOf(t, m, i))
+				records = append(records, OpenLog{Restored: t.s.state.log.restored}.recordOf(t, m, i))
 			}
 		}
 		for _, id := range files {
@@ -184,7 +184,7 @@ func (t *tree) olderPut(id int64) *Record {
 		return nil
 	}
 	p, named := t.pathOf(n)
-	if !named || t.s.mu.mounts.nearest(p).ID == 0 {
+	if !named || t.s.mounts.nearest(p).ID == 0 {
 		return nil
 	}
 	r := t.putRecord(p, n, Stored{Version: n.Outdated})

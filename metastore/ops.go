@@ -24,13 +24,13 @@ const OpWindow = 10 * time.Minute
 const forgetLimit = 16
 
 // recall returns the first result of the command's operation, if it is known.
-func (t *tree) recall(c command) (result *Result, err error, known bool) {
-	id := t.header.OpID
+func (x *opIndex) recall(t *records, h *Header, c command) (result *Result, err error, known bool) {
+	id := h.OpID
 	if id == (OpID{}) {
 		return nil, nil, false
 	}
-	ms, found := t.s.mu.ops.find(id)
-	if !found || t.expired(ms) {
+	ms, found := x.find(id)
+	if !found || expired(h, ms) {
 		return nil, nil, false
 	}
 	raw := t.get(opKey(ms, id))
@@ -49,9 +49,9 @@ func (t *tree) recall(c command) (result *Result, err error, known bool) {
 }
 
 // remember keeps a command's result, and forgets some that are too old.
-func (t *tree) remember(c command, result *Result, err error) {
-	t.forgetOps()
-	id := t.header.OpID
+func (x *opIndex) remember(t *records, h *Header, c command, result *Result, err error) {
+	x.forgetExpired(t, h)
+	id := h.OpID
 	if id == (OpID{}) {
 		return
 	}
@@ -62,40 +62,40 @@ func (t *tree) remember(c command, result *Result, err error) {
 		record = encodeOp(c.name(), result)
 	}
 	// An expired record of the same id may still be here, behind others.
-	if ms, found := t.s.mu.ops.find(id); found {
-		t.forgetOp(ms, id)
+	if ms, found := x.find(id); found {
+		x.forget(t, ms, id)
 	}
-	t.add(opKey(t.header.Time, id), record)
-	t.s.mu.ops.add(t.header.Time, id)
+	t.add(opKey(h.Time, id), record)
+	x.add(h.Time, id)
 }
 
-// forgetOps forgets the oldest operations that have expired. It begins where the
+// forgetExpired forgets the oldest operations that have expired. It begins where the
 // oldest may be: before that lie marks of those that were forgotten since the
 // last flush, tens of thousands when much is done.
-func (t *tree) forgetOps() {
-	if !t.expired(t.s.mu.ops.oldest) {
+func (x *opIndex) forgetExpired(t *records, h *Header) {
+	if !expired(h, x.oldest) {
 		return
 	}
 	left := forgetLimit
-	for key := range t.scan(string(rune(ops)), opsFrom(t.s.mu.ops.oldest)) {
+	for key := range t.scan(string(rune(ops)), opsFrom(x.oldest)) {
 		ms, id := splitOpKey(key)
-		if left == 0 || !t.expired(ms) {
-			t.s.mu.ops.oldest = ms
+		if left == 0 || !expired(h, ms) {
+			x.oldest = ms
 			return
 		}
 		left--
-		t.forgetOp(ms, id)
+		x.forget(t, ms, id)
 	}
-	t.s.mu.ops.oldest = math.MaxInt64
+	x.oldest = math.MaxInt64
 }
 
-func (t *tree) forgetOp(ms int64, id OpID) {
+func (x *opIndex) forget(t *records, ms int64, id OpID) {
 	t.put(opKey(ms, id), nil)
-	t.s.mu.ops.remove(ms, id)
+	x.remove(ms, id)
 }
 
-func (t *tree) expired(ms int64) bool {
-	return t.header.Time-ms > OpWindow.Milliseconds()
+func expired(h *Header, ms int64) bool {
+	return h.Time-ms > OpWindow.Milliseconds()
 }
 
 func resultRecord(r *Result) *metapb.ResultRecord {
@@ -209,7 +209,7 @@ func (x *opIndex) remove(ms int64, id OpID) {
 func (s *Store) Operation(id OpID) (ms int64, found bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.mu.ops.find(id)
+	return s.ops.find(id)
 }
 
 func (x *opIndex) clone() opIndex {

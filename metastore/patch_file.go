@@ -75,7 +75,7 @@ func (c PatchFile) apply(t *tree) (*Result, error) {
 		return nil, errorf(c.name(), versions[0].path, syscall.ENOSPC, "%s is larger than the cache, and has lost its upload", versions[0].path)
 	}
 	if c.ID != 0 {
-		t.useReserved(c.ID)
+		t.reserved().use(c.ID)
 	}
 	result := &Result{}
 	for i, v := range versions {
@@ -95,7 +95,7 @@ func (c PatchFile) apply(t *tree) (*Result, error) {
 func (c PatchFile) decide(t *tree) (versions []patched, err error) {
 	names := t.namesOf(c.Number)
 	switch {
-	case c.ID != 0 && !t.isReserved(c.ID): // first: a writer that repeats its patch learns so that it was applied
+	case c.ID != 0 && !t.reserved().has(c.ID): // first: a writer that repeats its patch learns so that it was applied
 		return nil, errNotReserved(c.name(), "a file", c.ID)
 	case len(names) == 0 && t.retained(c.Number) != nil:
 		return nil, errorf(c.name(), "", syscall.EIDRM, "File %d has been removed", c.Number)
@@ -110,7 +110,7 @@ func (c PatchFile) decide(t *tree) (versions []patched, err error) {
 		if len(v.list.extents) > mostExtents {
 			return nil, errorf(c.name(), f.path, syscall.EFBIG, "%s consists of more than %d pieces", f.path, mostExtents)
 		}
-		if !c.Same && t.takesStored(v) && (!c.Persist || c.kept(f.inode) <= OwnBytes || f.inode.Xattr[ArchivedXattr] != nil) {
+		if !c.Same && t.lists().takesStored(v) && (!c.Persist || c.kept(f.inode) <= OwnBytes || f.inode.Xattr[ArchivedXattr] != nil) {
 			return nil, errorf(c.name(), f.path, syscall.ENODATA, "The unchanged bytes of %s are only in the under file system", f.path)
 		}
 		versions = append(versions, v)
@@ -179,7 +179,7 @@ func (c PatchFile) over(t *tree, f found) patched {
 		mine = append(mine, extent.Extent{Offset: v.length, Length: c.Size - at, Source: c.ID, At: at})
 		v.length += c.Size - at
 	}
-	v.list = t.listOf(n)
+	v.list = t.lists().of(n)
 	if len(c.Content) == 0 {
 		v.list.parts = append(v.list.parts, c.ID)
 	}
@@ -205,16 +205,6 @@ func (h History) after(length, kept int64, written extent.List) History {
 	return h
 }
 
-// takesStored says whether a version has bytes of which only the UFS is sure to have a copy.
-func (t *tree) takesStored(v patched) bool {
-	for _, id := range v.list.parts {
-		if s := t.source(id); s != nil && s.Stored || s == nil && id == v.inode.ID && v.inode.Persistence == Persisted {
-			return true
-		}
-	}
-	return false
-}
-
 // publish puts a version in the place of the one before. It is plain if it can be.
 func (c PatchFile) publish(t *tree, v patched, alone bool) *Inode {
 	old, id := v.inode, c.ID
@@ -226,13 +216,13 @@ func (c PatchFile) publish(t *tree, v patched, alone bool) *Inode {
 	switch {
 	case v.length == 0, whole && len(c.Content) == 0:
 	case whole:
-		t.addContent(id, c.Content, true)
+		t.contents().store(id, c.Content, true)
 	case small:
 		all, intact := c.flatten(t, v)
-		t.addContent(id, all, intact)
+		t.contents().store(id, all, intact)
 	default:
 		c.addSources(t, v)
-		t.setList(patchedVersion{old.FileNumber(), id}, v.list)
+		t.lists().set(patchedVersion{old.FileNumber(), id}, v.list)
 	}
 	return t.replaceVersion(old, id, c.withholding(t, old), func(n *Inode) {
 		n.Length, n.BlockSize, n.History = v.length, c.BlockSize, v.history
@@ -257,20 +247,20 @@ func (c PatchFile) flatten(t *tree, v patched) (all []byte, intact bool) {
 		}
 		copy(all[e.Offset:e.End()], from[e.At:])
 	}
-	return all, !slices.ContainsFunc(v.list.extents.Sources(), t.damaged)
+	return all, !slices.ContainsFunc(v.list.extents.Sources(), t.contents().damaged)
 }
 
 // addSources has the patch, and the version before if that is plain, kept for a list.
 func (c PatchFile) addSources(t *tree, v patched) {
 	old := v.inode
-	if c.Size > 0 && t.source(c.ID) == nil {
+	if c.Size > 0 && t.lists().source(c.ID) == nil {
 		if len(c.Content) > 0 {
-			t.addContent(c.ID, c.Content, true)
+			t.contents().store(c.ID, c.Content, true)
 		}
-		t.setSource(c.ID, &metapb.SourceRecord{Number: old.FileNumber(), Length: c.Size, BlockSize: c.BlockSize, Inline: len(c.Content) > 0})
+		t.lists().setSource(c.ID, &metapb.SourceRecord{Number: old.FileNumber(), Length: c.Size, BlockSize: c.BlockSize, Inline: len(c.Content) > 0})
 	}
-	if !old.Patched && v.list.uses(old.ID) && t.source(old.ID) == nil {
-		t.setSource(old.ID, &metapb.SourceRecord{
+	if !old.Patched && v.list.uses(old.ID) && t.lists().source(old.ID) == nil {
+		t.lists().setSource(old.ID, &metapb.SourceRecord{
 			Number: old.FileNumber(), Length: old.Length, BlockSize: old.BlockSize,
 			Stored: old.Persistence == Persisted, Inline: t.get(contentKey(old.ID)) != nil,
 		})

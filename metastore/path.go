@@ -48,23 +48,13 @@ func validName(name string) bool {
 		!strings.ContainsAny(name, "/\x00")
 }
 
-// join is the path of name in the directory dir; both are clean.
-func join(dir, name string) string {
-	if dir == "/" {
-		return "/" + name
-	}
-	return dir + "/" + name
-}
-
 // relative is the clean path p seen from dir, which it is inside: no leading
 // slash, "" for dir itself.
 func relative(p, dir string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(p, strings.TrimRight(dir, "/")), "/")
 }
 
-// FORMERLY Package nspath compares and joins clean, absolute paths of the namespace.
-
-// ChildPath is the path of a name in a directory.
+// ChildPath is the path of a name in a directory. Like the two functions below, it takes clean, absolute paths.
 func ChildPath(dir, name string) string {
 	if dir == "/" {
 		return "/" + name

@@ -128,7 +128,7 @@ func (c PublishFile) possible(t *tree, clean string) error {
 		return errorf(c.name(), clean, syscall.EINVAL, "%s has %d bytes, and %d came along", clean, c.Length, len(c.Content))
 	case c.ID == 0 && c.Length > 0:
 		return errorf(c.name(), clean, syscall.EINVAL, "%s has %d bytes and no id that they were written under", clean, c.Length)
-	case c.ID != 0 && !t.isReserved(c.ID):
+	case c.ID != 0 && !t.reserved().has(c.ID):
 		return errNotReserved(c.name(), clean, c.ID)
 	}
 	return nil
@@ -155,7 +155,7 @@ func (c PublishFile) takeID(t *tree) int64 {
 	if c.ID == 0 {
 		return t.newID()
 	}
-	t.useReserved(c.ID)
+	t.reserved().use(c.ID)
 	return c.ID
 }
 
@@ -164,7 +164,7 @@ func (c PublishFile) setContent(t *tree, n *Inode) {
 	n.BlockSize = cmp.Or(c.BlockSize, t.s.options.BlockSize)
 	n.ModTime, n.ModNanos = cmp.Or(c.ModTime, t.header.Time), c.ModNanos
 	if len(c.Content) > 0 {
-		t.addContent(n.ID, c.Content, true)
+		t.contents().store(n.ID, c.Content, true)
 	}
 	n.Persistence = NotPersisted
 	if c.Persist {
@@ -197,10 +197,10 @@ func (c ReserveIDs) name() string { return "reserve" }
 
 func (c ReserveIDs) apply(t *tree) (*Result, error) {
 	result := &Result{Changed: t.forgetReserved()}
-	next := &t.s.mu.state.nextContainer
+	next := &t.s.state.nextContainer
 	group := (*next + ReservedIDs - 1) >> groupShift
 	*next = (group + 1) << groupShift
-	t.setReserved(group, &metapb.ReservedRecord{Time: t.header.Time, Used: make([]byte, ReservedIDs/8)})
+	t.reserved().setGroup(group, &metapb.ReservedRecord{Time: t.header.Time, Used: make([]byte, ReservedIDs/8)})
 	result.Reserved = idOf(group << groupShift)
 	return result, nil
 }
@@ -218,8 +218,8 @@ func (c RetireID) Encode() []byte { return encode(c) }
 func (c RetireID) name() string { return "retire" }
 
 func (c RetireID) apply(t *tree) (*Result, error) {
-	if t.isReserved(c.ID) {
-		t.useReserved(c.ID)
+	if t.reserved().has(c.ID) {
+		t.reserved().use(c.ID)
 		t.reaped = append(t.reaped, c.ID)
 	}
 	return &Result{}, nil
@@ -230,14 +230,25 @@ func NextReserved(id int64) int64 { return id + 1<<containerShift }
 
 // Reserved says whether a file with the id can still be published.
 func (s *Store) Reserved(id int64) (reserved bool) {
-	_ = s.read(func(t *tree) error { // of a closed store nothing is reserved
-		reserved = t.isReserved(id)
-		return nil
+	s.peek(func(t *tree) {
+		reserved = t.reserved().has(id)
 	})
 	return reserved
 }
 
-func (t *tree) reservedGroup(group int64) *metapb.ReservedRecord {
+// reservationTable holds the groups of reserved ids, and which of their ids are used.
+type reservationTable struct{ *records }
+
+func (t *records) reserved() reservationTable { return reservationTable{t} }
+
+// addGroups reserves the groups from first to before end, of which no id is in use.
+func (t reservationTable) addGroups(first, end, now int64) {
+	for group := first; group < end; group++ {
+		t.setGroup(group, &metapb.ReservedRecord{Time: now, Used: make([]byte, ReservedIDs/8)})
+	}
+}
+
+func (t reservationTable) group(group int64) *metapb.ReservedRecord {
 	raw := t.get(reservedKey(group))
 	if raw == nil {
 		return nil
@@ -247,24 +258,24 @@ func (t *tree) reservedGroup(group int64) *metapb.ReservedRecord {
 	return &r
 }
 
-func (t *tree) setReserved(group int64, r *metapb.ReservedRecord) {
+func (t reservationTable) setGroup(group int64, r *metapb.ReservedRecord) {
 	t.put(reservedKey(group), marshal(r))
 }
 
-func (t *tree) isReserved(id int64) bool {
+func (t reservationTable) has(id int64) bool {
 	container := containerOf(id)
-	r := t.reservedGroup(container >> groupShift)
+	r := t.group(container >> groupShift)
 	bit := container % ReservedIDs
 	return id == idOf(container) && r != nil && r.Used[bit/8]&(1<<(bit%8)) == 0
 }
 
-// useReserved notes that the id is taken. It must be reserved.
-func (t *tree) useReserved(id int64) {
+// use notes that the id is taken. It must be reserved.
+func (t reservationTable) use(id int64) {
 	container := containerOf(id)
-	r := t.reservedGroup(container >> groupShift)
+	r := t.group(container >> groupShift)
 	bit := container % ReservedIDs
 	r.Used[bit/8] |= 1 << (bit % 8)
-	t.setReserved(container>>groupShift, r)
+	t.setGroup(container>>groupShift, r)
 }
 
 // forgetReserved forgets the oldest groups that have expired, and says how many.
@@ -302,40 +313,43 @@ const MaxContent = 64 << 10
 
 // Content returns the bytes that the store has of a file; nil if it has none, or if they are damaged.
 func (s *Store) Content(id int64) (content []byte) {
-	_ = s.read(func(t *tree) error { // a closed store has none
-		if !t.damaged(id) {
+	s.peek(func(t *tree) {
+		if !t.contents().damaged(id) {
 			content = bytes.Clone(t.get(contentKey(id)))
 		}
-		return nil
 	})
 	return content
 }
 
 // ContentDamaged reports whether some bytes that the store has of a version, plain or patched, differ from their checksum.
 func (s *Store) ContentDamaged(id int64) (damaged bool) {
-	_ = s.read(func(t *tree) error { // a closed store has none
+	s.peek(func(t *tree) {
 		sources := []int64{id}
 		if number, _ := t.patchedOf(id); number != 0 {
 			sources = decodeList(t.get(listKey(number, id))).extents.Sources()
 		}
-		damaged = slices.ContainsFunc(sources, t.damaged)
-		return nil
+		damaged = slices.ContainsFunc(sources, t.contents().damaged)
 	})
 	return damaged
 }
 
 func checksum(p []byte) uint32 { return crc32.Checksum(p, crc32.MakeTable(crc32.Castagnoli)) }
 
+// contentTable holds the bytes of small files and their checksums, by id.
+type contentTable struct{ *records }
+
+func (t *records) contents() contentTable { return contentTable{t} }
+
 // damaged reports whether content differs from its checksum, if it has one.
-func (t *tree) damaged(id int64) bool {
+func (t contentTable) damaged(id int64) bool {
 	sum := t.get(contentSumKey(id))
 	return sum != nil && (len(sum) != crc32.Size || binary.BigEndian.Uint32(sum) != checksum(t.get(contentKey(id))))
 }
 
-// addContent stores the bytes of a new version or source. If they were made of damaged ones, they get a checksum that fails.
-func (t *tree) addContent(id int64, content []byte, intact bool) {
+// store stores the bytes of a new version or source. If they were made of damaged ones, they get a checksum that fails.
+func (t contentTable) store(id int64, content []byte, intact bool) {
 	t.add(contentKey(id), content)
-	if t.s.mu.state.format < contentSumFormat {
+	if t.db.state.format < contentSumFormat {
 		return
 	}
 	sum := checksum(content)
@@ -345,7 +359,7 @@ func (t *tree) addContent(id int64, content []byte, intact bool) {
 	t.add(contentSumKey(id), binary.BigEndian.AppendUint32(nil, sum))
 }
 
-func (t *tree) removeContent(id int64) {
+func (t contentTable) remove(id int64) {
 	t.put(contentKey(id), nil)
 	if t.get(contentSumKey(id)) != nil {
 		t.put(contentSumKey(id), nil)
@@ -357,15 +371,15 @@ func (t *tree) removeContent(id int64) {
 func (s *Store) ContentBytes() int64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return max(s.mu.unfinished.smallBytes, s.mu.log.smallBytes) + s.mu.state.patchBytes
+	return max(s.unfinished.smallBytes, s.log.smallBytes) + s.state.patchBytes
 }
 
 func (n *Inode) mayHaveContent() bool {
 	return n.Persistence != Persisted && 0 < n.Length && n.Length <= MaxContent
 }
 
-func (t *tree) dropContent(n *Inode) {
-	if n.mayHaveContent() && t.log().putOf(n.ID) == nil && t.get(contentKey(n.ID)) != nil && t.source(n.ID) == nil {
-		t.removeContent(n.ID)
+func (t *editor) dropContent(n *Inode) {
+	if n.mayHaveContent() && t.log().putOf(n.ID) == nil && t.get(contentKey(n.ID)) != nil && t.lists().source(n.ID) == nil {
+		t.contents().remove(n.ID)
 	}
 }

@@ -104,7 +104,7 @@ func (c PutObject) apply(t *tree) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.uncached(parts) {
+	if t.lists().uncached(parts) {
 		return nil, errorf(c.name(), f.path, syscall.EAGAIN, "%s cannot have its name before the under file system has joined its parts", f.path)
 	}
 	if c.Dir {
@@ -183,10 +183,10 @@ func (t *tree) joinParts(n *Inode, path string, upload int64, parts []UploadedPa
 	case 0:
 	case 1:
 		n.ID, n.BlockSize = parts[0].ID, parts[0].BlockSize
-		t.setSource(n.ID, nil)
+		t.lists().setSource(n.ID, nil)
 	default:
 		n.Number, n.Patched = upload, true
-		t.setList(patchedVersion{upload, upload}, l)
+		t.lists().set(patchedVersion{upload, upload}, l)
 	}
 }
 
@@ -199,8 +199,8 @@ const ConditionalFormat = 17
 // plan is the put that holds the command, if it needs one.
 func (c PutObject) plan(t *tree) (*Record, error) {
 	f, parts, err := c.decide(t)
-	conditional := (c.IfAbsent || c.IfID != 0) && t.s.mu.state.format >= ConditionalFormat
-	if err != nil || !conditional && !t.uncached(parts) {
+	conditional := (c.IfAbsent || c.IfID != 0) && t.s.state.format >= ConditionalFormat
+	if err != nil || !conditional && !t.lists().uncached(parts) {
 		return nil, err
 	}
 	n, over := Inode{ID: c.ID, Length: c.Length, Mode: modeOr(c.Mode, defaultFileMode), BlockSize: c.BlockSize, ModTime: t.header.Time}, Stored{}
@@ -215,7 +215,7 @@ func (c PutObject) plan(t *tree) (*Record, error) {
 		n.ID, n.Length = c.Upload, lengthOf(parts)
 	}
 	r := t.putRecord(f.path, &n, over)
-	if t.s.mu.state.format >= contentSumFormat {
+	if t.s.state.format >= contentSumFormat {
 		r.HeldSum = checksum(c.Content)
 	}
 	if r.Conditional = conditional; len(parts) > 0 {

@@ -21,8 +21,8 @@ func (s patchScene) putting(path string) PutObject {
 
 func (s patchScene) refuses(c command, want syscall.Errno) {
 	s.t.Helper()
-	before := s.mu.state.sum
-	if err, _ := s.try(c).(error); !errors.Is(err, want) || s.mu.state.sum != before {
+	before := s.state.sum
+	if err, _ := s.try(c).(error); !errors.Is(err, want) || s.state.sum != before {
 		s.t.Errorf("%+v: %v, want %v and no change", c, err, want)
 	}
 }
@@ -104,9 +104,9 @@ func TestRandomObjects(t *testing.T) {
 		c := commands{pick: rand.New(rand.NewPCG(seed, 27)).IntN, store: s.Store, anonymous: true, logged: true}
 		for i := range 600 {
 			next := c.ofObjects(s)
-			before := s.mu.state.sum
+			before := s.state.sum
 			result := s.try(next)
-			if _, failed := result.(error); failed && s.mu.state.sum != before {
+			if _, failed := result.(error); failed && s.state.sum != before {
 				t.Fatalf("seed %d: %+v failed with %v and changed the state", seed, next, result)
 			} else if put, is := next.(PutObject); is && !failed && len(put.Parts) > 1 {
 				made++

@@ -88,7 +88,7 @@ func (c *commands) next() command {
 // publish makes a file or replaces one, or reserves the ids for that.
 func (c *commands) publish(h Header) command {
 	if !c.store.Reserved(NextReserved(c.reserved)) {
-		c.reserved = idOf((c.store.mu.state.nextContainer+ReservedIDs-1)>>groupShift<<groupShift - 1)
+		c.reserved = idOf((c.store.state.nextContainer+ReservedIDs-1)>>groupShift<<groupShift - 1)
 		return ReserveIDs{Header: h}
 	}
 	c.reserved = NextReserved(c.reserved)
@@ -250,7 +250,7 @@ func (c *commands) load(h Header) command {
 			n := c.pick(3)
 			load.Entries = append(load.Entries, Entry{Name: name, Length: int64(n), Version: string(rune('v' + n))})
 		case 2:
-			if known, err := c.store.Resolve(join(load.Dir, name)); err == nil && known.Inode != nil {
+			if known, err := c.store.Resolve(ChildPath(load.Dir, name)); err == nil && known.Inode != nil {
 				load.Gone = append(load.Gone, Gone{Name: name, ID: known.Inode.ID})
 			}
 		}
@@ -280,11 +280,11 @@ func TestRandomWriteBack(t *testing.T) {
 		c := commands{pick: rand.New(rand.NewPCG(seed, 22)).IntN, store: s, anonymous: true, withholding: seed >= 12}
 		var story string
 		apply := func(cmd command) {
-			before := s.mu.state
+			before := s.state
 			index++
 			story += fmt.Sprintf("%T%+v\n", cmd, cmd)
 			err, failed := s.Apply(index, [][]byte{encode(cmd)})[0].(error)
-			after := s.mu.state
+			after := s.state
 			if after.applied, after.commands = before.applied, before.commands; failed && after != before {
 				t.Fatalf("seed %d: the last command failed with %v and changed the state\n%s", seed, err, story)
 			}

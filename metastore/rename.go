@@ -146,7 +146,7 @@ func (c Rename) moved(t *tree, n, replaced *Inode, r *Record) *Inode {
 // replaceable is nil if what is at Dst can make room.
 func (c Rename) replaceable(t *tree, moving *Inode, old found) error {
 	switch n := old.inode; {
-	case n.MountID != 0 || len(t.s.mu.mounts.below(old.path)) > 0:
+	case n.MountID != 0 || len(t.s.mounts.below(old.path)) > 0:
 		return errorf(c.name(), old.path, syscall.EBUSY, "Cannot replace %s: it is a mount point, or contains one", old.path)
 	case n.Dir && !moving.Dir:
 		return errIsDir(c.name(), old.path)
@@ -160,7 +160,7 @@ func (c Rename) replaceable(t *tree, moving *Inode, old found) error {
 
 // allowed is what Src and the two paths together allow.
 func (c Rename) allowed(t *tree, src found, dst string) error {
-	table := t.s.mu.mounts
+	table := t.s.mounts
 	below := table.below(src.path)
 	switch {
 	case c.IfID != 0 && c.IfID != src.inode.ID:

@@ -50,9 +50,9 @@ func (s *Store) Resolve(path string) (Resolution, error) {
 }
 
 // resolve looks a clean path up.
-func (t *tree) resolve(clean string) Resolution {
+func (t *namespace) resolve(clean string) Resolution {
 	f := t.walk(clean)
-	r := Resolution{Path: clean, Deepest: *f.deepest, DeepestPath: f.deepestPath, Mount: t.s.mu.mounts.nearest(clean)}
+	r := Resolution{Path: clean, Deepest: *f.deepest, DeepestPath: f.deepestPath, Mount: t.s.mounts.nearest(clean)}
 	if f.inode != nil {
 		own := *f.inode // the cache's inodes are not given away
 		r.Inode = &own
@@ -88,7 +88,7 @@ type found struct {
 }
 
 // walk follows a clean path from the root as far as it goes.
-func (t *tree) walk(clean string) found {
+func (t *namespace) walk(clean string) found {
 	f := found{path: clean, deepest: t.root(), deepestPath: "/"}
 	if clean == "/" {
 		f.inode = f.deepest
@@ -115,7 +115,7 @@ func (t *tree) walk(clean string) found {
 }
 
 // existing is the walk of a command to what must exist.
-func (t *tree) existing(op, path string) (found, error) {
+func (t *namespace) existing(op, path string) (found, error) {
 	clean, err := CleanPath(op, path)
 	if err != nil {
 		return found{}, err
@@ -123,7 +123,7 @@ func (t *tree) existing(op, path string) (found, error) {
 	f := t.walk(clean)
 	if f.inode == nil {
 		if _, _, is := t.findShared(f.deepest.ID, relative(clean, f.deepestPath)); is {
-			return found{}, errReadOnly(op, clean, t.s.mu.mounts.nearest(clean))
+			return found{}, errReadOnly(op, clean, t.s.mounts.nearest(clean))
 		}
 		return found{}, errAbsent(op, clean, f.deepestPath, f.deepest)
 	}
@@ -132,7 +132,7 @@ func (t *tree) existing(op, path string) (found, error) {
 
 // writable refuses paths under a read-only mount.
 func (t *tree) writable(op, path string) error {
-	if m := t.s.mu.mounts.nearest(path); m.ReadOnly && !t.settling {
+	if m := t.s.mounts.nearest(path); m.ReadOnly && !t.settling {
 		return errReadOnly(op, path, m)
 	}
 	return nil
@@ -175,15 +175,14 @@ func (s *Store) Chain(path string) (chain []Inode, clean string, whole bool, err
 // Links above the path's mount do not count.
 func (s *Store) FollowedLinkAt(p string) (link, target string) {
 	if p, err := CleanPath("resolve", p); err == nil {
-		_ = s.read(func(t *tree) error { // a closed store has none
+		s.peek(func(t *tree) {
 			link, target = t.followedLinkAt(t.walk(p).deepest)
-			return nil
 		})
 	}
 	return link, target
 }
 
-func (t *tree) followedLinkAt(n *Inode) (link, target string) {
+func (t *namespace) followedLinkAt(n *Inode) (link, target string) {
 	for ; n.MountID == 0 && n.ID != RootID; n = t.inode(n.ParentID) {
 		if n.FollowedLink != "" {
 			link, _ = t.pathOf(n)
@@ -195,7 +194,7 @@ func (t *tree) followedLinkAt(n *Inode) (link, target string) {
 
 // checkPassedLink refuses a change at or below an inode if a followed link has become known since the leader has allowed it.
 func (h Header) checkPassedLink(t *tree, op string, id int64) error {
-	if t.s.mu.state.format < followedLinkFormat || t.settling || nameless(id) {
+	if t.s.state.format < followedLinkFormat || t.settling || nameless(id) {
 		return nil
 	}
 	if link, _ := t.followedLinkAt(t.inode(id)); link != "" && link != h.PassedLink {
@@ -217,7 +216,7 @@ func (l *loading) markLink(old *Inode, e Entry) {
 	l.changed++
 }
 
-// eachOwnBelow is [tree.eachBelow] without followed links and what is behind them.
-func (t *tree) eachOwnBelow(dir *Inode, fn func(*Inode) error) error {
+// eachOwnBelow is [namespace.eachBelow] without followed links and what is behind them.
+func (t *namespace) eachOwnBelow(dir *Inode, fn func(*Inode) error) error {
 	return t.eachBelowExcept(dir, func(n *Inode) bool { return n.FollowedLink != "" }, fn)
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 	"syscall"
-
-	"goosefs/metastore/metapb"
 )
 
 // A recovery continues from the state of one master. The others may have applied more commands, which are lost: the lost tail.
@@ -30,13 +28,13 @@ type Gap struct {
 
 // PlanGap decides which ids a recovery from this state skips. cached are ids of files that workers hold. random keeps two recoveries
 // from different survivors apart.
-func (s *Store) PlanGap(cached []int64, random uint64, now int64) (Gap, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	g := Gap{From: s.mu.state.nextContainer, Seen: s.mu.state.nextContainer, Mount: s.mu.state.nextMount + mountGap, Time: now}
+func (c *core) PlanGap(cached []int64, random uint64, now int64) (Gap, error) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	g := Gap{From: c.state.nextContainer, Seen: c.state.nextContainer, Mount: c.state.nextMount + mountGap, Time: now}
 	for _, id := range cached {
-		if c := containerOf(id); c < g.From+8*idGap { // clients can write blocks under any id
-			g.Seen = max(g.Seen, c)
+		if container := containerOf(id); container < g.From+8*idGap { // clients can write blocks under any id
+			g.Seen = max(g.Seen, container)
 		}
 	}
 	if g.To = g.Seen + idGap + int64(random%(idGap/2)); g.To > lastFloor {
@@ -46,10 +44,10 @@ func (s *Store) PlanGap(cached []int64, random uint64, now int64) (Gap, error) {
 }
 
 // OfLaterRecovery says whether a file id is so far ahead of this state that a recovery from another master must have given it out.
-func (s *Store) OfLaterRecovery(id int64) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return containerOf(id) >= s.mu.state.nextContainer+idGap/2
+func (c *core) OfLaterRecovery(id int64) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return containerOf(id) >= c.state.nextContainer+idGap/2
 }
 
 // MarkRecovered says that the state is that of a surviving master, and that later commands may be lost. It is called while no command is
@@ -59,33 +57,22 @@ func (s *Store) OfLaterRecovery(id int64) bool {
 //   - Clients may still hold ids that the lost tail reserved for them. These count as reserved, so that their files can be published.
 //   - The UFS may have followed the lost tail. So records that would remove something are parked, and directories are listed again.
 func (s *Store) MarkRecovered(g Gap) error {
-	s.batch.Lock()
-	s.mu.Lock()
-	t := s.treeLocked()
-	if st := &s.mu.state; st.nextContainer < g.To {
-		first := (st.nextContainer + ReservedIDs - 1) >> groupShift
-		t.reserveGroups(first, first+heldGroups, g.Time)
-		t.reserveGroups(max(first, g.Seen>>groupShift-heldGroups), g.Seen>>groupShift+heldGroups, g.Time)
-		st.nextContainer, st.nextMount = g.To, max(st.nextMount, g.Mount)
-	}
-	t.unload(RootID)
-	_ = t.eachBelow(t.inode(RootID), func(n *Inode) error { // which never fails
-		if n.Dir && n.ChildrenLoaded {
-			t.unload(n.ID)
+	s.amend(func(t *tree) {
+		if st := &s.state; st.nextContainer < g.To {
+			first := (st.nextContainer + ReservedIDs - 1) >> groupShift
+			t.reserved().addGroups(first, first+heldGroups, g.Time)
+			t.reserved().addGroups(max(first, g.Seen>>groupShift-heldGroups), g.Seen>>groupShift+heldGroups, g.Time)
+			st.nextContainer, st.nextMount = g.To, max(st.nextMount, g.Mount)
 		}
-		return nil
+		t.unload(RootID)
+		_ = t.eachBelow(t.inode(RootID), func(n *Inode) error { // which never fails
+			if n.Dir && n.ChildrenLoaded {
+				t.unload(n.ID)
+			}
+			return nil
+		})
 	})
-	t.close()
-	s.mu.Unlock()
-	s.batch.Unlock()
 	return s.markRecordsRestored()
-}
-
-// reserveGroups reserves the groups from first to before end, of which no id is in use.
-func (t *tree) reserveGroups(first, end, now int64) {
-	for group := first; group < end; group++ {
-		t.setReserved(group, &metapb.ReservedRecord{Time: now, Used: make([]byte, ReservedIDs/8)})
-	}
 }
 
 func (r *Record) parkedIfRestored() *Record {
@@ -106,25 +93,21 @@ func (s *Store) MarkRestored() error {
 
 // markRecordsRestored says of all records that a UFS may be ahead of them, and makes the state durable.
 func (s *Store) markRecordsRestored() error {
-	s.batch.Lock()
-	s.mu.Lock()
-	t := s.treeLocked()
-	for _, m := range s.mu.mounts {
-		if len(m.Intents) > 0 {
-			s.mu.state.log.restored = true
-			t.setMount(m) // so that there is something to flush
-		}
-		for _, seq := range slices.Clone(t.log().of(m.ID).all) {
-			r := *t.log().records[seq]
-			if r.Restored, r.Older = true, r.Older && r.Kind != Move; r.Held != "" {
-				r = *r.unheld()
+	s.amend(func(t *tree) {
+		for _, m := range s.mounts {
+			if len(m.Intents) > 0 {
+				s.state.log.restored = true
+				t.s.setMount(&t.records, m) // so that there is something to flush
 			}
-			t.setRecord(r.parkedIfRestored())
+			for _, seq := range slices.Clone(t.log().of(m.ID).all) {
+				r := *t.log().records[seq]
+				if r.Restored, r.Older = true, r.Older && r.Kind != Move; r.Held != "" {
+					r = *r.unheld()
+				}
+				t.setRecord(r.parkedIfRestored())
+			}
 		}
-	}
-	t.close()
-	s.mu.Unlock()
-	s.batch.Unlock()
+	})
 	return s.Checkpoint()
 }
 
@@ -138,26 +121,22 @@ func (s *Store) parkWithoutBytes() error {
 	if err != nil {
 		return err
 	}
-	s.batch.Lock()
-	defer s.batch.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	t := s.treeLocked()
-	defer t.close()
-	for _, f := range unclosed {
-		if t.needsWorker(f.ID, f.Length) {
-			t.begin(Header{Client: "unclosed " + f.Path})
-			t.endWithholding(t.inode(f.ID))
-		}
-	}
-	for _, m := range s.mu.mounts {
-		for _, seq := range slices.Clone(t.log().of(m.ID).all) {
-			if r := *t.log().records[seq]; r.Held == "" && r.Bytes() > 0 && t.needsWorker(r.File, r.Length) {
-				r.Park, r.Reason = BytesLost, "a pending file's bytes are not in the backup, and no worker has them"
-				t.setRecord(&r)
+	s.amend(func(t *tree) {
+		for _, f := range unclosed {
+			if t.needsWorker(f.ID, f.Length) {
+				t.begin(Header{Client: "unclosed " + f.Path})
+				t.endWithholding(t.inode(f.ID))
 			}
 		}
-	}
+		for _, m := range s.mounts {
+			for _, seq := range slices.Clone(t.log().of(m.ID).all) {
+				if r := *t.log().records[seq]; r.Held == "" && r.Bytes() > 0 && t.needsWorker(r.File, r.Length) {
+					r.Park, r.Reason = BytesLost, "a pending file's bytes are not in the backup, and no worker has them"
+					t.setRecord(&r)
+				}
+			}
+		}
+	})
 	return nil
 }
 
@@ -176,15 +155,11 @@ const restoreGap = 1 << 28
 // from the same id. Without the gap, later versions of one file in the two clusters could get the same id, and so the same ETag, which S3
 // clients keep without its history. It is called while no command is applied.
 func (s *Store) SkipIDs(random uint64) error {
-	s.batch.Lock()
-	s.mu.Lock()
-	t := s.treeLocked()
-	if next := s.mu.state.nextContainer + int64(random%restoreGap); next <= lastFloor {
-		s.mu.state.nextContainer = next
-		t.writeEntry(t.inode(RootID)) // so that there is something to flush
-	}
-	t.close()
-	s.mu.Unlock()
-	s.batch.Unlock()
+	s.amend(func(t *tree) {
+		if next := s.state.nextContainer + int64(random%restoreGap); next <= lastFloor {
+			s.state.nextContainer = next
+			t.writeEntry(t.inode(RootID)) // so that there is something to flush
+		}
+	})
 	return s.Checkpoint()
 }

@@ -82,7 +82,7 @@ func TestSkippedIDsStaySkipped(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		before := s.mu.state.nextContainer
+		before := s.state.nextContainer
 		if err := s.SkipIDs(skip); err != nil {
 			t.Fatal(err)
 		}

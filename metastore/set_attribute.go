@@ -71,9 +71,9 @@ func (c SetAttribute) apply(t *tree) (*Result, error) {
 	c.log(t, f.inode, n)
 	c.mirror(t, n)
 	if c.Recursive {
-		t.changeVanished(n, c.changed)
+		t.vanished().change(n, c.changed)
 		err = t.eachOwnBelow(n, func(below *Inode) error {
-			t.changeVanished(below, c.changed)
+			t.vanished().change(below, c.changed)
 			now := t.stamp(c.changed(below))
 			t.update(now)
 			c.log(t, below, now)
@@ -123,7 +123,7 @@ func (c SetAttribute) log(t *tree, old, n *Inode) {
 		}
 	}
 	xattr := whole && !maps.EqualFunc(old.UserXattr(), n.UserXattr(), bytes.Equal)
-	if (r.HasMode || r.ModTime != 0 || r.setsOwner() || xattr) && r.Mount != 0 && r.Mount == t.s.mu.mounts.nearest(path.Clean(c.Path)).ID {
+	if (r.HasMode || r.ModTime != 0 || r.setsOwner() || xattr) && r.Mount != 0 && r.Mount == t.s.mounts.nearest(path.Clean(c.Path)).ID {
 		t.appendRecord(r)
 	}
 }
@@ -144,7 +144,7 @@ func (c SetAttribute) allowed(t *tree, f found) error {
 		return errIsDir(c.name(), f.path)
 	}
 	if c.Recursive {
-		for _, m := range t.s.mu.mounts.below(f.path) {
+		for _, m := range t.s.mounts.below(f.path) {
 			if err := t.writable(c.name(), m.Path); err != nil {
 				return err
 			}
@@ -166,11 +166,11 @@ func (c SetAttribute) allowed(t *tree, f found) error {
 
 // eachBelow calls fn with all that is below a directory, until it fails. fn may update
 // that inode, and nothing else.
-func (t *tree) eachBelow(dir *Inode, fn func(*Inode) error) error {
+func (t *namespace) eachBelow(dir *Inode, fn func(*Inode) error) error {
 	return t.eachBelowExcept(dir, func(*Inode) bool { return false }, fn)
 }
 
-func (t *tree) eachBelowExcept(dir *Inode, skip func(*Inode) bool, fn func(*Inode) error) error {
+func (t *namespace) eachBelowExcept(dir *Inode, skip func(*Inode) bool, fn func(*Inode) error) error {
 	const pageSize = 1000
 	dirs := []int64{dir.ID}
 	for len(dirs) > 0 {

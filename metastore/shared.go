@@ -87,25 +87,17 @@ func decodePage(key string, raw []byte) sharedPage {
 	return p
 }
 
-// first returns the first key that [tree.scan] would; "" if there is none.
-func (t *tree) first(prefix, after string) (key string, value []byte) {
-	for key, value = range t.scan(prefix, after) {
-		break
-	}
-	return key, value
-}
-
 // seesShared reports whether a read has to look for shared files.
-func (t *tree) seesShared() bool { return t.reading && t.s.mu.mounts[snapshotDir].ID != 0 }
+func (t *namespace) seesShared() bool { return t.reading && t.s.mounts[snapshotDir].ID != 0 }
 
 // sharedRecord returns no origin if there is no such record.
-func (t *tree) sharedRecord(record int64) (origin string, inode []byte) {
+func (t *namespace) sharedRecord(record int64) (origin string, inode []byte) {
 	part, inode := cutSized(t.get(sharedKey(sharedRecords, record, "")))
 	return string(part), inode
 }
 
 // sharedEntry returns a file of a page as the space of entries would have it; no value if its record is gone.
-func (t *tree) sharedEntry(p sharedPage, i int) (name string, raw []byte) {
+func (t *namespace) sharedEntry(p sharedPage, i int) (name string, raw []byte) {
 	origin, inode := t.sharedRecord(p.records[i])
 	if origin == "" {
 		return "", nil
@@ -115,7 +107,7 @@ func (t *tree) sharedEntry(p sharedPage, i int) (name string, raw []byte) {
 	return path.Base(origin), appendInt(raw, contentField, containerOf(p.records[i]))
 }
 
-func (t *tree) sharedFile(p sharedPage, i int) *Inode {
+func (t *namespace) sharedFile(p sharedPage, i int) *Inode {
 	name, raw := t.sharedEntry(p, i)
 	if raw == nil {
 		return nil
@@ -124,7 +116,7 @@ func (t *tree) sharedFile(p sharedPage, i int) *Inode {
 }
 
 // findShared finds a name in the pages of a directory.
-func (t *tree) findShared(dir int64, name string) (p sharedPage, i int, found bool) {
+func (t *namespace) findShared(dir int64, name string) (p sharedPage, i int, found bool) {
 	key := sharedKey(sharedPages, dir, name)
 	raw := t.get(key)
 	if raw == nil {
@@ -140,7 +132,7 @@ func (t *tree) findShared(dir int64, name string) (p sharedPage, i int, found bo
 	return p, i, found
 }
 
-func (t *tree) sharedChild(dir int64, name string) *Inode {
+func (t *namespace) sharedChild(dir int64, name string) *Inode {
 	if t.seesShared() {
 		if p, i, found := t.findShared(dir, name); found {
 			return t.sharedFile(p, i)
@@ -150,7 +142,7 @@ func (t *tree) sharedChild(dir int64, name string) *Inode {
 }
 
 // sharedInode finds a shared file by its own id.
-func (t *tree) sharedInode(id int64) *Inode {
+func (t *namespace) sharedInode(id int64) *Inode {
 	if !t.seesShared() || id <= 0 || id&containerMask != containerMask {
 		return nil
 	}
@@ -165,7 +157,7 @@ func (t *tree) sharedInode(id int64) *Inode {
 }
 
 // entriesIn goes through the names and records of a directory's children that come after a name, in order.
-func (t *tree) entriesIn(dir int64, after string) iter.Seq2[string, []byte] {
+func (t *namespace) entriesIn(dir int64, after string) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		prefix, next := entryKey(dir, ""), t.sharedCursor(dir, after)
 		name, raw := next()
@@ -186,7 +178,7 @@ func (t *tree) entriesIn(dir int64, after string) iter.Seq2[string, []byte] {
 }
 
 // sharedCursor returns a function that gives the next shared file of a directory, and no record at the end.
-func (t *tree) sharedCursor(dir int64, after string) func() (name string, raw []byte) {
+func (t *namespace) sharedCursor(dir int64, after string) func() (name string, raw []byte) {
 	if !t.seesShared() {
 		return func() (string, []byte) { return "", nil }
 	}
@@ -207,8 +199,8 @@ func (t *tree) sharedCursor(dir int64, after string) func() (name string, raw []
 }
 
 // snapshots returns their mounts, the newest first.
-func (t *tree) snapshots() (all []Mount) {
-	for _, m := range t.s.mu.mounts {
+func (t *namespace) snapshots() (all []Mount) {
+	for _, m := range t.s.mounts {
 		if strings.HasPrefix(m.UFS, snapshotScheme) && m.Path != snapshotDir {
 			all = append(all, m)
 		}
@@ -218,12 +210,12 @@ func (t *tree) snapshots() (all []Mount) {
 }
 
 // shownIn returns the path at which a snapshot shows a record; "" if it does not.
-func (t *tree) shownIn(snapshot Mount, record int64, origin string) string {
+func (t *namespace) shownIn(snapshot Mount, record int64, origin string) string {
 	tree := strings.TrimPrefix(snapshot.UFS, snapshotScheme)
 	if origin == tree || !inside(origin, tree) {
 		return ""
 	}
-	at := join(snapshot.Path, relative(origin, tree))
+	at := ChildPath(snapshot.Path, relative(origin, tree))
 	if dir := t.walk(path.Dir(at)).inode; dir != nil {
 		if p, i, found := t.findShared(dir.ID, path.Base(at)); found && p.records[i] == record {
 			return at
@@ -232,16 +224,15 @@ func (t *tree) shownIn(snapshot Mount, record int64, origin string) string {
 	return ""
 }
 
-func (t *tree) isShared(content int64) bool {
+func (t *namespace) isShared(content int64) bool {
 	key, _ := t.first(variantsOf(content), variantsOf(content))
 	return key != ""
 }
 
 // IsShared reports whether a snapshot needs the bytes that have an id.
 func (s *Store) IsShared(content int64) (is bool) {
-	_ = s.read(func(t *tree) error { // a closed store has none
+	s.peek(func(t *tree) {
 		is = t.isShared(content)
-		return nil
 	})
 	return is
 }
@@ -251,7 +242,7 @@ func (s *Store) SharedAt(content int64) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		var records []int64
 		var snapshots []Mount
-		_ = s.read(func(t *tree) error { // a closed store has none
+		s.peek(func(t *tree) {
 			for key := range t.scan(variantsOf(content), variantsOf(content)) {
 				record, _ := splitNumber(key[1:])
 				records = append(records, int64(record))
@@ -259,16 +250,14 @@ func (s *Store) SharedAt(content int64) iter.Seq[string] {
 			if len(records) > 0 {
 				snapshots = t.snapshots()
 			}
-			return nil
 		})
 		for _, snapshot := range snapshots {
 			for _, record := range records {
 				var at string
-				_ = s.read(func(t *tree) error {
+				s.peek(func(t *tree) {
 					if origin, _ := t.sharedRecord(record); origin != "" {
 						at = t.shownIn(snapshot, record, origin)
 					}
-					return nil
 				})
 				if at != "" && !yield(at) {
 					return
@@ -279,7 +268,7 @@ func (s *Store) SharedAt(content int64) iter.Seq[string] {
 }
 
 // reapShared removes one page of a directory in the trash, and returns how many files it had.
-func (t *tree) reapShared(dir *Inode) int {
+func (t *editor) reapShared(dir *Inode) int {
 	prefix := sharedKey(sharedPages, dir.ID, "")
 	key, raw := t.first(prefix, prefix)
 	if key == "" {
@@ -371,14 +360,14 @@ func (c ShareFiles) apply(t *tree) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	mount := t.s.mu.mounts.nearest(f.path)
+	mount := t.s.mounts.nearest(f.path)
 	origin := path.Join(strings.TrimPrefix(mount.UFS, snapshotScheme), relative(f.path, mount.Path))
 	for some := range slices.Chunk(files, pageFiles) {
-		p := sharedPage{dir: c.DirID, first: t.s.mu.state.nextContainer, created: c.Time}
-		t.s.mu.state.nextContainer += int64(len(some))
+		p := sharedPage{dir: c.DirID, first: t.s.state.nextContainer, created: c.Time}
+		t.s.state.nextContainer += int64(len(some))
 		for _, n := range some {
 			t.s.usage.account(n, 1)
-			p.records = append(p.records, t.intern(join(origin, n.Name), *n))
+			p.records = append(p.records, t.intern(ChildPath(origin, n.Name), *n))
 		}
 		key := sharedKey(sharedPages, p.dir, some[len(some)-1].Name)
 		t.add(key, p.encode())
@@ -411,8 +400,8 @@ func (c ShareFiles) inodes(t *tree, f found) (files []*Inode, err error) {
 			ModTime: in.ModTime, ModNanos: in.ModNanos, Completed: true, Persistence: Persisted,
 		}
 		if set := (SetACL{Action: ACLReplace, Entries: in.ACL}); len(in.ACL) > 0 {
-			if err = set.check(join(f.path, n.Name)); err == nil {
-				n, err = set.changed(n, join(f.path, n.Name))
+			if err = set.check(ChildPath(f.path, n.Name)); err == nil {
+				n, err = set.changed(n, ChildPath(f.path, n.Name))
 			}
 			if err != nil {
 				return nil, err
@@ -424,7 +413,7 @@ func (c ShareFiles) inodes(t *tree, f found) (files []*Inode, err error) {
 }
 
 // intern returns the record of a file, which it adds unless there is an equal one.
-func (t *tree) intern(origin string, n Inode) (record int64) {
+func (t *editor) intern(origin string, n Inode) (record int64) {
 	content, like := n.ID, t.inode(n.ID)
 	if like == nil {
 		if _, raw := t.first(variantsOf(content), variantsOf(content)); raw != nil {

@@ -68,9 +68,9 @@ func (s *Store) flushed(also func()) (f flushedState, err error) {
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	tx, err := s.mu.db.Begin(false)
+	tx, err := s.bolt.Begin(false)
 	also()
-	return flushedState{tx: tx, state: s.mu.state, mounts: s.mu.mounts, jobs: s.mu.jobs}, err
+	return flushedState{tx: tx, state: s.state, mounts: s.mounts, jobs: s.jobs}, err
 }
 
 // Image is the state at one index, ready to be sent to another member. It is
@@ -156,8 +156,8 @@ func (s *Store) Restore(r io.Reader) error {
 
 // receive writes the image's database to a file beside the store's own, and opens
 // it.
-func (s *Store) receive(r io.Reader) (*bbolt.DB, error) {
-	f, err := os.CreateTemp(filepath.Dir(s.path), tempPattern)
+func (d *database) receive(r io.Reader) (*bbolt.DB, error) {
+	f, err := os.CreateTemp(filepath.Dir(d.path), tempPattern)
 	if err != nil {
 		return nil, err
 	}
@@ -248,7 +248,7 @@ func (s *Store) adopt(db *bbolt.DB) error {
 	if err != nil {
 		return errors.Join(err, db.Close(), os.Remove(temp))
 	}
-	old := s.mu.db // changes only under batch
+	old := s.bolt // changes only under batch
 	if err := errors.Join(s.options.disk.syncDir(filepath.Dir(s.path)), s.load(db)); err != nil {
 		s.fail(err)
 		return err
@@ -258,30 +258,12 @@ func (s *Store) adopt(db *bbolt.DB) error {
 }
 
 // closeReplaced closes a database when no read and no image uses it any more.
-func (s *Store) closeReplaced(old *bbolt.DB) {
-	s.closing.Go(func() {
+func (d *database) closeReplaced(old *bbolt.DB) {
+	d.closing.Go(func() {
 		if err := old.Close(); err != nil {
-			s.options.Log.Warn("cannot close the replaced database", "err", err)
+			d.options.Log.Warn("cannot close the replaced database", "err", err)
 		}
 	})
-}
-
-// usable: the store is neither closed nor has it failed.
-func (s *Store) usable() error {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if s.mu.closed {
-		return os.ErrClosed
-	}
-	return s.mu.err
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 const (
@@ -294,10 +276,10 @@ const (
 
 // Purged is the argument of the last [Store.Rewrite] of the database. While it is less than [SecretsState.Purges], its free pages may
 // hold secrets in an earlier form.
-func (s *Store) Purged() uint64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.purged
+func (d *database) Purged() uint64 {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.purged
 }
 
 func readPurged(tx *bbolt.Tx) uint64 {
@@ -309,45 +291,45 @@ func readPurged(tx *bbolt.Tx) uint64 {
 
 // Rewrite replaces the database by a copy of its records, so that nothing of what was deleted or replaced before the call stays in
 // its file. Reads and commands go on meanwhile; flushes wait. After a crash the old file is there, or the new one.
-func (s *Store) Rewrite(ctx context.Context, purged uint64) error {
-	if err := s.Checkpoint(); err != nil {
+func (d *database) Rewrite(ctx context.Context, purged uint64) error {
+	if err := d.Checkpoint(); err != nil {
 		return err
 	}
-	s.flushing.Lock() // so the database does not change
-	defer s.flushing.Unlock()
-	if err := s.usable(); err != nil {
+	d.flushing.Lock() // so the database does not change
+	defer d.flushing.Unlock()
+	if err := d.usable(); err != nil {
 		return err
 	}
-	s.mu.RLock()
-	old := s.mu.db
-	s.mu.RUnlock()
-	db, err := s.copyDatabase(ctx, old, purged)
+	d.mu.RLock()
+	old := d.bolt
+	d.mu.RUnlock()
+	db, err := d.copyDatabase(ctx, old, purged)
 	if err != nil {
-		return fmt.Errorf("rewrite %s: %w", s.path, err)
+		return fmt.Errorf("rewrite %s: %w", d.path, err)
 	}
-	s.batch.Lock()
-	s.mu.Lock()
-	s.mu.db, s.mu.purged = db, purged
-	s.mu.Unlock()
-	s.batch.Unlock()
-	s.closeReplaced(old)
-	if err := s.options.disk.syncDir(filepath.Dir(s.path)); err != nil {
-		return s.fail(err) // a restart might find the old file, which gets no more flushes
+	d.batch.Lock()
+	d.mu.Lock()
+	d.bolt, d.purged = db, purged
+	d.mu.Unlock()
+	d.batch.Unlock()
+	d.closeReplaced(old)
+	if err := d.options.disk.syncDir(filepath.Dir(d.path)); err != nil {
+		return d.fail(err) // a restart might find the old file, which gets no more flushes
 	}
 	return nil
 }
 
 // copyDatabase copies the records into a new file, and gives that the database's name.
-func (s *Store) copyDatabase(ctx context.Context, from *bbolt.DB, purged uint64) (*bbolt.DB, error) {
-	info, err := os.Stat(s.path)
+func (d *database) copyDatabase(ctx context.Context, from *bbolt.DB, purged uint64) (*bbolt.DB, error) {
+	info, err := os.Stat(d.path)
 	if err != nil {
 		return nil, err
 	}
 	// Twice the size: the journal may be on the same disk.
-	if free, _, err := s.options.disk.free(s.path); err == nil && free < 2*info.Size() {
+	if free, _, err := d.options.disk.free(d.path); err == nil && free < 2*info.Size() {
 		return nil, fmt.Errorf("%d bytes are free and %d are needed: %w", free, 2*info.Size(), syscall.ENOSPC)
 	}
-	f, err := os.CreateTemp(filepath.Dir(s.path), tempPattern)
+	f, err := os.CreateTemp(filepath.Dir(d.path), tempPattern)
 	if err != nil {
 		return nil, err
 	}
@@ -357,7 +339,7 @@ func (s *Store) copyDatabase(ctx context.Context, from *bbolt.DB, purged uint64)
 		return nil, errors.Join(err, os.Remove(f.Name()))
 	}
 	err = from.View(func(tx *bbolt.Tx) error {
-		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error { return s.copyBucket(ctx, db, name, b) })
+		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error { return d.copyBucket(ctx, db, name, b) })
 	})
 	if err == nil {
 		err = db.Update(func(tx *bbolt.Tx) error {
@@ -365,7 +347,7 @@ func (s *Store) copyDatabase(ctx context.Context, from *bbolt.DB, purged uint64)
 		})
 	}
 	if err == nil {
-		err = os.Rename(f.Name(), s.path)
+		err = os.Rename(f.Name(), d.path)
 	}
 	if err != nil {
 		return nil, errors.Join(err, db.Close(), os.Remove(f.Name()))
@@ -373,7 +355,7 @@ func (s *Store) copyDatabase(ctx context.Context, from *bbolt.DB, purged uint64)
 	return db, nil
 }
 
-func (s *Store) copyBucket(ctx context.Context, to *bbolt.DB, name []byte, from *bbolt.Bucket) error {
+func (d *database) copyBucket(ctx context.Context, to *bbolt.DB, name []byte, from *bbolt.Bucket) error {
 	cursor := from.Cursor()
 	k, v := cursor.First()
 	part := func() error {
@@ -387,13 +369,13 @@ func (s *Store) copyBucket(ctx context.Context, to *bbolt.DB, name []byte, from 
 			return err
 		}
 		b.FillPercent = 0.9
-		for size := 0; k != nil && size < s.options.rewriteBytes; k, v = cursor.Next() {
+		for size := 0; k != nil && size < d.options.rewriteBytes; k, v = cursor.Next() {
 			if err := b.Put(k, v); err != nil {
 				return err
 			}
 			size += len(k) + len(v)
 		}
-		return s.options.disk.commit(tx)
+		return d.options.disk.commit(tx)
 	}
 	for {
 		if err := errors.Join(part(), ctx.Err()); err != nil || k == nil {

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"goosefs/internal/host"
 )
 
 // TestImageIsOfOneMoment: what is applied while an image is being sent is not in
@@ -242,7 +244,7 @@ func TestRestoreUnsure(t *testing.T) {
 	if err := s.Check(); err != nil || s.Applied() != 9 || s.Hash() != other.Hash() {
 		t.Errorf("after a restart: index %d, %v", s.Applied(), err)
 	}
-	if err := syncDir(filepath.Join(filepath.Dir(s.path), "gone")); !errors.Is(err, os.ErrNotExist) {
+	if err := host.SyncDir(filepath.Join(filepath.Dir(s.path), "gone")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("syncDir of nothing: %v", err)
 	}
 }

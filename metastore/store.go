@@ -1,14 +1,13 @@
 package metastore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -57,24 +56,12 @@ type disk struct {
 }
 
 func (o *Options) setDefaults() {
-	if o.BlockSize == 0 {
-		o.BlockSize = DefaultBlockSize
-	}
-	if o.FlushInterval == 0 {
-		o.FlushInterval = 2 * time.Second
-	}
-	if o.FlushChanges == 0 {
-		o.FlushChanges = 100_000
-	}
-	if o.HashEvery == 0 {
-		o.HashEvery = hashEvery
-	}
-	if o.listPage == 0 {
-		o.listPage = listPage
-	}
-	if o.rewriteBytes == 0 {
-		o.rewriteBytes = rewriteBytes
-	}
+	o.BlockSize = cmp.Or(o.BlockSize, DefaultBlockSize)
+	o.FlushInterval = cmp.Or(o.FlushInterval, 2*time.Second)
+	o.FlushChanges = cmp.Or(o.FlushChanges, 100_000)
+	o.HashEvery = cmp.Or(o.HashEvery, hashEvery)
+	o.listPage = cmp.Or(o.listPage, listPage)
+	o.rewriteBytes = cmp.Or(o.rewriteBytes, rewriteBytes)
 	if o.between == nil {
 		o.between = func() {}
 	}
@@ -82,7 +69,7 @@ func (o *Options) setDefaults() {
 		o.disk.commit = (*bbolt.Tx).Commit
 	}
 	if o.disk.syncDir == nil {
-		o.disk.syncDir = syncDir
+		o.disk.syncDir = host.SyncDir
 	}
 	if o.disk.free == nil {
 		o.disk.free = host.FreeSpace
@@ -94,59 +81,39 @@ func (o *Options) setDefaults() {
 
 // Store is the namespace. Apply and Restore are called by one goroutine, the
 // log's; everything else by any.
+//
+// It consists of parts, which share the [core] and know nothing else of the store. Its own methods are those that need the inodes, or
+// several parts. Locks are taken in this order: walking, database.flushing, database.batch, core.mu, and last those of usage and cache.
 type Store struct {
-	path    string // of the database
-	options Options
-	cache   inodeCache
-	usage   usage
+	core
+	database
+	writeBackLog
+	mountList
+	jobList
+	feed
 
-	// Locks are taken in this order.
-	//
+	cache inodeCache
+	usage usage
 	// walking is held for one page of the walk, see [Store.findUnfinished].
 	walking sync.Mutex
-	// flushing is held while the database is written: one flush at a time.
-	flushing sync.Mutex
-	// batch is held while a batch of commands is applied: the overlay is frozen
-	// only between batches, as only there the applied index belongs to it.
-	batch sync.Mutex
-	// mu guards the state; readers share it. It is never held during a write to
-	// the database.
-	mu struct {
-		sync.RWMutex
-		db     *bbolt.DB
-		active *overlay // what commands change
-		frozen *overlay // what is being written; nil when nothing is
-		// frozenState belongs to it.
-		frozenState state
-		full        bool // there was no space to write it
-		state       state
-		mounts      mountTable
-		jobs        jobTable
-		watches     watches // of listings under way
-		feed        feed
-		ops         opIndex
-		unfinished  unfinished
-		log         *logIndex
-		logWatch    *LogWatch // nil: nobody watches
-		// durable is the applied index that is in the database.
-		durable uint64
-		purged  uint64      // see [Store.Purged]
-		hashes  []StateHash // the most recent ones, oldest first
-		// inherited is the time of the last remembered operation that another process applied.
-		inherited int64
-		closed    bool
-		err       error       // of the flush that ended the store
-		newer     *NewerError // of a command that ended it: no other one is applied
-	}
 
-	wake    chan struct{} // tells the flusher that there is enough to write
-	stop    chan struct{} // closed by Close
-	stopped chan struct{} // closed when the flusher is gone
-	failed  chan struct{} // closed when mu.err is set
+	// Guarded by mu:
+	ops        opIndex
+	unfinished unfinished
+	newer      *NewerError // of a command that ended the store: no other one is applied
+}
 
-	// closing are databases that a Restore or Rewrite has replaced and that somebody still
-	// reads.
-	closing sync.WaitGroup
+// core is what all parts of a store share: the settings, the lock, and the counters of the state.
+type core struct {
+	options Options
+
+	// mu guards the state, here and in the other parts; readers share it. It is never held during a write to the database.
+	mu     sync.RWMutex
+	state  state
+	closed bool
+	hashes []StateHash // the most recent ones, oldest first
+	// inherited is the time of the last remembered operation that another process applied.
+	inherited int64
 }
 
 // state is all that is not an entry: metapb.State, which says what is what.
@@ -173,15 +140,10 @@ func Open(dir string, o Options) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	s := &Store{
-		path:    filepath.Join(dir, databaseName),
-		options: o,
-		wake:    make(chan struct{}, 1),
-		stop:    make(chan struct{}),
-		stopped: make(chan struct{}),
-		failed:  make(chan struct{}),
-	}
-	s.mu.feed.most = max(0, o.ChangesKept)
+	s := &Store{core: core{options: o}}
+	s.database = newDatabase(&s.core, filepath.Join(dir, databaseName))
+	s.feed = feed{core: &s.core, file: filepath.Join(dir, feedName), most: max(0, o.ChangesKept)}
+	s.writeBackLog.core, s.mountList.core, s.jobList.core = &s.core, &s.core, &s.core
 	if err := removeLeftovers(dir); err != nil {
 		return nil, err
 	}
@@ -208,7 +170,7 @@ func (s *Store) start(db *bbolt.DB) error {
 	if err := s.load(db); err != nil {
 		return err
 	}
-	if s.mu.state.dirs > 0 {
+	if s.state.dirs > 0 {
 		return nil
 	}
 	s.makeRoot()
@@ -219,30 +181,18 @@ func (s *Store) start(db *bbolt.DB) error {
 // after it fail with os.ErrClosed.
 func (s *Store) Close() error {
 	s.mu.Lock()
-	closed := s.mu.closed
-	s.mu.closed = true
+	closed := s.closed
+	s.closed = true
 	s.mu.Unlock()
 	if closed {
 		return nil
 	}
 	close(s.stop)
 	<-s.stopped
-	err := errors.Join(s.flush(), s.mu.db.Close())
+	err := errors.Join(s.flush(), s.bolt.Close())
 	s.closing.Wait()
 	s.saveFeed()
 	return err
-}
-
-// Failed is closed when a flush has failed. What was applied since is only in
-// memory and in the log, and nothing more will become durable: the process
-// should end. Err says why.
-func (s *Store) Failed() <-chan struct{} { return s.failed }
-
-// Err is the error of the flush that failed, or nil.
-func (s *Store) Err() error {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.err
 }
 
 // makeRoot gives an empty store its root. Its times and owner are set when it
@@ -252,8 +202,8 @@ func (s *Store) makeRoot() {
 	defer s.mu.Unlock()
 	t := s.treeLocked()
 	defer t.close()
-	s.mu.state.nextContainer = firstContainer
-	s.mu.state.nextMount = 1
+	s.state.nextContainer = firstContainer
+	s.state.nextMount = 1
 	t.insert(&Inode{
 		ID: t.newID(), ParentID: trashID, Dir: true, Completed: true,
 		Mode: defaultDirMode, Owner: s.options.Owner, Group: s.options.Group,
@@ -286,17 +236,17 @@ func (s *Store) load(db *bbolt.DB) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.db = db
-	s.mu.active, s.mu.frozen, s.mu.full = newOverlay(), nil, false
-	s.mu.feed.replaceState(s.mu.state, stateOf(&record))
-	s.mu.state = stateOf(&record)
-	s.mu.durable, s.mu.purged = record.Applied, purged
-	s.mu.mounts, s.mu.jobs = table, work
-	s.mu.ops, s.mu.inherited = known, known.newest()
-	s.mu.unfinished, s.mu.log = unfinished{}, log
-	s.mu.hashes = nil
+	s.bolt = db
+	s.active, s.frozen, s.full = newOverlay(), nil, false
+	s.feed.replaceState(s.state, stateOf(&record))
+	s.state = stateOf(&record)
+	s.durable, s.purged = record.Applied, purged
+	s.mounts, s.jobs = table, work
+	s.ops, s.inherited = known, known.newest()
+	s.unfinished, s.log = unfinished{}, log
+	s.hashes = nil
 	s.usage.dirs, s.usage.unread = nil, nil
-	s.mu.watches.replace()
+	s.watches.replace()
 	s.cache.clear()
 	return nil
 }
@@ -333,16 +283,16 @@ type Stats struct {
 func (s *Store) Stats() Stats {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	st := s.mu.state
+	st := s.state
 	stats := Stats{
-		Files: st.files, Dirs: st.dirs, Trash: st.trash, Mounts: len(s.mu.mounts),
-		Commands: st.commands, Applied: st.applied, Durable: s.mu.durable,
-		Pending: s.mu.active.len(), NextContainer: st.nextContainer,
+		Files: st.files, Dirs: st.dirs, Trash: st.trash, Mounts: len(s.mounts),
+		Commands: st.commands, Applied: st.applied, Durable: s.durable,
+		Pending: s.active.len(), NextContainer: st.nextContainer,
 	}
-	if s.mu.frozen != nil {
-		stats.Pending += s.mu.frozen.len()
+	if s.frozen != nil {
+		stats.Pending += s.frozen.len()
 	}
-	if !s.mu.closed {
+	if !s.closed {
 		t := s.treeLocked()
 		defer t.close()
 		stats.DatabaseBytes = t.transaction().Size()
@@ -350,39 +300,15 @@ func (s *Store) Stats() Stats {
 	return stats
 }
 
-// Mounts returns all mounts, by path.
-func (s *Store) Mounts() []Mount {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	var list []Mount
-	for _, path := range slices.Sorted(maps.Keys(s.mu.mounts)) {
-		list = append(list, s.mu.mounts[path])
-	}
-	return list
-}
-
-// MountAt is the deepest mount that an absolute path is in, whether anything is
-// there or not; zero if there is none.
-func (s *Store) MountAt(p string) Mount {
-	p = path.Clean("/" + p)
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.mounts.nearest(p)
-}
-
 // NoteAtRoot sets an extended attribute of /, for a cluster that begins with this state as its backup. It is called while no command is
 // applied.
 func (s *Store) NoteAtRoot(name string, value []byte) error {
-	s.batch.Lock()
-	s.mu.Lock()
-	t := s.treeLocked()
-	root := *t.inode(RootID)
-	root.Xattr = map[string][]byte{}
-	maps.Copy(root.Xattr, t.inode(RootID).Xattr)
-	root.Xattr[name] = value
-	t.update(&root)
-	t.close()
-	s.mu.Unlock()
-	s.batch.Unlock()
+	s.amend(func(t *tree) {
+		root := *t.inode(RootID)
+		root.Xattr = map[string][]byte{}
+		maps.Copy(root.Xattr, t.inode(RootID).Xattr)
+		root.Xattr[name] = value
+		t.update(&root)
+	})
 	return s.Checkpoint()
 }

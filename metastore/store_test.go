@@ -214,10 +214,10 @@ func TestDamagedRecords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.mu.active.set(entryKey(RootID, "f"), []byte{0xff})
+	s.active.set(entryKey(RootID, "f"), []byte{0xff})
 	s.cache.clear()
 	mustPanic(t, "InodeRecord", func() { s.Resolve("/f") })
-	s.mu.active.set(entryKey(RootID, "f"), nil)
+	s.active.set(entryKey(RootID, "f"), nil)
 	mustPanic(t, "leads to no entry", func() { s.Get(r.Inode.ID) })
 	if d := (&Damage{What: "x", Err: syscall.EIO}); !errors.Is(d, syscall.EIO) {
 		t.Error("the reason of a Damage cannot be found")

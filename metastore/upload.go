@@ -50,7 +50,7 @@ func (c BeginUpload) apply(t *tree) (*Result, error) {
 		t.setRecord(&filled)
 		return &Result{}, nil
 	}
-	if !named || n.Completed || t.s.mu.mounts.nearest(p).ID == 0 || c.Receipt != "" && (old == nil || old.Upload != c.Upload) {
+	if !named || n.Completed || t.s.mounts.nearest(p).ID == 0 || c.Receipt != "" && (old == nil || old.Upload != c.Upload) {
 		return nil, errorf(c.name(), p, syscall.ESTALE, "File %d was removed, or replaced, while it was written", c.File)
 	}
 	if c.Receipt != "" || old != nil && old.Token == c.Token {
@@ -71,7 +71,7 @@ func (c BeginUpload) apply(t *tree) (*Result, error) {
 }
 
 func (c BeginUpload) logStray(t *tree) (*Result, error) {
-	if !t.logging() || t.s.mu.mounts.byID(c.Mount).ID == 0 {
+	if !t.logging() || t.s.mounts.byID(c.Mount).ID == 0 {
 		return nil, errorf(c.name(), c.Name, syscall.ESTALE, "Mount %d is gone", c.Mount)
 	}
 	r := &Record{Mount: c.Mount, Kind: Upload, Name: c.Name, Token: c.Token, Upload: c.Upload, Time: t.header.Time}
@@ -126,7 +126,7 @@ func (c BeginUpload) beginEarly(t *tree) (*Result, error) {
 
 // placeOfFile begins a record for the only name of a file; nil if no UFS has such a one.
 func (t *tree) placeOfFile(number int64) *Record {
-	if names := t.namesOf(number); len(names) == 1 && t.s.mu.state.log.open {
+	if names := t.namesOf(number); len(names) == 1 && t.s.state.log.open {
 		if r := t.recordAt(Upload, names[0].path); r.Mount != 0 {
 			return r
 		}
@@ -155,7 +155,7 @@ func (t *tree) attachEarly(c PatchFile, version int64) {
 	}
 }
 
-func (t *tree) keepsName(put *Record) bool {
+func (t *logWriter) keepsName(put *Record) bool {
 	u := t.log().recordOf(put.File, Upload)
 	return u != nil && u.KeepsName && !u.Tried && put.Park == NotParked
 }
@@ -285,8 +285,8 @@ func (t *tree) guardUploads(c command) error {
 
 // effectOn reports whether a command displaces an upload. left is the directory above its key that the command takes away, if any.
 func (t *tree) effectOn(u *Record, c command) (displaced bool, left string) {
-	root := t.s.mu.mounts.byID(u.Mount).Path
-	key := join(root, u.Name)
+	root := t.s.mounts.byID(u.Mount).Path
+	key := ChildPath(root, u.Name)
 	above := func(p string) string {
 		if p = path.Clean(p); p != key && inside(key, p) && len(p) > len(root) {
 			return relative(p, root)
@@ -350,12 +350,12 @@ func (t *tree) pin(u *Record) {
 }
 
 // putUnderKey has the put of a version complete its upload, if that is worth a move, and the file was renamed before its close.
-func (t *tree) putUnderKey(file int64) {
+func (t *logWriter) putUnderKey(file int64) {
 	u, put := t.log().recordOf(file, Upload), t.log().putOf(file)
 	if u == nil || put == nil || !u.follows() || !u.KeepsName || put.Name == u.Name {
 		return
 	}
-	vacant := t.walk(join(t.s.mu.mounts.byID(u.Mount).Path, u.Name)).inode == nil
+	vacant := t.walk(ChildPath(t.s.mounts.byID(u.Mount).Path, u.Name)).inode == nil
 	plain := put.From == "" && put.Park == NotParked && !slices.ContainsFunc(t.partsOf(file), func(p Part) bool { return p.Stored })
 	if !vacant || !plain || !put.mergeable() || !t.isLast(put) || t.awaitsClose(put) {
 		return
@@ -367,7 +367,7 @@ func (t *tree) putUnderKey(file int64) {
 }
 
 // moveFromKey logs the move of a version from the key of its upload to its name, and the removal of the directories that only the key needs.
-func (t *tree) moveFromKey(u *Record, over Stored, client string) {
+func (t *logWriter) moveFromKey(u *Record, over Stored, client string) {
 	n := *t.inode(u.File)
 	n.Outdated = ""
 	t.update(&n)
@@ -376,8 +376,8 @@ func (t *tree) moveFromKey(u *Record, over Stored, client string) {
 	move.From, move.File, move.Source, move.Over, move.Length, move.Client = u.Name, n.ID, t.stored(&n), over, n.Length, client
 	t.logDirs(path.Dir(at))
 	t.appendRecord(move)
-	root := t.s.mu.mounts.byID(u.Mount).Path
-	for dir := parentName(u.Name); u.From != "" && inside(dir, u.From) && t.walk(join(root, dir)).inode == nil; dir = parentName(dir) {
+	root := t.s.mounts.byID(u.Mount).Path
+	for dir := parentName(u.Name); u.From != "" && inside(dir, u.From) && t.walk(ChildPath(root, dir)).inode == nil; dir = parentName(dir) {
 		t.appendRecord(&Record{Mount: u.Mount, Kind: Remove, Name: dir, Dir: true, Client: client, Time: t.header.Time})
 	}
 }

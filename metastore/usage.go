@@ -12,7 +12,7 @@ import (
 // derived from the inodes, so it is in memory only. Each directory is read once, by pages. Commands keep the part that has been read up
 // to date, at the cost of one addition for each directory above the change.
 //
-// It changes under Store.mu, which is held either exclusively or together with reading.
+// It changes under core.mu, which is held either exclusively or together with reading.
 type usage struct {
 	reading sync.Mutex
 	dirs    map[int64]*dirUsage
@@ -162,7 +162,7 @@ func (s *Store) CacheOnly(ctx context.Context, root string, visit func(CacheOnly
 		return err
 	}
 	s.mu.RLock()
-	dirs := slices.Collect(maps.Keys(s.mu.unfinished.cacheOnly))
+	dirs := slices.Collect(maps.Keys(s.unfinished.cacheOnly))
 	s.mu.RUnlock()
 	slices.Sort(dirs)
 	for _, id := range dirs {
@@ -181,8 +181,8 @@ func (s *Store) CacheOnly(ctx context.Context, root string, visit func(CacheOnly
 	return nil
 }
 
-func (t *tree) cacheOnlyIn(dir int64, root string) (sum CacheOnlyDir) {
-	files := t.s.mu.unfinished.cacheOnly[dir]
+func (t *namespace) cacheOnlyIn(dir int64, root string) (sum CacheOnlyDir) {
+	files := t.s.unfinished.cacheOnly[dir]
 	if nameless(dir) || len(files) == 0 {
 		return sum
 	}
@@ -194,6 +194,6 @@ func (t *tree) cacheOnlyIn(dir int64, root string) (sum CacheOnlyDir) {
 	for id, length := range files {
 		sum.Files, sum.Bytes, oldest = sum.Files+1, sum.Bytes+length, min(oldest, id)
 	}
-	sum.Example = join(p, t.inode(oldest).Name)
+	sum.Example = ChildPath(p, t.inode(oldest).Name)
 	return sum
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // watch notes which children of a directory change while somebody lists it.
-// Commands add to it; the one who lists takes away. Store.mu orders the two.
+// Commands add to it; the one who lists takes away. core.mu orders the two.
 type watch struct {
 	dir     int64
 	changed map[string]struct{} // by name: came, went, or is another record
@@ -48,25 +48,25 @@ func (w watches) replace() {
 }
 
 // watch begins to note changes in a directory.
-func (s *Store) watch(dir int64) *watch {
+func (d *database) watch(dir int64) *watch {
 	w := &watch{dir: dir, changed: make(map[string]struct{})}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.watches == nil {
-		s.mu.watches = make(watches)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.watches == nil {
+		d.watches = make(watches)
 	}
-	s.mu.watches[dir] = append(s.mu.watches[dir], w)
+	d.watches[dir] = append(d.watches[dir], w)
 	return w
 }
 
-func (s *Store) unwatch(w *watch) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	rest := slices.DeleteFunc(s.mu.watches[w.dir], func(other *watch) bool { return other == w })
+func (d *database) unwatch(w *watch) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	rest := slices.DeleteFunc(d.watches[w.dir], func(other *watch) bool { return other == w })
 	if len(rest) > 0 {
-		s.mu.watches[w.dir] = rest
+		d.watches[w.dir] = rest
 	} else {
-		delete(s.mu.watches, w.dir)
+		delete(d.watches, w.dir)
 	}
 }
 
@@ -153,7 +153,7 @@ func (s *Store) Unfinished(ctx context.Context) ([]int64, error) {
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return slices.Sorted(maps.Keys(s.mu.unfinished.files)), nil
+	return slices.Sorted(maps.Keys(s.unfinished.files)), nil
 }
 
 // findUnfinished walks through the database, unless that has been done, or none says of the state that it would find nothing. All callers
@@ -161,7 +161,7 @@ func (s *Store) Unfinished(ctx context.Context) ([]int64, error) {
 func (s *Store) findUnfinished(ctx context.Context, none func(*state) bool) error {
 	for {
 		s.mu.RLock()
-		known := s.mu.unfinished.known || none(&s.mu.state)
+		known := s.unfinished.known || none(&s.state)
 		s.mu.RUnlock()
 		if known {
 			return nil
@@ -189,7 +189,7 @@ func (s *Store) walkPage() error {
 	defer s.walking.Unlock()
 	var page walkedPage
 	err := s.read(func(t *tree) error {
-		page.db, page.lastKey = t.s.mu.db, cmp.Or(t.s.mu.unfinished.walkedTo, string(rune(entries)))
+		page.db, page.lastKey = t.s.bolt, cmp.Or(t.s.unfinished.walkedTo, string(rune(entries)))
 		looked := 0
 		for key, raw := range t.scan(string(rune(entries)), page.lastKey) {
 			parent, name := splitEntryKey(key)
@@ -214,10 +214,10 @@ func (s *Store) walkPage() error {
 func (s *Store) learn(page walkedPage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.db != page.db || s.mu.closed {
+	if s.bolt != page.db || s.closed {
 		return
 	}
-	t, u := s.treeLocked(), &s.mu.unfinished
+	t, u := s.treeLocked(), &s.unfinished
 	defer t.close()
 	for _, id := range page.files {
 		if n := t.inode(id); n != nil {

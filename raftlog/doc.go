@@ -41,7 +41,7 @@
 // Every write ends with a hard-state record and is synced before the next begins. So a complete
 // batch after a broken record proves that the broken one had been on disk: that is damage, and
 // refused. So is a journal that lacks anything of which a note beside the segments says that it was synced
-// (synced.go). Otherwise a last batch with unwritten sectors was being written when the machine stopped: it was
+// (journal.go). Otherwise a last batch with unwritten sectors was being written when the machine stopped: it was
 // never acknowledged, and is cut off, with a line in the log. A refused journal is not changed.
 //
 // # Failure
@@ -49,7 +49,7 @@
 // A failed write or fdatasync is final: nothing more is acknowledged, Failed is closed, Err says
 // why, and the process is expected to exit. It is never retried, because a second fdatasync may
 // succeed without the data (the kernel has forgotten it). The exception is a want of space: then the
-// journal is read again, its last segment is written anew, and the write is repeated (pause.go).
+// journal is read again, its last segment is written anew, and the write is repeated (space.go).
 //
 // # Recovery
 //
@@ -57,7 +57,7 @@
 // one member. The cluster keeps its id and begins a new epoch. The survivor gets a new member id and
 // all old ids count as removed, so no message passes between the epochs. Old members can still agree
 // with each other: the caller compares epochs and stops them. A member that is alone recovers from a damaged
-// journal in the same way (salvage.go).
+// journal in the same way (recover.go).
 //
 // # Elections and reads
 //

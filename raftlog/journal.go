@@ -57,7 +57,7 @@ type journal struct {
 const (
 	lockName      = "LOCK"
 	ballastName   = "BALLAST"     // see space.go
-	bookName      = "MEMBERS"     // see book.go
+	bookName      = "MEMBERS"     // see [writtenBook]
 	journalPrefix = "log-"        // a journal, then its first index in hex
 	nextName      = "next"        // a journal that becomes log-INDEX once its image is restored
 	rewrittenName = "rewritten"   // a journal that becomes log-INDEX once it is whole

@@ -214,8 +214,7 @@ func partLength(batch []*proposal) int {
 	return len(batch)
 }
 
-// FORMERLY Package piggyback lets background work share a write with the next foreground work, so that it causes no sync of its own.
-
+// allowance is how long background work may wait for a [PiggybackQueue].
 type allowance struct {
 	wait  time.Duration
 	hurry <-chan struct{}
@@ -228,7 +227,8 @@ func AllowPiggyback(ctx context.Context, wait time.Duration, hurry <-chan struct
 	return context.WithValue(ctx, allowanceKey{}, allowance{wait, hurry})
 }
 
-// PiggybackQueue holds the items that wait. The zero value is empty.
+// PiggybackQueue lets background work share a write with the next foreground work, so that it causes no sync of its own. It holds the
+// items that wait. The zero value is empty.
 //
 // An item waits only if foreground work has come within its allowance, because then more is likely to follow.
 type PiggybackQueue[T any] struct {

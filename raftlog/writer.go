@@ -26,7 +26,7 @@ type write struct {
 	install *install        // the image that message brings, if it brings one
 	mark    uint64          // the state machine has everything up to here on its disk
 	check   bool            // look at the disk, see space.go
-	rewrite chan error      // one place: the journal is to begin at mark, see rewrite.go
+	rewrite chan error      // one place: the journal is to begin at mark, see [Log.Rewrite]
 
 	membership membership // as of mark
 }

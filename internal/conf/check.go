@@ -75,7 +75,7 @@ func (p Property) check(value string) error {
 	case Int:
 		n, err := strconv.Atoi(value)
 		if err != nil {
-			return invalidf("not a whole number; write e.g. %s", orElse(p.Default, "10"))
+			return invalidf("not a whole number; write e.g. %s", cmp.Or(p.Default, "10"))
 		}
 		return p.checkSign(int64(n))
 	case Port:
@@ -115,9 +115,9 @@ func (p Property) check(value string) error {
 func (p Property) checkSign(n int64) error {
 	switch {
 	case n < 0 && p.Sign != AnySign:
-		return invalidf("may not be negative; write e.g. %s", orElse(p.Default, "10"))
+		return invalidf("may not be negative; write e.g. %s", cmp.Or(p.Default, "10"))
 	case n == 0 && p.Sign == Positive:
-		return invalidf("has to be above 0; write e.g. %s", orElse(p.Default, "10"))
+		return invalidf("has to be above 0; write e.g. %s", cmp.Or(p.Default, "10"))
 	}
 	return nil
 }
@@ -196,13 +196,6 @@ func (c *Conf) checkHosts(name string) error {
 		seen[host] = address
 	}
 	return nil
-}
-
-func orElse(s, other string) string {
-	if s == "" {
-		return other
-	}
-	return s
 }
 
 // Check judges one property outside of any Conf, for readers of other files that

@@ -16,9 +16,6 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// For is the former name of [Sleep].
-func For(ctx context.Context, d time.Duration) bool { return Sleep(ctx, d) }
-
 // Backoff is a series of pauses that begins with First and doubles up to Most. It adds no jitter, and is not safe for concurrent use.
 type Backoff struct {
 	First, Most time.Duration

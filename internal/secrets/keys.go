@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"goosefs/internal/host"
 )
 
 const (
@@ -69,11 +71,7 @@ func CreateKeyFile(path string) error {
 			return err
 		}
 	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return host.SyncDir(dir)
 }
 
 // ReadKeys reads a key file: see [ParseKeys].

@@ -299,7 +299,7 @@ func WaitsForRoom(ctx context.Context) bool {
 // A link scope is how a caller tells the masters which path its user has named. A change may pass through the followed links on that
 // path, as on a local disk. Any other link may have been entered by a program that walks a tree, so the masters refuse the change.
 
-const header = "goosefs-named-path-bin"
+const linkScopeHeader = "goosefs-named-path-bin"
 
 type linkScopeKey struct{}
 
@@ -308,7 +308,7 @@ func WithLinkScope(ctx context.Context, named string) context.Context {
 	if named == "/" {
 		return ctx
 	}
-	return metadata.AppendToOutgoingContext(context.WithValue(ctx, linkScopeKey{}, named), header, named)
+	return metadata.AppendToOutgoingContext(context.WithValue(ctx, linkScopeKey{}, named), linkScopeHeader, named)
 }
 
 // LinkScopeOf returns the path that this process, or the client of a call, has given to [WithLinkScope]. The default is the root.
@@ -316,7 +316,7 @@ func LinkScopeOf(ctx context.Context) string {
 	if named, ok := ctx.Value(linkScopeKey{}).(string); ok {
 		return named
 	}
-	if named := metadata.ValueFromIncomingContext(ctx, header); len(named) > 0 {
+	if named := metadata.ValueFromIncomingContext(ctx, linkScopeHeader); len(named) > 0 {
 		return named[len(named)-1]
 	}
 	return "/"

@@ -71,7 +71,7 @@ func (s *adminService) elect(ctx context.Context, addr string) (string, error) {
 		id = member.ID
 	}
 	err := s.core.Raft.TransferLeadership(ctx, id)
-	for try := 1; try < electTries && errors.Is(err, syscall.ETIMEDOUT) && retry.For(ctx, electPause); try++ {
+	for try := 1; try < electTries && errors.Is(err, syscall.ETIMEDOUT) && retry.Sleep(ctx, electPause); try++ {
 		err = s.core.Raft.TransferLeadership(ctx, id)
 	}
 	if role, _ := s.core.Raft.Watch(); err == nil && role.Leader != 0 {

@@ -140,7 +140,7 @@ func (a *admission) begin() (upgrading bool) {
 // awaitUpgrade closes this master when the journal is raised.
 func (a *admission) awaitUpgrade(ctx context.Context) {
 	for a.core.Store.Format() < Format {
-		if !retry.For(ctx, closeWithin) {
+		if !retry.Sleep(ctx, closeWithin) {
 			return
 		}
 	}

@@ -218,7 +218,7 @@ func logParked(store *metastore.Store, log *slog.Logger) {
 
 // backUpDaily makes a backup every day at the configured time, for as long as this master leads, and deletes old ones.
 func (m *Master) backUpDaily(t *core.Term) {
-	for retry.For(t.Ctx, nextDaily(m.core.Now(), m.options.DailyBackup).Sub(m.core.Now())) {
+	for retry.Sleep(t.Ctx, nextDaily(m.core.Now(), m.options.DailyBackup).Sub(m.core.Now())) {
 		done, err := m.backup(t.Ctx, "")
 		if err != nil {
 			m.log.Error("daily backup failed", "dir", m.options.BackupDir, "err", err)

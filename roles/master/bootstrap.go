@@ -173,7 +173,7 @@ func (m *Master) waitForVoters(ctx context.Context) bool {
 		if !said {
 			m.log.Info("new cluster: waiting for more masters before serving", "configured", len(m.options.Masters))
 		}
-		if !retry.For(ctx, m.options.Heartbeat) {
+		if !retry.Sleep(ctx, m.options.Heartbeat) {
 			return false
 		}
 	}

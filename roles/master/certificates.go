@@ -62,7 +62,7 @@ func (m *Master) serveCertificates(server *grpc.Server) *certificatesService {
 	m.wg.Go(func() { m.issuing.awaitQuorum(m.ctx) })
 	known := s.follow(nil)
 	m.wg.Go(func() {
-		for retry.For(m.ctx, revokedEvery) {
+		for retry.Sleep(m.ctx, revokedEvery) {
 			known = s.follow(known)
 		}
 	})
@@ -295,7 +295,7 @@ func (i *issuing) catchUp(ctx context.Context) error {
 
 // awaitQuorum ends the master's time as a founder as soon as it is current.
 func (i *issuing) awaitQuorum(ctx context.Context) {
-	for i.catchUp(ctx) != nil && retry.For(ctx, i.options.Heartbeat) {
+	for i.catchUp(ctx) != nil && retry.Sleep(ctx, i.options.Heartbeat) {
 	}
 }
 

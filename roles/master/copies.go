@@ -32,7 +32,7 @@ type copyKeeper struct {
 // keepCopies sees to it that workers keep as many copies of blocks as is set for paths. It looks at large trees less often, and
 // so takes a tenth of the time at most.
 func (p copyKeeper) keepCopies(t *core.Term) {
-	for took := time.Duration(0); retry.For(t.Ctx, max(p.core.Options.CopiesEvery, 9*took)); {
+	for took := time.Duration(0); retry.Sleep(t.Ctx, max(p.core.Options.CopiesEvery, 9*took)); {
 		began := p.core.Now()
 		p.trimCopies(t.Ctx)
 		for _, one := range p.core.Settings.Current().List() {
@@ -131,7 +131,7 @@ func (d durableCopies) run(ctx context.Context) {
 		short   map[int64]bool // files, at the last check
 		took    time.Duration
 	)
-	for round, checked := 0, time.Now(); retry.For(ctx, max(min(d.every, workersCheck), 9*took)); {
+	for round, checked := 0, time.Now(); retry.Sleep(ctx, max(min(d.every, workersCheck), 9*took)); {
 		now := servingWorkers(d.registry.Status(time.Now()))
 		changed, since := !slices.Equal(now, serving), time.Since(checked)
 		if took = 0; !changed && since < d.every && (len(short) == 0 || since < copiesRetry) {

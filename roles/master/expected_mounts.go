@@ -63,7 +63,7 @@ func (e *expectedMounts) missing(store *metastore.Store) []string {
 
 // follow notices the mounts also while nobody calls.
 func (e *expectedMounts) follow(ctx context.Context, store *metastore.Store) {
-	for len(e.missing(store)) > 0 && retry.For(ctx, time.Second) {
+	for len(e.missing(store)) > 0 && retry.Sleep(ctx, time.Second) {
 	}
 }
 

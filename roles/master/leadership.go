@@ -69,7 +69,7 @@ func (m *Master) runLeader(t *core.Term) {
 		if t.Ctx.Err() == nil {
 			m.log.Warn("cannot prepare /", "ufs", secrets.MaskURI(m.options.RootUFS), "err", err)
 		}
-		if !retry.For(t.Ctx, time.Second) {
+		if !retry.Sleep(t.Ctx, time.Second) {
 			return
 		}
 	}
@@ -93,7 +93,7 @@ func (m *Master) runLeader(t *core.Term) {
 	m.wg.Go(func() { collectAbandoned(m.core, t) })
 	m.wg.Go(func() { objects.New(m.core, m.options.MultipartAfter).Collect(t.Ctx) })
 	m.wg.Go(func() {
-		for !m.options.ReadOnly && retry.For(t.Ctx, m.options.SweepEvery) {
+		for !m.options.ReadOnly && retry.Sleep(t.Ctx, m.options.SweepEvery) {
 			t.Writeback.Sweep(m.options.SweepEvery)
 		}
 	})
@@ -138,7 +138,7 @@ const indexesEvery = 10 * time.Second
 // keepIndexes keeps in every master's memory what it needs once it leads, so that no election is followed by a walk. It takes a tenth
 // of the time at most. The store's errors end the master elsewhere.
 func keepIndexes(ctx context.Context, co *core.Core, o *orphans) {
-	for took := time.Duration(0); retry.For(ctx, max(indexesEvery, 9*took)); {
+	for took := time.Duration(0); retry.Sleep(ctx, max(indexesEvery, 9*took)); {
 		_, _ = co.Store.Unfinished(ctx) // each time: an image drops the indexes
 		for _, set := range co.Settings.Current().List() {
 			if set.GetQuota() > 0 {
@@ -154,7 +154,7 @@ func keepIndexes(ctx context.Context, co *core.Core, o *orphans) {
 // forgetNames bounds the namespace for one leadership. It first gives workers and clients time to say what they use.
 func forgetNames(co *core.Core, t *core.Term) {
 	o := co.Options
-	if !retry.For(t.Ctx, min(o.TTLEvery, o.WorkerTimeout)) {
+	if !retry.Sleep(t.Ctx, min(o.TTLEvery, o.WorkerTimeout)) {
 		return
 	}
 	sweeper := metasync.Sweeper{
@@ -234,7 +234,7 @@ func hasLostBlocks(co *core.Core, file int64, now time.Time) bool {
 func collectAbandoned(co *core.Core, t *core.Term) {
 	began := co.Now()
 	touched := make(map[int64]time.Time) // by file: when it was seen to be written
-	for retry.For(t.Ctx, co.Options.AbandonedAfter/8) {
+	for retry.Sleep(t.Ctx, co.Options.AbandonedAfter/8) {
 		files, err := co.Store.Unfinished(t.Ctx)
 		if err != nil {
 			continue

@@ -323,7 +323,7 @@ func (m *Master) Close() error {
 // when ctx ends.
 func (m *Master) AwaitService(ctx context.Context) error {
 	for !m.serves() {
-		if !retry.For(ctx, m.options.Heartbeat) {
+		if !retry.Sleep(ctx, m.options.Heartbeat) {
 			return ctx.Err()
 		}
 	}
@@ -375,7 +375,7 @@ func (m *Master) Ready(ctx context.Context) error {
 		if applied >= status.Commit {
 			return nil
 		}
-		if !retry.For(ctx, m.options.Heartbeat/10) {
+		if !retry.Sleep(ctx, m.options.Heartbeat/10) {
 			return fmt.Errorf("this master catches up: it has applied entry %d of %d", applied, status.Commit)
 		}
 	}

@@ -61,7 +61,7 @@ func (s *adminService) Recover(ctx context.Context, req *clusterpb.RecoverReques
 	plan.Epoch = order.Epoch
 	s.log.Warn("recovering the cluster from this master alone", "mode", req.GetMode(), "pending", plan.GetPending(), "parked", plan.GetParked())
 	s.wg.Go(func() {
-		retry.For(s.ctx, s.options.Heartbeat) // for the answer to leave
+		retry.Sleep(s.ctx, s.options.Heartbeat) // for the answer to leave
 		s.fail(ErrRestart)
 	})
 	return plan, nil

@@ -63,7 +63,7 @@ func prepareSecrets(ctx context.Context, co *core.Core) bool {
 	}
 	if co.Keys.Configured() && !rootReady(co) {
 		for began := time.Now(); !sources.AllHeard(co.KeyHolders()) && time.Since(began) < keysWait; {
-			if !retry.For(ctx, co.Options.Heartbeat) {
+			if !retry.Sleep(ctx, co.Options.Heartbeat) {
 				return false
 			}
 		}
@@ -103,7 +103,7 @@ func (m *Master) keepSecrets() {
 				m.log.Debug("cannot seal the stored secrets yet", "err", err)
 			}
 		}
-		if !retry.For(m.ctx, m.options.SecretsEvery) {
+		if !retry.Sleep(m.ctx, m.options.SecretsEvery) {
 			return
 		}
 	}
@@ -222,7 +222,7 @@ func replaceSecrets(ctx context.Context, co *core.Core, state metastore.SecretsS
 
 // keepPurged purges whenever the state asks for it.
 func (m *Master) keepPurged() {
-	for wait, failures := m.options.SecretsEvery, 0; retry.For(m.ctx, wait); {
+	for wait, failures := m.options.SecretsEvery, 0; retry.Sleep(m.ctx, wait); {
 		err := m.purge(m.ctx)
 		if err == nil || m.ctx.Err() != nil {
 			wait, failures = m.options.SecretsEvery, 0

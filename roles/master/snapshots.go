@@ -63,7 +63,7 @@ func (l snapshotLeader) Flush(ctx context.Context, p string) error {
 			if err != nil || len(left.GetMounts()) == 0 || slices.ContainsFunc(left.GetMounts(), stuck) {
 				return err
 			}
-			if req.UpTo = left.GetUpTo(); !retry.For(ctx, 10*time.Millisecond) {
+			if req.UpTo = left.GetUpTo(); !retry.Sleep(ctx, 10*time.Millisecond) {
 				return ctx.Err()
 			}
 		}

@@ -25,7 +25,7 @@ import (
 
 // expireFiles looks, every so often, for files whose time is over.
 func (s *fileService) expireFiles(t *core.Term) {
-	for wait := min(core.TTLFirstCheck, s.core.Options.TTLEvery); retry.For(t.Ctx, wait); wait = s.core.Options.TTLEvery {
+	for wait := min(core.TTLFirstCheck, s.core.Options.TTLEvery); retry.Sleep(t.Ctx, wait); wait = s.core.Options.TTLEvery {
 		for _, mount := range s.core.Store.Mounts() {
 			if mount.Policy.TTL > 0 {
 				s.expireNamespace(t.Ctx, mount)

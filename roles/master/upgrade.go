@@ -48,7 +48,7 @@ func (u upgrader) convertJournal(t *core.Term) bool {
 			logged = err.Error()
 			u.core.Log.Warn("cannot convert the journal; will retry", "err", err)
 		}
-		if !retry.For(t.Ctx, time.Second) {
+		if !retry.Sleep(t.Ctx, time.Second) {
 			return false
 		}
 	}
@@ -79,7 +79,7 @@ func (u upgrader) finish(ctx context.Context) {
 	co := u.core
 	for co.Store.Format() < Format {
 		_ = u.raiseToCommonFormat(ctx, co.Quorum.MeetMembers(ctx)) // the next round repeats it
-		if co.Store.Format() < Format && !retry.For(ctx, time.Second) {
+		if co.Store.Format() < Format && !retry.Sleep(ctx, time.Second) {
 			return
 		}
 	}

@@ -231,7 +231,7 @@ const (
 // unnamedSource describes a version that is needed though no path leads to it; nil if it is none.
 func unnamedSource(ctx context.Context, co *core.Core, file int64, content []byte) *clusterpb.FileSource {
 	u, is := co.Store.Unnamed(file)
-	for began := time.Now(); u.Moving && time.Since(began) < movingWait && retry.For(ctx, movingPause); {
+	for began := time.Now(); u.Moving && time.Since(began) < movingWait && retry.Sleep(ctx, movingPause); {
 		u, is = co.Store.Unnamed(file)
 	}
 	if !is {

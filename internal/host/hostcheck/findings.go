@@ -1,6 +1,7 @@
 package hostcheck
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -29,7 +30,7 @@ func (f Facts) Findings() []Finding {
 	}
 	for _, n := range f.Names {
 		if n.Error != "" || len(n.Addresses) == 0 {
-			add(CheckNames, false, fmt.Sprintf("the name %s does not resolve: %s", n.Name, orText(n.Error, "it has no address")),
+			add(CheckNames, false, fmt.Sprintf("the name %s does not resolve: %s", n.Name, cmp.Or(n.Error, "it has no address")),
 				fmt.Sprintf("Add %s to DNS, or to /etc/hosts on %s, or set goosefs.network.hosts=%s=ADDRESS there.", n.Name, f.Host, n.Name))
 		}
 	}
@@ -118,13 +119,6 @@ func (f Facts) disks() (found []Finding) {
 }
 
 func gigabytes(n int64) string { return strconv.FormatFloat(float64(n)/(1<<30), 'f', 2, 64) + "GB" }
-
-func orText(text, otherwise string) string {
-	if text == "" {
-		return otherwise
-	}
-	return text
-}
 
 // Clocks finds hosts whose clocks differ from those of most. Hosts that do not tell the time are left out.
 func Clocks(answers []Answer) (found []Finding) {

@@ -19,6 +19,7 @@ import (
 	"unicode/utf8"
 
 	"goosefs/internal/pki"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire/pb"
 
 	"google.golang.org/grpc"
@@ -129,12 +130,7 @@ func (g *Gate) watch(ctx context.Context) (stop func()) {
 	}
 	ctx, stop = context.WithCancel(ctx)
 	go func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(askAgainAfter):
-			}
+		for retry.Sleep(ctx, askAgainAfter) {
 			if from, _ := g.originOf(ctx, true); !from.believed {
 				if from.proof == Unverified {
 					pki.PeerOf(ctx).Conn.Close()

@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
@@ -489,9 +490,7 @@ func LimitWait(ctx context.Context, log *slog.Logger, call func() error) error {
 			log.Warn("a call is waiting for a limit of the server", "for", warnAfter, "reason", status.Convert(err).Message())
 		}
 		waited += d
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, d) {
 			return status.FromContextError(ctx.Err()).Err()
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 )
 
@@ -133,10 +134,8 @@ func (p Process) await(ctx context.Context, ask func() (pki.Files, Answers, stri
 			p.Log.Info("this host has no certificate yet: waiting", "for", waitsFor, "answers", answers.String())
 			p.Waiting(waitsFor)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pause/2+rand.N(pause/2)) {
 			return ErrStopped
-		case <-time.After(pause/2 + rand.N(pause/2)):
 		}
 		if has, err := Installed(p.Folder); err != nil || Suffices(has, p.Role) {
 			return err

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"goosefs/internal/pki"
+	"goosefs/internal/retry"
 	"goosefs/internal/secrets"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
@@ -76,13 +77,9 @@ const (
 
 // Run gets this master a certificate. It goes on until ctx ends, since a master that began alone may still need that of another authority.
 func (m *Meeting) Run(ctx context.Context) {
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	pauses := retry.Backoff{First: minPause, Most: maxPause}
+	for m.Step(ctx); pauses.Wait(ctx); {
 		m.Step(ctx)
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
 	}
 }
 

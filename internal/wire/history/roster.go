@@ -15,6 +15,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"goosefs/internal/host"
 )
 
 // Roster knows the masters of a process's cluster, across restarts, and decides whether the process may follow another cluster.
@@ -213,13 +215,9 @@ func save(file string, r record) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(file), "masters-*.tmp")
+	text, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name())
-	if err := errors.Join(json.NewEncoder(f).Encode(r), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), file)
+	return host.WriteFile(file, append(text, '\n'), 0o600)
 }

@@ -31,7 +31,7 @@ const (
 type Pool struct {
 	dial     func(context.Context) (net.Conn, error)
 	header   metadata.MD
-	mismatch atomic.Int64 // when a call last failed with [blockcodec.ErrMismatch], in Unix nanoseconds
+	mismatch atomic.Int64 // when a call last failed with [ErrMismatch], in Unix nanoseconds
 
 	mu struct {
 		sync.Mutex

@@ -124,7 +124,7 @@ func (co *Core) Reap(t *Term) {
 		}
 		// While there is more, its result wakes the reaper again.
 		if _, err := co.Propose(t.Ctx, metastore.Reap{Header: co.Header()}); err != nil {
-			if !retry.For(t.Ctx, time.Second) {
+			if !retry.Sleep(t.Ctx, time.Second) {
 				return
 			}
 			t.wakeReaper()

@@ -210,7 +210,7 @@ func (t persistTask) begin(ctx context.Context, order *clusterpb.LoadOrder, piec
 	ctx, cancel := context.WithCancel(t.asUser(ctx))
 	defer cancel()
 	t.sending.Go(func() { // no worker says that the order is still being worked on
-		for retry.For(ctx, t.Options.PersistEvery) {
+		for retry.Sleep(ctx, t.Options.PersistEvery) {
 			t.mu.Lock()
 			t.mu.load.Hear(order.GetBatch(), t.Now())
 			t.mu.Unlock()

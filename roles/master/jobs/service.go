@@ -120,7 +120,7 @@ func (s *Service) end(ctx context.Context, id int64, status metastore.JobStatus,
 		if err == nil || refused(err) {
 			return
 		}
-		retry.For(ctx, time.Second)
+		retry.Sleep(ctx, time.Second)
 	}
 }
 

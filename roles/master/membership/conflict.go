@@ -52,7 +52,7 @@ func (q *Quorum) Introduce(ctx context.Context) {
 			c.patientUntil = time.Now().Add(patience)
 		}
 		q.setStanding(standing)
-		if standing == clusterpb.Peer_SETTLED || !retry.For(ctx, 2*q.cfg.Heartbeat) {
+		if standing == clusterpb.Peer_SETTLED || !retry.Sleep(ctx, 2*q.cfg.Heartbeat) {
 			return
 		}
 	}
@@ -83,7 +83,7 @@ func (q *Quorum) ranAloneUnused(ctx context.Context) bool {
 		if err == nil {
 			return q.raft.AlwaysAlone() && q.cfg.Unused()
 		}
-		if !retry.For(ctx, q.cfg.Heartbeat) {
+		if !retry.Sleep(ctx, q.cfg.Heartbeat) {
 			break
 		}
 	}

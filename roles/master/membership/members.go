@@ -68,7 +68,7 @@ func (q *Quorum) addMember(ctx context.Context, addr string) error {
 
 // Maintain looks after the members for as long as this master leads.
 func (q *Quorum) Maintain(ctx context.Context) {
-	for retry.For(ctx, q.maintainInterval()) {
+	for retry.Sleep(ctx, q.maintainInterval()) {
 		q.promote(ctx)
 		q.updateAddresses(ctx)
 		q.transferFromBadDisk(ctx)

@@ -143,9 +143,9 @@ func (a *peers) divergedMembers() map[uint64]string {
 // Watch meets the other members and the listed masters, until ctx ends.
 func (q *Quorum) Watch(ctx context.Context) {
 	var logged []string
-	for retry.For(ctx, peerInterval) {
+	for retry.Sleep(ctx, peerInterval) {
 		if q.leaving.Load() {
-			retry.For(ctx, q.cfg.Heartbeat) // for the answer to the administrator
+			retry.Sleep(ctx, q.cfg.Heartbeat) // for the answer to the administrator
 			q.leave()
 			return
 		}
@@ -290,7 +290,7 @@ func (s *journalService) Meet(ctx context.Context, other *clusterpb.Peer) (*clus
 // Messages takes raft's messages. Those of a leader that has just taken this master in wait until the log is open.
 func (s *journalService) Messages(stream grpc.ClientStreamingServer[clusterpb.RaftBatch, clusterpb.RaftAck]) error {
 	for s.raft.Load() == nil {
-		if !retry.For(stream.Context(), 20*time.Millisecond) {
+		if !retry.Sleep(stream.Context(), 20*time.Millisecond) {
 			return syscall.EAGAIN
 		}
 	}

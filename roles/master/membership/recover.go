@@ -109,7 +109,7 @@ func (q *Quorum) PlanRecovery(ctx context.Context, mode clusterpb.RecoverRequest
 // AwaitRecovery waits until the cluster of a fenced master has a leader in a later epoch. found is false if ctx ends first.
 func (q *Quorum) AwaitRecovery(ctx context.Context, old raftlog.Identity) (r raftlog.Recovery, found bool) {
 	q.log.Warn("this master is fenced: waiting for the leader of the recovered cluster", "at", q.otherConfigured())
-	for ; ctx.Err() == nil; retry.For(ctx, 2*q.cfg.Heartbeat) {
+	for ; ctx.Err() == nil; retry.Sleep(ctx, 2*q.cfg.Heartbeat) {
 		for _, p := range q.peerConns.exchangeAll(ctx, q.otherConfigured(), q.peer()) {
 			if fences(p, old.ClusterID, old.Recovery.Epoch) && p.GetLeader() != 0 {
 				q.search.note(p)

@@ -61,7 +61,7 @@ func (q *Quorum) Find(ctx context.Context) (Mode, raftlog.Identity) {
 			q.log.Info("this master's folder is empty: waiting for its cluster", "for", b.waitingFor)
 			said = b.waitingFor
 		}
-		if !retry.For(ctx, 2*q.cfg.Heartbeat) {
+		if !retry.Sleep(ctx, 2*q.cfg.Heartbeat) {
 			return Resume, raftlog.Identity{}
 		}
 	}

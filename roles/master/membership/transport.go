@@ -182,7 +182,7 @@ func (p *peer) run() {
 		}
 		p.drain()
 		p.t.unreachable(p.id, isDown(err))
-		retry.For(p.ctx, 100*time.Millisecond)
+		retry.Sleep(p.ctx, 100*time.Millisecond)
 	}
 }
 

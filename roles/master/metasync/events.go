@@ -199,7 +199,7 @@ func (q EventQueues) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	current := map[int64]subscription{}
-	for going := true; going; going = retry.For(ctx, mountsEvery) {
+	for going := true; going; going = retry.Sleep(ctx, mountsEvery) {
 		former := current
 		current = make(map[int64]subscription, len(former))
 		for _, m := range q.Mounts() {
@@ -226,7 +226,7 @@ func (q EventQueues) subscribe(ctx context.Context, mount, uri string, options m
 	for ; err != nil; queue, err = q.Open(uri, options) {
 		log.Warn("cannot open the queue of bucket events", "err", err)
 		state.receive.Store(new(err))
-		if !retry.For(ctx, mostPause) {
+		if !retry.Sleep(ctx, mostPause) {
 			return
 		}
 	}
@@ -248,12 +248,12 @@ func (q EventQueues) keepReceiving(ctx context.Context, queue ufs.EventQueue, st
 		n, err := q.receive(ctx, queue, state, log)
 		if err != nil && ctx.Err() == nil {
 			log.Warn("cannot receive bucket events", "err", err)
-			retry.For(ctx, wait)
+			retry.Sleep(ctx, wait)
 			wait = min(2*wait, mostPause)
 			continue
 		}
 		if wait = leastPause; n == 0 {
-			retry.For(ctx, emptyEvery-time.Since(began))
+			retry.Sleep(ctx, emptyEvery-time.Since(began))
 		}
 	}
 }

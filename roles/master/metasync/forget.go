@@ -52,7 +52,7 @@ type Sweeper struct {
 // Run sweeps until ctx ends.
 func (s *Sweeper) Run(ctx context.Context) {
 	var last time.Time
-	for rest := time.Duration(0); retry.For(ctx, max(checkEvery, rest)); {
+	for rest := time.Duration(0); retry.Sleep(ctx, max(checkEvery, rest)); {
 		if due := s.Unused > 0 && time.Since(last) >= s.Every; !due && !s.crowded() || !s.Ready() {
 			continue
 		}
@@ -99,7 +99,7 @@ func (s *Sweeper) round(ctx context.Context) (total int64, err error) {
 		if idle != max(minIdle, s.Unused) && !s.crowded() {
 			break // the hand stays at the oldest names
 		}
-		retry.For(ctx, time.Since(began))
+		retry.Sleep(ctx, time.Since(began))
 	}
 	return total, nil
 }

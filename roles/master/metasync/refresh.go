@@ -103,7 +103,7 @@ func (r *Refresher) Run(ctx context.Context) {
 		case <-r.wake:
 		}
 		for r.startDue(ctx, &running) {
-			if !retry.For(ctx, tick) {
+			if !retry.Sleep(ctx, tick) {
 				return
 			}
 		}
@@ -371,7 +371,7 @@ func (c *comparison) compareTree(ctx context.Context, t task) (tooLarge bool, er
 			c.table.noteSize(t.path, entries)
 			return false
 		}
-		return rest == 0 || retry.For(ctx, rest)
+		return rest == 0 || retry.Sleep(ctx, rest)
 	}})
 	return tooLarge, err
 }

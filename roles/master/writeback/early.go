@@ -117,7 +117,7 @@ func (e *EarlyUploads) Begin(ctx context.Context, f metastore.File) (begun *clus
 // awaitWorkers gives the workers a moment to report to a new leader.
 func (e *EarlyUploads) awaitWorkers(ctx context.Context) {
 	for began := time.Now(); !e.Workers.AnyLive() && time.Since(began) < silenceLimit && ctx.Err() == nil; {
-		retry.For(ctx, earlyAnswer)
+		retry.Sleep(ctx, earlyAnswer)
 	}
 }
 

@@ -204,7 +204,7 @@ func (e *EarlyUploads) endedParts(ctx context.Context, u *earlyUpload, req *clus
 		}
 	}
 	e.mu.Unlock()
-	retry.For(ctx, earlyAnswer)
+	retry.Sleep(ctx, earlyAnswer)
 	for p, sent := range named {
 		if !sent.inFlight() {
 			ended.Parts = append(ended.Parts, &clusterpb.EarlyPart{Index: p.GetIndex(), Source: p.GetSource(), Receipt: sent.receipt, Failure: sent.failure})

@@ -139,13 +139,13 @@ const (
 
 // abortAgain makes the second abort of an upload. Its record stays until then, so a new leader repeats it. Nothing waits for the third.
 func (t *try) abortAgain(s store, k *task) error {
-	retry.For(t.ctx, partsLand)
+	retry.Sleep(t.ctx, partsLand)
 	if t.ctx.Err() != nil {
 		return context.Cause(t.ctx)
 	}
 	l, d, upload := t.log, draftOf(k.Record), k.upload
 	l.running.Go(func() {
-		retry.For(l.ctx, copiesLand)
+		retry.Sleep(l.ctx, copiesLand)
 		if m := l.mountOf(t.mount.ID); l.ctx.Err() == nil && m.ID != 0 {
 			_ = l.useBucket(m, func(s store, _ uploads.Bucket) error { return s.Cancel(l.ctx, d, upload) })
 		}

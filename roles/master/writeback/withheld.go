@@ -44,7 +44,7 @@ func (l *Log) release(ctx context.Context, f metastore.File, reason string) erro
 // releaseAbandoned stores the files whose writers are gone, until the leadership ends.
 func (l *Log) releaseAbandoned() {
 	var since map[int64]time.Time // by id: when it was first seen without a writer
-	for retry.For(l.ctx, time.Second) {
+	for retry.Sleep(l.ctx, time.Second) {
 		files, _ := l.Store.Withheld(l.ctx) // it fails only when the master stops
 		before := since
 		since = map[int64]time.Time{}

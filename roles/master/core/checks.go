@@ -110,7 +110,7 @@ func (co *Core) AddMount(ctx context.Context, mount metastore.AddMount) error {
 	return err
 }
 
-// No recursive change passes through a followed link (see metastore/followed_link.go):
+// No recursive change passes through a followed link (see metastore/resolve.go):
 //
 //   - The masters' own walks stop at it, and a change of its name changes the link itself.
 //   - A writable mount shows it as a link, so programs stop there too.

@@ -7,7 +7,7 @@
 //
 //   - Where is a small file when close returns? In the raft log of a majority of the masters. The mount sends up to 64 KiB with the call
 //     that publishes the file, so one log entry makes the name and the bytes durable. The metastore keeps them until the file is persisted
-//     (publish_content.go, metastore/content.go).
+//     (publish_content.go, metastore/publish_file.go).
 //   - How does a removed file stay readable? The leader asks the mounts that use its directory whether it is open. If so, the inode stays
 //     without a name, and workers cache its bytes (open_files.go, roles/master/internal/sessions/keep.go).
 //   - Where are credentials encrypted? On the leader, before the command enters the log. Applying it needs no key (secrets.go,

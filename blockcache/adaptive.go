@@ -16,7 +16,7 @@ import (
 // a fixed part, until nobody reads it any more. Unlike in LIRS, a block is not overdue merely because it is older than that
 // distance. In a shuffled epoch that is true for most blocks that the epoch has yet to read.
 //
-// The part of once follows the returning blocks, as in ARC. Each [Share] has the three queues for itself (parts.go), and a block
+// The part of once follows the returning blocks, as in ARC. Each [Share] has the three queues for itself (policy.go), and a block
 // competes with the queues of all shares that it may take room from.
 //
 // Times and distances are in bytes of blocks that were used, by the clock of the history. What a use is, use.go decides.

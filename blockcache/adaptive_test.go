@@ -209,7 +209,7 @@ func TestWantedBlocksStay(t *testing.T) {
 	put(t, f, 0, 8*mib)
 	f.Release()
 	c.dirs[0].age(c.touches.Load(), 0)
-	c.round(t.Context())
+	c.evictor.round(t.Context())
 	if c.CachedBytes(20) != 8*mib || c.CachedBytes(1) != mib || c.CachedBytes(2) != 0 || f.entry.wanted.Load() != 0 {
 		t.Errorf("cached are %d bytes of the new file, %d of the wanted old one, %d of the next", c.CachedBytes(20), c.CachedBytes(1), c.CachedBytes(2))
 	}
@@ -227,7 +227,7 @@ func TestAPassingFileIsNotShared(t *testing.T) {
 		}
 		check(t, f, off, mib)
 	}
-	wait.Until(t, "the first block is evicted", func() bool { c.round(t.Context()); return f.Evicted(0) })
+	wait.Until(t, "the first block is evicted", func() bool { c.evictor.round(t.Context()); return f.Evicted(0) })
 	if f.Evicted(6*mib) || c.CachedBytes(12) != mib {
 		t.Error("a block that was never cached counts as evicted, or the hottest file is gone")
 	}

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 )
 
@@ -24,7 +23,7 @@ func (c *Cache) bodyFor(e *entry, content []byte, near bool) (b *body, stored bo
 		if d == nil {
 			return nil, false
 		}
-		if c.checkInPlace(d) != nil {
+		if c.keeper.checkInPlace(d) != nil {
 			continue
 		}
 		form, cost := asPair, overhead(e.info, d.quota.Load())
@@ -35,7 +34,7 @@ func (c *Cache) bodyFor(e *entry, content []byte, near bool) (b *body, stored bo
 			form, cost = asSealed, nameSpace+allocated(e.info, 0)
 		}
 		cost += pageSize // perhaps for the shard
-		if !c.reserve(d, cost, near) {
+		if !c.evictor.reserve(d, cost, near) {
 			return nil, false
 		}
 		b, stored, err := c.create(e, d, form, cost, content, near)
@@ -48,10 +47,10 @@ func (c *Cache) bodyFor(e *entry, content []byte, near bool) (b *body, stored bo
 		case noFault:
 			return b, stored
 		case faultDevice:
-			c.failDir(d, err) // and try the next
+			c.table.failDir(d, err) // and try the next
 		case faultSpace:
 			d.full()
-			c.wake()
+			c.evictor.wake()
 			return nil, false
 		default:
 			c.log.Warn("cannot create a cache file", "err", err)
@@ -99,7 +98,7 @@ func (c *Cache) create(e *entry, d *dir, form bodyForm, cost int64, content []by
 		cost -= pageSize // the shard stays
 	}
 	if form == asRecord {
-		b, err = c.createPacked(e, d, content, near)
+		b, err = d.packer.createPacked(e, content, near)
 	} else {
 		b, err = c.createFiles(e, d, form, cost, content, near)
 	}
@@ -119,7 +118,7 @@ func (c *Cache) create(e *entry, d *dir, form bodyForm, cost int64, content []by
 	}
 	e.mu.Unlock()
 	if failed != nil {
-		c.retire(b)
+		c.table.retire(b)
 		return nil, false, failed
 	}
 	if k != nil {
@@ -179,11 +178,11 @@ func (d *dir) makeShard(id int64) (made bool, err error) {
 
 // createPair creates the data, which is one hole, and its index. If it fails, nothing is left.
 func (c *Cache) createPair(d *dir, info FileInfo) (data, index diskFile, err error) {
-	data, err = c.createSparse(d.dataPath(info.ID), info.Length)
+	data, err = c.open.createSparse(d.dataPath(info.ID), info.Length)
 	if err != nil {
 		return nil, nil, err
 	}
-	index, err = c.createSparse(d.indexPath(info.ID), indexSize(info))
+	index, err = c.open.createSparse(d.indexPath(info.ID), indexSize(info))
 	if err == nil {
 		_, err = index.WriteAt(header{storeID: c.storeID, info: info}.encode(), 0)
 	}
@@ -199,8 +198,8 @@ func (c *Cache) createPair(d *dir, info FileInfo) (data, index diskFile, err err
 }
 
 // createSparse creates a file that is one hole. Its full length keeps file systems from preallocating later.
-func (c *Cache) createSparse(path string, size int64) (diskFile, error) {
-	f, err := c.createNew(path)
+func (open opener) createSparse(path string, size int64) (diskFile, error) {
+	f, err := open.createNew(path)
 	if err != nil {
 		return nil, err
 	}
@@ -213,104 +212,12 @@ func (c *Cache) createSparse(path string, size int64) (diskFile, error) {
 }
 
 // createNew creates an empty file.
-func (c *Cache) createNew(path string) (diskFile, error) {
-	f, err := c.open(path, os.O_RDWR|os.O_CREATE|os.O_EXCL)
+func (open opener) createNew(path string) (diskFile, error) {
+	f, err := open(path, os.O_RDWR|os.O_CREATE|os.O_EXCL)
 	if os.IsExist(err) { // a stranger: our own names are unlinked by their owner
 		if err = os.Remove(path); err == nil {
-			f, err = c.open(path, os.O_RDWR|os.O_CREATE|os.O_EXCL)
+			f, err = open(path, os.O_RDWR|os.O_CREATE|os.O_EXCL)
 		}
 	}
 	return f, err
-}
-
-// reserve reserves n bytes of a directory, and evicts for them if need be. The space that it frees is earmarked, or writers that arrive
-// meanwhile would take it. The caller holds no lock.
-func (c *Cache) reserve(d *dir, n int64, near bool) bool {
-	if c.reserveFree(d, n, near) {
-		return true
-	}
-	d.evicting.Lock()
-	defer d.evicting.Unlock()
-	d.mu.Lock()
-	d.mu.earmark = n
-	d.mu.Unlock()
-	ok := c.makeRoom(d, n, near)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.mu.earmark = 0; ok {
-		ok, _ = d.reserveLocked(n, near)
-	}
-	return ok
-}
-
-// reserveFree reserves n bytes if they are free, and wakes the evictor above the high watermark. It does not wait.
-func (c *Cache) reserveFree(d *dir, n int64, near bool) bool {
-	ok, full := d.reserve(n, near)
-	if full {
-		c.wake()
-	}
-	return ok
-}
-
-// reserve takes n bytes out of the directory's room, all or none. full says that the evictor is wanted, which near copies
-// never cause.
-func (d *dir) reserve(n int64, near bool) (ok, full bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.reserveLocked(n, near)
-}
-
-func (d *dir) reserveLocked(n int64, near bool) (ok, full bool) {
-	full = float64(d.mu.used-d.mu.owed+n) > d.tier.high*float64(d.mu.limit)
-	if d.mu.failed != nil || d.mu.used+d.mu.earmark+n > d.mu.limit || near && (full || d.noPunch.Load()) {
-		return false, !near
-	}
-	d.mu.used += n
-	return true, full
-}
-
-// maxTries limits how often a writer evicts to get space: blocks of files that other processes have open free none.
-const maxTries = 8
-
-// makeRoom evicts just enough for n more bytes and reports whether there is space. Near copies are made room for by near
-// copies only. The caller holds dir.evicting.
-func (c *Cache) makeRoom(d *dir, n int64, near bool) bool {
-	for range maxTries {
-		s := d.state()
-		if near {
-			s.limit, s.used = int64(d.tier.high*float64(s.limit)), s.used-s.owed
-		}
-		if s.used+n <= s.limit {
-			return true
-		}
-		s.cold = d.cold(n - (s.limit - s.used))
-		if near || !c.evicts && d != c.spool {
-			s.cold = slices.DeleteFunc(s.cold, func(k candidate) bool { return k.heat.class != nearClass })
-		}
-		victims := planRoom(s, n)
-		if victims == nil {
-			return false
-		}
-		if victims[len(victims)-1].spared && c.pollShared(s.cold) {
-			continue
-		}
-		for _, v := range victims {
-			c.evict(v)
-		}
-	}
-	return false
-}
-
-// pollShared reports whether other processes have closed the file of a candidate that is not spared, since the last poll.
-func (c *Cache) pollShared(cold []candidate) (closed bool) {
-	for _, k := range cold {
-		if k.block == nil {
-			continue
-		}
-		if b := k.block.body; !k.spared && b.shared.Load() {
-			c.shared.pollBody(b) // a change is found again when the evictor looks
-			closed = closed || !b.shared.Load()
-		}
-	}
-	return closed
 }

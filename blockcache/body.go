@@ -53,16 +53,16 @@ type body struct {
 
 	trusted   int64       // chunks that were written or verified since the cache was opened, see verify.go
 	written   int64       // when the data file was last changed by us, by its own time of change
-	adopted   int64       // mtime of a data file that still has its writer's name, see adopt.go; 0: it has none
+	adopted   int64       // mtime of a data file that still has its writer's name, see create.go; 0: it has none
 	writing   int         // claims that are being written
 	shared    atomic.Bool // a descriptor was handed out and may be open, see shared.go
 	kept      atomic.Bool // the only copy: never evicted, see create.go
 	spare     atomic.Bool // it is kept, and another worker keeps it too, see near.go
-	badSector atomic.Bool // the disk could not read a chunk, see bad_sectors.go
+	badSector atomic.Bool // the disk could not read a chunk, see scrub.go
 	counted   atomic.Bool // in the keptBytes of its directory
-	pinned    atomic.Bool // never evicted until somebody says so, see pin.go
+	pinned    atomic.Bool // never evicted until somebody says so, see [Cache.Pin]
 	cataloged atomic.Bool // the catalog may list it as complete
-	deferred  atomic.Bool // its index has not been read yet, and it has no pages, see deferred.go
+	deferred  atomic.Bool // its index has not been read yet, and it has no pages, see catalog_load.go
 	// witness stays open from the unlink on, to notice a holder elsewhere.
 	witness *pair
 }
@@ -83,7 +83,7 @@ type block struct {
 	evicting bool         // the evictor owns it; entry.mu
 	pins     atomic.Int32 // calls under way
 	charge   atomic.Int64 // bytes allocated for its chunks
-	streamed atomic.Int64 // bytes of long reads, see uncached.go
+	streamed atomic.Int64 // bytes of long reads, see disk.go
 	near     atomic.Bool  // a near copy, see near.go; set under entry.mu
 	retired  atomic.Bool  // never to be ranked again; set under dir.mu
 	row      *row         // nil: it is not ranked; dir.mu
@@ -219,12 +219,11 @@ func (b *body) bytesLocked() (n int64) {
 	return n
 }
 
-// FORMERLY Package smallmap has a map that allocates nothing for its first entry.
+// smallMap is a map that allocates nothing for its first entry. The zero value is empty. After a copy, only one of the two may be used;
+// see [smallMap.Clone].
 //
 // Go's map takes two objects and room for eight entries. Caches hold millions of files that have one block each, so such maps would be
 // a third of their memory, and of the garbage collector's work.
-
-// smallMap is used like a Go map. The zero value is empty. After a copy, only one of the two may be used; see [smallMap.Clone].
 type smallMap[K comparable, V any] struct {
 	key   K
 	value V

@@ -11,57 +11,55 @@ import (
 // maxSpan is how many chunks one step of a read or a put handles at most.
 const maxSpan = 16
 
-// Cache is an open cache. Its methods, and those of its Files, may be called
-// from any goroutine.
+// Cache is an open cache. Its methods, and those of its Files, may be called from any goroutine. It reads and writes files itself,
+// and leaves the rest to its parts: see "Parts" in the package comment.
 type Cache struct {
-	log        *slog.Logger
-	notes      string // see Options
-	neighbor   Neighbor
-	open       opener
-	storeID    int64
-	tiers      []*tier
-	dirs       []*dir  // of all tiers, and the spool
-	disks      []*tier // where durable files go: the tiers without their directories in memory, or the spool
-	spool      *dir    // nil: none is open
-	evicts     bool    // the policy evicts
-	pack       bool    // see Options
-	trustDisks bool
-	past       history // of the adaptive policy
+	resources
 
-	fds        *descriptors
-	changes    *changeLog
-	counts     counters
-	shared     *sharedFiles
+	table    fileTable
+	evictor  evictor
+	keeper   dirKeeper
+	catalogs cataloger
+	loader   loader
+	watcher  diskWatcher
+	scrubber scrubber
+	mover    mover
+
+	pack       bool // see Options
 	unverified *fileQueue
-	hot        *fileQueue   // files that may belong in a faster tier; nil: files do not move
-	demotions  atomic.Int64 // bytes that the evictor may still move down in this second
 	placed     placements
-	hangs      hangs
-	touches    atomic.Uint64
 	writers    atomic.Uint64 // ever
 	scratch    sync.Pool     // of *scratch
-
-	kick      chan struct{} // wakes the evictor; holds one
-	spoolKick chan struct{} // the same for the goroutine that empties the spool
-	stop      context.CancelFunc
-	evictor   sync.WaitGroup // and the other goroutines
-
-	// running is read-held by each call; Close takes it to set closed.
-	running sync.RWMutex
-	closed  bool
-
-	// cluster is held while the directories change to another cluster.
-	cluster sync.Mutex
+	stop       context.CancelFunc
 
 	shares struct {
 		sync.Mutex
 		table []namedShare
 	}
+}
 
-	files struct {
-		sync.RWMutex
-		byID map[int64]*entry
-	}
+// resources are what all parts of a cache use: its directories, descriptors, clocks and counters.
+type resources struct {
+	log     *slog.Logger
+	open    opener
+	storeID int64
+	tiers   []*tier
+	dirs    []*dir  // of all tiers, and the spool
+	disks   []*tier // where durable files go: the tiers without their directories in memory, or the spool
+	spool   *dir    // nil: none is open
+	past    history // of the adaptive policy
+
+	fds     *descriptors
+	shared  *sharedFiles
+	changes *changeLog
+	counts  counters
+	touches atomic.Uint64
+
+	background sync.WaitGroup // the goroutines of all parts
+
+	// running is read-held by each call; Close takes it to set closed.
+	running sync.RWMutex
+	closed  bool
 }
 
 // scratch is what one step of a read or a put works in.
@@ -73,10 +71,8 @@ type scratch struct {
 // counters are Stats in the making.
 type counters struct {
 	hits, misses, bytesRead, bytesKept atomic.Int64
-	evictedBlocks, evictedBytes        atomic.Int64
 	damaged, quarantined               atomic.Int64
 	notKept, notKeptBytes              atomic.Int64
-	scrubbed, scrubPasses, rotten      atomic.Int64
 }
 
 // File is a handle on a file's cached bytes. It pins nothing: what is cached
@@ -101,41 +97,15 @@ func (c *Cache) Acquire(info FileInfo) (*File, error) {
 		return nil, info.failure("acquire", syscall.EBADF)
 	}
 	for {
-		e, ok := c.acquire(info)
+		e, ok := c.table.acquire(info)
 		if ok {
-			c.readDeferred(e.body())
+			c.table.readDeferred(e.body())
 			return &File{cache: c, entry: e}, nil
 		}
 		c.log.Warn("the length or block size of a cached file changed, dropped", "file", info.ID,
 			"was", e.info.Length, "is", info.Length)
-		c.expel(e)
+		c.table.expel(e)
 	}
-}
-
-// acquire counts a handle on the entry of the id. It is false if that is of another length or block size.
-func (c *Cache) acquire(info FileInfo) (*entry, bool) {
-	c.files.Lock()
-	defer c.files.Unlock()
-	e := c.findLocked(info.ID)
-	if e == nil {
-		e = &entry{info: info}
-		c.files.byID[info.ID] = e
-	}
-	return e.held(), e.info == info
-}
-
-// expel empties an entry for good and makes room for another of its id.
-func (c *Cache) expel(e *entry) (dropped int64) {
-	e.mu.Lock()
-	e.mu.retired = true
-	e.mu.Unlock()
-	dropped = c.drop(e)
-	c.files.Lock()
-	defer c.files.Unlock()
-	if c.files.byID[e.info.ID] == e {
-		delete(c.files.byID, e.info.ID)
-	}
-	return dropped
 }
 
 // Release ends the handle; calls on it fail with EBADF from then on.
@@ -149,40 +119,7 @@ func (f *File) Release() {
 	if f.wants.Load() {
 		f.entry.wanted.Add(-1)
 	}
-	f.cache.release(f.entry)
-}
-
-// forgetIdle forgets an entry that nobody has a handle on and of which nothing
-// is on disk, or whose file can be dormant.
-func (c *Cache) forgetIdle(e *entry) {
-	c.files.Lock()
-	defer c.files.Unlock()
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.mu.handles == 0 && e.mu.body != nil && e.mu.unlinking == 0 && !e.mu.retired {
-		e.mu.body.deactivateLocked()
-	}
-	if e.mu.handles == 0 && e.mu.body == nil && e.mu.unlinking == 0 && c.files.byID[e.info.ID] == e {
-		delete(c.files.byID, e.info.ID)
-	}
-}
-
-// lookup is the entry of an id, or nil. It misses dormant files: see [Cache.hold].
-func (c *Cache) lookup(id int64) *entry {
-	c.files.RLock()
-	defer c.files.RUnlock()
-	return c.files.byID[id]
-}
-
-// entries is a snapshot of all entries. Dormant files have none.
-func (c *Cache) entries() []*entry {
-	c.files.RLock()
-	defer c.files.RUnlock()
-	all := make([]*entry, 0, len(c.files.byID))
-	for _, e := range c.files.byID {
-		all = append(all, e)
-	}
-	return all
+	f.cache.table.release(f.entry)
 }
 
 // Close waits for the calls under way, stops the evictor and unlocks the
@@ -196,8 +133,8 @@ func (c *Cache) Close() error {
 		return nil
 	}
 	c.stop()
-	c.evictor.Wait()
-	c.checkpointAll()
+	c.background.Wait()
+	c.catalogs.checkpointAll()
 	c.shared.close()
 	c.fds.closeIdle()
 	for _, d := range c.dirs {
@@ -207,7 +144,7 @@ func (c *Cache) Close() error {
 		}
 		d.mu.orphans = nil
 		d.mu.Unlock()
-		d.closePack()
+		d.packer.closePack()
 	}
 	return unlockAll(c.dirs)
 }
@@ -217,8 +154,8 @@ func (c *Cache) Close() error {
 func (c *Cache) Info(id int64) (FileInfo, bool) {
 	c.running.RLock()
 	defer c.running.RUnlock()
-	e := c.hold(id)
-	defer c.release(e)
+	e := c.table.hold(id)
+	defer c.table.release(e)
 	if e == nil || c.closed {
 		return FileInfo{}, false
 	}
@@ -228,8 +165,8 @@ func (c *Cache) Info(id int64) (FileInfo, bool) {
 // Has says whether the cache keeps a file for the bytes of id, however few they are. Unlike [Cache.Info] it does not speak of
 // those on which somebody only has a handle.
 func (c *Cache) Has(id int64) bool {
-	e := c.hold(id)
-	defer c.release(e)
+	e := c.table.hold(id)
+	defer c.table.release(e)
 	if e == nil {
 		return false
 	}
@@ -241,8 +178,8 @@ func (c *Cache) Has(id int64) bool {
 // InCluster says whether all that is cached is of that cluster already: then
 // SetCluster changes nothing.
 func (c *Cache) InCluster(cluster string) bool {
-	c.cluster.Lock()
-	defer c.cluster.Unlock()
+	c.keeper.cluster.Lock()
+	defer c.keeper.cluster.Unlock()
 	for _, d := range c.dirs {
 		if !d.isFailed() && d.cluster != cluster {
 			return false
@@ -254,8 +191,8 @@ func (c *Cache) InCluster(cluster string) bool {
 // Pin says whether what is cached of a file must stay, whatever else needs room. It holds while something of the file is
 // cached, and not after a restart. It ignores files that are not cached.
 func (c *Cache) Pin(id int64, pinned bool) {
-	e := c.hold(id)
-	defer c.release(e)
+	e := c.table.hold(id)
+	defer c.table.release(e)
 	if e == nil {
 		return
 	}

@@ -23,7 +23,6 @@ import (
 // the [recovery] or by its name. So its errors fail no call. The log never has a gap: after an entry that could not be written it
 // takes no more. packer.mu guards the fields.
 type catalog struct {
-	open     opener
 	file     diskFile // nil: there is none
 	size     int64
 	snapshot int64 // bytes before the log
@@ -54,23 +53,23 @@ func (l *catalog) close() {
 }
 
 // logLocked appends entries to the log, and creates the catalog if there is none.
-func (d *dir) logLocked(entries []byte) {
-	l := &d.packer.mu.catalog
-	if l.stale || d.isFailed() {
+func (pk *packer) logLocked(entries []byte) {
+	l := &pk.mu.catalog
+	if l.stale || pk.dir.isFailed() {
 		return
 	}
 	l.stale = true
 	frame := frameOf(entries)
 	if l.file == nil {
-		file, err := l.open(d.catalogPath(), os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+		file, err := pk.open(pk.dir.catalogPath(), os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 		if err != nil {
 			return
 		}
-		empty := frameOf(appendEntry(headerEntry(d.storeID, d.packer.mu.cluster), entryEnd))
+		empty := frameOf(appendEntry(headerEntry(pk.dir.storeID, pk.mu.cluster), entryEnd))
 		l.file, l.snapshot, frame = file, int64(len(empty)), append(empty, frame...)
 	}
 	size := l.size + int64(len(frame))
-	if !d.chargeState(&l.charged, d.unpaid(size), false) {
+	if !pk.dir.chargeState(&l.charged, pk.dir.unpaid(size), false) {
 		return
 	}
 	if _, err := l.file.WriteAt(frame, l.size); err == nil {
@@ -102,73 +101,79 @@ func (b *body) noteChanged() {
 	if b.cataloged.Swap(false) {
 		b.dir.packer.mu.Lock()
 		defer b.dir.packer.mu.Unlock()
-		b.dir.logLocked(appendEntry(nil, entryChanged, uint64(b.entry.info.ID)))
+		b.dir.packer.logLocked(appendEntry(nil, entryChanged, uint64(b.entry.info.ID)))
 	}
 }
 
-func (d *dir) removeCatalogLocked() {
-	l := &d.packer.mu.catalog
+func (pk *packer) removeCatalogLocked() {
+	l := &pk.mu.catalog
 	l.close()
 	l.stale, l.removals = false, l.removals+1
-	if d.chargeState(&l.charged, 0, true) {
-		_ = os.Remove(d.catalogPath()) // or it is overwritten
+	if pk.dir.chargeState(&l.charged, 0, true) {
+		_ = os.Remove(pk.dir.catalogPath()) // or it is overwritten
 	}
 }
 
 // logIsLong reports whether the log calls for a checkpoint.
-func (d *dir) logIsLong() bool {
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
-	l := &d.packer.mu.catalog
+func (pk *packer) logIsLong() bool {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	l := &pk.mu.catalog
 	return l.stale || l.size-l.snapshot > max(leastLog, l.snapshot/2)
 }
 
+// cataloger runs the checkpoints of the catalogs and the history, and the recovery of what a catalog lacks (pack.go).
+type cataloger struct {
+	*resources
+	table *fileTable
+}
+
 // maintainCatalog finishes the recovery of a directory, and then makes its checkpoints, until ctx ends.
-func (c *Cache) maintainCatalog(ctx context.Context, d *dir) {
+func (cat *cataloger) maintainCatalog(ctx context.Context, d *dir) {
 	tick := time.NewTicker(roundInterval)
 	defer tick.Stop()
-	due, saved, failed := time.Now().Add(checkpointEvery), c.touches.Load(), false
+	due, saved, failed := time.Now().Add(checkpointEvery), cat.touches.Load(), false
 	for {
-		c.recoverPack(ctx, d, math.MaxInt)
+		cat.recoverPack(ctx, d, math.MaxInt)
 		if !received(ctx, tick.C) {
 			return
 		}
-		began, touches := time.Now(), c.touches.Load()
-		if d.isWell() && (began.After(due) && touches != saved || !failed && d.logIsLong()) {
-			saved, failed = touches, !c.checkpoint(d)
+		began, touches := time.Now(), cat.touches.Load()
+		if d.isWell() && (began.After(due) && touches != saved || !failed && d.packer.logIsLong()) {
+			saved, failed = touches, !cat.checkpoint(d)
 			due = time.Now().Add(max(checkpointEvery, checkpointPart*time.Since(began)))
 		}
 	}
 }
 
 // checkpointAll is for a cache that is being closed.
-func (c *Cache) checkpointAll() {
+func (cat *cataloger) checkpointAll() {
 	var all sync.WaitGroup
-	for _, d := range c.dirs {
-		all.Go(func() { c.checkpoint(d) })
+	for _, d := range cat.dirs {
+		all.Go(func() { cat.checkpoint(d) })
 	}
 	all.Wait()
 }
 
 // checkpoint stores what is known of a directory, and reports whether it has. Calls for one directory must not overlap.
-func (c *Cache) checkpoint(d *dir) bool {
-	if d == c.spool || !d.isWell() {
+func (cat *cataloger) checkpoint(d *dir) bool {
+	if d == cat.spool || !d.isWell() {
 		return false
 	}
 	if id, err := d.readIdentity(); err != nil || id.StoreID != d.storeID {
 		return false // it was emptied, or its disk is gone
 	}
-	err := errors.Join(c.writeCatalog(d), c.writeHistory(d))
+	err := errors.Join(d.packer.writeCatalog(), cat.writeHistory(d))
 	if err != nil {
-		c.log.Warn("cannot store the catalog of a cache directory; the next start may take longer", "path", d.path, "err", err)
+		cat.log.Warn("cannot store the catalog of a cache directory; the next start may take longer", "path", d.path, "err", err)
 	}
 	return err == nil
 }
 
 // writeCatalog takes a snapshot while the rows change, and then appends what was logged meanwhile.
-func (c *Cache) writeCatalog(d *dir) (err error) {
-	l, temp := &d.packer.mu.catalog, d.catalogPath()+tempSuffix
-	file, err := c.open(temp, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+func (pk *packer) writeCatalog() (err error) {
+	l, temp := &pk.mu.catalog, pk.dir.catalogPath()+tempSuffix
+	file, err := pk.open(temp, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return err
 	}
@@ -177,23 +182,23 @@ func (c *Cache) writeCatalog(d *dir) (err error) {
 			_, _ = file.Close(), os.Remove(temp)
 		}
 	}()
-	d.packer.mu.Lock()
-	before, p := *l, d.packer.mu.current
-	w := &frameWriter{file: file, entries: headerEntry(d.storeID, d.packer.mu.cluster)}
-	d.packer.mu.Unlock()
-	if d.writeSnapshot(w, p); w.err == nil && w.size > leastLog { // a smaller one is soon rebuilt
+	pk.mu.Lock()
+	before, p := *l, pk.mu.current
+	w := &frameWriter{file: file, entries: headerEntry(pk.dir.storeID, pk.mu.cluster)}
+	pk.mu.Unlock()
+	if pk.dir.writeSnapshot(w, p); w.err == nil && w.size > leastLog { // a smaller one is soon rebuilt
 		w.err = file.Sync()
 	}
 
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
-	if w.err != nil || l.removals != before.removals || d.packer.mu.current != p || d.isFailed() {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	if w.err != nil || l.removals != before.removals || pk.mu.current != p || pk.dir.isFailed() {
 		return w.err
 	}
 	from := max(before.size, l.snapshot)
 	logged, err := io.Copy(io.NewOffsetWriter(file, w.size), io.NewSectionReader(l.file, from, max(0, l.size-from)))
 	if err == nil {
-		err = os.Rename(temp, d.catalogPath())
+		err = os.Rename(temp, pk.dir.catalogPath())
 	}
 	if err != nil {
 		return err
@@ -201,7 +206,7 @@ func (c *Cache) writeCatalog(d *dir) (err error) {
 	l.close()
 	l.file, l.size, l.snapshot, l.stale = file, w.size+logged, w.size, l.stale && !before.stale
 	file = nil
-	d.chargeState(&l.charged, d.unpaid(l.size), true)
+	pk.dir.chargeState(&l.charged, pk.dir.unpaid(l.size), true)
 	return nil
 }
 

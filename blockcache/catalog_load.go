@@ -24,30 +24,30 @@ type restoration struct {
 }
 
 // loadCatalog opens the pack of a directory and reads its catalog.
-func (c *Cache) loadCatalog(d *dir) (*restoration, error) {
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
-	d.packer.mu.cluster = d.cluster
-	p, err := c.openPack(d)
+func (pk *packer) loadCatalog() (*restoration, error) {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	pk.mu.cluster = pk.dir.cluster
+	p, err := pk.openPack()
 	if err != nil {
 		return nil, err
 	}
-	_ = os.Remove(d.catalogPath() + tempSuffix)
-	r := &restoration{dir: d, pack: p, files: map[int64][]savedBlock{}, changed: map[int64]bool{}}
-	l := &d.packer.mu.catalog
-	if file, err := c.open(d.catalogPath(), os.O_RDWR); err == nil {
-		l.file, l.size = file, readEntries(file, headerEntry(d.storeID, d.cluster), r.take)
+	_ = os.Remove(pk.dir.catalogPath() + tempSuffix)
+	r := &restoration{dir: pk.dir, pack: p, files: map[int64][]savedBlock{}, changed: map[int64]bool{}}
+	l := &pk.mu.catalog
+	if file, err := pk.open(pk.dir.catalogPath(), os.O_RDWR); err == nil {
+		l.file, l.size = file, readEntries(file, headerEntry(pk.dir.storeID, pk.dir.cluster), r.take)
 		l.snapshot, l.stale = r.snapshot, file.Truncate(l.size) != nil
-		d.chargeState(&l.charged, d.unpaid(l.size), true)
+		pk.dir.chargeState(&l.charged, pk.dir.unpaid(l.size), true)
 	}
 	if l.file != nil && r.snapshot == 0 { // without the log, nothing says which of its files are gone
-		c.log.Warn("the catalog of a cache directory is damaged, and is rebuilt", "path", d.catalogPath())
-		d.removeCatalogLocked()
-		d.mu.rows, r.files = rows{}, nil
+		pk.log.Warn("the catalog of a cache directory is damaged, and is rebuilt", "path", pk.dir.catalogPath())
+		pk.removeCatalogLocked()
+		pk.dir.mu.rows, r.files = rows{}, nil
 	}
 	if p != nil {
 		r.placeRecords()
-		d.usePackLocked(p)
+		pk.usePackLocked(p)
 	}
 	return r, nil
 }
@@ -207,24 +207,24 @@ func (r *restoration) deferredBody(id int64) *body {
 
 // readDeferred reads the index of a body if that is still to do, and reports whether the body can be used. If the catalog was
 // wrong, the body is replaced by what is on the disk. The caller holds no lock of its entry.
-func (c *Cache) readDeferred(b *body) bool {
+func (ft *fileTable) readDeferred(b *body) bool {
 	if b == nil || !b.deferred.Load() {
 		return true
 	}
 	if !b.dir.isHung() {
-		c.openFailed(b, c.readIndex(b))
+		ft.openFailed(b, ft.readIndex(b))
 	}
 	return !b.deferred.Load()
 }
 
-func (c *Cache) readIndex(b *body) error {
+func (ft *fileTable) readIndex(b *body) error {
 	e, d := b.entry, b.dir
 	e.names.Lock()
 	defer e.names.Unlock()
 	if e.body() != b || !b.deferred.Load() {
 		return nil
 	}
-	l, err := c.loadPair(d, e.info.ID)
+	l, err := ft.loadPair(d, e.info.ID)
 	if err != nil || l.body == nil || l.body.entry.info != e.info {
 		return cmp.Or(err, errLength)
 	}
@@ -237,13 +237,13 @@ func (c *Cache) readIndex(b *body) error {
 		b.deferred.Store(false)
 	default:
 		keys, _ := b.detachLocked()
-		c.fds.forget(b)
+		ft.fds.forget(b)
 		found.entry, e.mu.body, b.successor = e, found, found
 		found.pinned.Store(b.pinned.Load())
 		found.countKept(found.kept.Load())
 		d.charge(found.charge - b.charge)
-		c.rankFound(found)
-		c.noteAll(keys)
+		ft.rankFound(found)
+		ft.noteAll(keys)
 	}
 	return nil
 }

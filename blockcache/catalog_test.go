@@ -67,7 +67,7 @@ func counting(o *Options, op, text string) *atomic.Int64 {
 // kill ends a cache without a checkpoint.
 func kill(c *Cache) {
 	for _, d := range c.dirs {
-		c.setStall(d, Slow, "killed")
+		c.watcher.setStall(d, Slow, "killed")
 	}
 	c.Close()
 }
@@ -87,8 +87,8 @@ func TestAStartReadsTheCatalogAndNotTheFiles(t *testing.T) {
 		end(c)
 		reads := counting(&o, "read", ".pack")
 		c = mustOpen(t, o)
-		if n, got := reads.Load(), listed(c); n > 10 || !slices.Equal(got, numbers(101, 600)) || fetchTiny(t, c, got) != 600 || len(c.entries()) != 0 {
-			t.Errorf("%s: %d reads of the pack, %d files, %d entries", name, n, len(got), len(c.entries()))
+		if n, got := reads.Load(), listed(c); n > 10 || !slices.Equal(got, numbers(101, 600)) || fetchTiny(t, c, got) != 600 || len(c.table.entries()) != 0 {
+			t.Errorf("%s: %d reads of the pack, %d files, %d entries", name, n, len(got), len(c.table.entries()))
 		}
 		balanced(t, c, path)
 	}
@@ -190,7 +190,7 @@ func TestCheckpointsBesideChanges(t *testing.T) {
 	o := packing(path, 64*mib)
 	c := mustOpen(t, o)
 	c.stop() // the checkpoints are the test's
-	c.evictor.Wait()
+	c.background.Wait()
 	fetchTiny(t, c, numbers(1, 1500))
 	var users sync.WaitGroup
 	for seed := range uint64(4) {
@@ -203,7 +203,7 @@ func TestCheckpointsBesideChanges(t *testing.T) {
 		})
 	}
 	for range 10 {
-		c.checkpoint(c.dirs[0])
+		c.catalogs.checkpoint(c.dirs[0])
 	}
 	users.Wait()
 	want := listed(c)
@@ -228,7 +228,7 @@ func TestThePolicyOutlivesRestarts(t *testing.T) {
 				if fetch(t, c, FileInfo{ID: id, Length: 256 * kib, BlockSize: mib}) {
 					hits++
 				}
-				c.round(t.Context())
+				c.evictor.round(t.Context())
 			}
 			c.Close()
 		}
@@ -281,19 +281,19 @@ func TestDormantFilesKeepTheirState(t *testing.T) {
 	fetchTiny(t, c, []int64{1, 2, 3, 3, 4})
 	c.Pin(1, true)
 	c.Assign(2, "a")
-	if got := c.Unassigned(false); !slices.Equal(got, []int64{1, 3, 4}) || len(c.entries()) != 0 {
-		t.Errorf("unassigned are %v; %d entries", got, len(c.entries()))
+	if got := c.Unassigned(false); !slices.Equal(got, []int64{1, 3, 4}) || len(c.table.entries()) != 0 {
+		t.Errorf("unassigned are %v; %d entries", got, len(c.table.entries()))
 	}
 	for _, id := range numbers(10, 500) {
 		fetch(t, c, tiny(id))
-		c.round(t.Context())
+		c.evictor.round(t.Context())
 	}
 	if fetchTiny(t, c, numbers(1, 3)) != 3 || c.Has(4) || c.Shares()[0].Used != pageSize {
 		t.Errorf("after a scan it has %v; %+v", listed(c), c.Shares())
 	}
-	c.setStall(c.dirs[0], Hung, "test")
+	c.watcher.setStall(c.dirs[0], Hung, "test")
 	c.Drop(3)
-	c.setStall(c.dirs[0], NoStall, "")
+	c.watcher.setStall(c.dirs[0], NoStall, "")
 	wait.Until(t, "the postponed drop is done", func() bool { return !c.Has(3) })
 	audit(t, c)
 }
@@ -306,7 +306,7 @@ func TestAFileInTwoPacks(t *testing.T) {
 	c := mustOpen(t, o)
 	c.Drop(1)
 	for _, v := range c.dirs[1].cold(maxLength) {
-		c.evict(v)
+		c.evictor.evict(v)
 	}
 	if got := listed(c); !slices.Equal(got, numbers(2, 5)) || len(readable(t, c, 6)) != 5 {
 		t.Errorf("it has %v", got)
@@ -330,7 +330,7 @@ func TestMemoryBoundsTheNumberOfFiles(t *testing.T) {
 func TestManyFilesAreEvictedDownToLow(t *testing.T) {
 	const quota = 4 * evictBatch * mib
 	p := newPaper(LRU, quota)
-	p.cache.evicts = false
+	p.cache.evictor.evicts = false
 	p.run(numbers(0, 4*evictBatch))
 	d := p.cache.dirs[0]
 	for _, draining := range []*dir{nil, d} {

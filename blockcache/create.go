@@ -61,13 +61,13 @@ func (c *Cache) createIn(tiers []*tier, id, about int64, kept bool, from *os.Fil
 		if d == nil {
 			break
 		}
-		if c.checkInPlace(d) != nil {
+		if c.keeper.checkInPlace(d) != nil {
 			continue
 		}
 		d.takeTurn(about + pageSize)
 		w, err := c.begin(d, id, kept, from)
 		if judge(err) == faultDevice {
-			c.failDir(d, err)
+			c.table.failDir(d, err)
 			continue
 		}
 		return w, err
@@ -77,7 +77,7 @@ func (c *Cache) createIn(tiers []*tier, id, about int64, kept bool, from *os.Fil
 
 // begin creates the temporary file in a directory.
 func (c *Cache) begin(d *dir, id int64, kept bool, from *os.File) (*Writer, error) {
-	if !c.reserve(d, pageSize, false) { // perhaps for the shard
+	if !c.evictor.reserve(d, pageSize, false) { // perhaps for the shard
 		return nil, FileInfo{ID: id}.failure("create", syscall.ENOSPC)
 	}
 	made, err := d.makeShard(id)
@@ -112,7 +112,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 		return 0, w.failure("write", syscall.EFBIG)
 	}
 	if need := (end+pageSize-1)/pageSize*pageSize - w.charge; need > 0 {
-		if !c.reserve(w.dir, need, false) {
+		if !c.evictor.reserve(w.dir, need, false) {
 			return 0, w.failure("write", syscall.ENOSPC)
 		}
 		w.charge += need
@@ -174,7 +174,7 @@ func (w *Writer) Commit() error {
 	if err == nil {
 		err = w.commit(info)
 	}
-	if err == nil && w.kept && (c.checkInPlace(w.dir) != nil || !c.Kept(w.id)) {
+	if err == nil && w.kept && (c.keeper.checkInPlace(w.dir) != nil || !c.Kept(w.id)) {
 		err = because(w.failure("commit", syscall.EIO), "another program emptied the cache directory %s", w.dir.path)
 	}
 	if err != nil {
@@ -188,8 +188,8 @@ func (w *Writer) commit(info FileInfo) error {
 	if w.length%ChunkSize != 0 {
 		w.endChunk()
 	}
-	e := c.entryFor(info)
-	defer c.release(e)
+	e := c.table.entryFor(info)
+	defer c.table.release(e)
 	e.names.Lock()
 	defer e.names.Unlock()
 	e.mu.Lock()
@@ -214,7 +214,7 @@ func (w *Writer) commit(info FileInfo) error {
 	if w.replaces == nil {
 		c.counts.bytesKept.Add(w.length)
 	} else {
-		c.unlinkReplaced(w.replaces) // which notes its blocks as changed
+		c.table.unlinkReplaced(w.replaces) // which notes its blocks as changed
 	}
 	c.changes.note(blockKey{w.id, 0})
 	return nil
@@ -227,22 +227,10 @@ func (w *Writer) changesTier() bool { return w.replaces != nil && w.replaces.dir
 // moving the other way, and each would wait for the other's names.
 func (w *Writer) reserveIndex(n int64) bool {
 	if !w.changesTier() {
-		return w.cache.reserve(w.dir, n, false)
+		return w.cache.evictor.reserve(w.dir, n, false)
 	}
 	ok, _ := w.dir.reserve(n, false)
 	return ok
-}
-
-// entryFor returns the entry of the id with a handle on it. It has another length or block size only if such a file is
-// cached.
-func (c *Cache) entryFor(info FileInfo) *entry {
-	for {
-		e, ok := c.acquire(info)
-		if ok || e.body() != nil {
-			return e
-		}
-		c.expel(e)
-	}
 }
 
 // publish writes the index and renames both files, the data first: Open removes data without an index. The caller holds
@@ -349,7 +337,7 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 	}
 	e.mu.Unlock()
 	if !alive {
-		c.retire(b)
+		c.table.retire(b)
 		return false
 	}
 	for _, k := range blocks {
@@ -388,10 +376,10 @@ func (w *Writer) diskFailed(op string, err error) error {
 	switch judge(err) {
 	case faultSpace:
 		w.dir.full()
-		w.cache.wake()
+		w.cache.evictor.wake()
 		return w.failure(op, syscall.ENOSPC)
 	case faultDevice:
-		w.cache.failDir(w.dir, err)
+		w.cache.table.failDir(w.dir, err)
 	}
 	return because(w.failure(op, syscall.EIO), "%v", err)
 }
@@ -409,7 +397,7 @@ func (b *body) countKept(kept bool) {
 
 // Kept reports whether a file is the only copy of its bytes, see [Cache.Create].
 func (c *Cache) Kept(id int64) bool {
-	e := c.lookup(id)
+	e := c.table.lookup(id)
 	if e == nil {
 		return false
 	}
@@ -423,7 +411,7 @@ func (c *Cache) Kept(id int64) bool {
 func (c *Cache) LetGo(id int64) {
 	c.running.RLock()
 	defer c.running.RUnlock()
-	e := c.lookup(id)
+	e := c.table.lookup(id)
 	if e == nil || c.closed || e.postpone(func() { c.LetGo(id) }) {
 		return
 	}
@@ -435,21 +423,21 @@ func (c *Cache) LetGo(id int64) {
 	}
 	k := b.pinLocked(0)
 	e.mu.Unlock()
-	defer c.unpin(b, k)
+	defer c.table.unpin(b, k)
 	files, err := c.fds.get(b)
 	if err == nil {
 		_, err = files.index.WriteAt(header{b.dir.storeID, e.info, false}.encode(), 0)
 		c.fds.release(files)
 	}
 	if err != nil {
-		c.openFailed(b, err)
+		c.table.openFailed(b, err)
 		return // it is kept until somebody says so again
 	}
 	b.kept.Store(false)
 	b.countKept(false)
 	b.dir.touch(k, c.touches.Add(1))
 	if b.dir == c.spool {
-		c.wakeSpool()
+		c.mover.wakeSpool()
 	} else {
 		b.spare.Store(false)
 	}

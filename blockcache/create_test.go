@@ -147,7 +147,7 @@ func TestKeptBytesStay(t *testing.T) {
 					f := mustAcquire(t, c, FileInfo{ID: id, Length: mib, BlockSize: mib})
 					put(t, f, 0, mib)
 				}
-				c.round(t.Context())
+				c.evictor.round(t.Context())
 				for id := int64(1); id <= 3; id++ {
 					wholeFile(t, c, id, 2*mib)
 				}

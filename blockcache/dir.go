@@ -30,10 +30,10 @@ type dir struct {
 	lock    *flock.Flock // nil if the directory failed at Open
 	storeID int64        // in its indexes: that of the cache, or the spool's own
 	trusted bool         // its files may be read without verification, see [Options].TrustDisks
-	// cluster is whose file ids lie here; guarded by Cache.cluster.
+	// cluster is whose file ids lie here; guarded by dirKeeper.cluster.
 	cluster string
 
-	checking sync.Mutex  // one at a time looks whether the directory was emptied, see emptied.go
+	checking sync.Mutex  // one at a time looks whether the directory was emptied, see keeper.go
 	marks    marks       // guarded by checking
 	cleared  atomic.Bool // a folder of it vanished
 

@@ -10,12 +10,12 @@
 // The unit is the block. Each directory ranks its blocks by the configured
 // policy: ADAPTIVE keeps what is used again (adaptive.go; use.go says what a use is, history.go remembers evicted blocks),
 // LRU evicts the block that was used longest ago (policy.go), TINYLFU the
-// one that was used least often lately (tinylfu.go), NONE evicts nothing. plan.go
+// one that was used least often lately (tinylfu.go), NONE evicts nothing. place.go
 // decides which blocks go and in which directory a new file is stored; evict.go
 // removes them. Never evicted are blocks in use, files that other processes have
 // open (shared.go), and files that are the only copy of their data (create.go).
 // Near copies, blocks that another worker has, too, go before all others (near.go).
-// Under ADAPTIVE, groups of files can have shares (shares.go), and files move between tiers (tiers.go decides, move.go copies).
+// Under ADAPTIVE, groups of files can have shares (shares.go), and files move between tiers (move.go).
 //
 // # On disk
 //
@@ -33,7 +33,7 @@
 //	DIR/blocks/XX/ID.B.SEAL.new a small file without an index, see sealed.go
 //	DIR/blocks/69/0.pack.new    the pack: many small files, see below
 //	DIR/quarantine/             unknown files that were found there; bounded
-//	DIR/aside/cluster-ID/       kept files of an earlier cluster, see aside.go
+//	DIR/aside/cluster-ID/       kept files of an earlier cluster, see spool.go
 //
 // Data is present or absent by the chunk (64 KiB) and evicted by the block (the
 // caller's block size, a multiple of the chunk). A chunk's record holds the
@@ -46,10 +46,10 @@
 // # Packs
 //
 // With Options.Pack, a file below 1 MiB that is put at once is a record in the directory's pack (pack.go, packed.go; the format is
-// in internal/pack). Files that Create writes never are, so all that a pack holds can be fetched again. A record is a body like
+// in package pack). Files that Create writes never are, so all that a pack holds can be fetched again. A record is a body like
 // any other: it is ranked, pinned, verified, scrubbed and counted by itself. It is removed by punching its pages, which later
 // records take. The pack goes with its last record. While nobody uses a packed file, it is one row in memory (rows.go, dormant.go).
-// Open reads the rows from the catalog, and recovery.go finds the records that it lacks. A pack of another worker, cluster or format is removed.
+// Open reads the rows from the catalog, and pack.go finds the records that it lacks. A pack of another worker, cluster or format is removed.
 //
 // Other processes get the pack and its index once, and read by themselves (pack_share.go). They verify each read, so they lock
 // nothing, and they report their uses. Whoever needs a descriptor of one file has it moved out of the pack first. Where the file
@@ -58,9 +58,9 @@
 // # Directories that others empty, disks that are not mounted
 //
 // Each second, and before anything new is stored, the cache looks whether a directory still has its lock, its identity and
-// its blocks. If another program removed them, they are made again, and what is gone is dropped (emptied.go). If another
-// file system is at the path, the directory is out of service. Open refuses a directory whose disk is not mounted
-// (mounted.go). A disk that hangs or is slow is out of service until it recovers (stall.go, probe.go).
+// its blocks. If another program removed them, they are made again, and what is gone is dropped (keeper.go). If another
+// file system is at the path, the directory is out of service. Open refuses a directory whose disk is not
+// mounted. A disk that hangs or is slow is out of service until it recovers (stall.go).
 //
 // # Data that clients write
 //
@@ -70,7 +70,7 @@
 // that is kept is the only copy of its bytes: it is synced first and never
 // evicted, also after a restart, until LetGo says that there is another copy.
 // CreateDurable keeps it out of memory, too: it goes to a tier on a disk, or to
-// the spool (spool.go). No kept file moves to another directory. Adopt (adopt.go)
+// the spool (spool.go). No kept file moves to another directory. Adopt
 // takes the writer's own file by a hard link, so that its bytes are written once.
 //
 // # Space
@@ -81,7 +81,7 @@
 // goroutine for each directory evicts down to the low one. A writer that finds a
 // directory full evicts just what it needs, or its bytes are refused: reads work
 // without the cache. When the disk itself is short of space, the limit shrinks to
-// what it has, and likewise when the files are too many for the memory (memory.go).
+// what it has, and likewise when the files are too many for the memory (dormant.go).
 //
 // A hole reads as zeros. So a block that is being read or written is not evicted,
 // and a file that other processes may have open (it then carries a shared flock)
@@ -90,7 +90,7 @@
 //
 // # Files that other processes open
 //
-// OpenShared and OpenSharedRange (shared.go, shared_range.go) return descriptors, for short-circuit reads. A reader that verifies
+// OpenShared and OpenSharedRange (shared.go) return descriptors, for short-circuit reads. A reader that verifies
 // gets the checksums with them. One that does not, such as the kernel, gets only files of trusted directories: those in memory, or all
 // with Options.TrustDisks. It gets them only when their bytes were written or verified since the cache was opened,
 // and no other program has changed them since: inode, size and ctime are those after
@@ -116,21 +116,37 @@
 //
 // All disk work on a chunk is done by whoever owns it, without a lock.
 //
+// # Parts
+//
+// A [Cache] serves reads, puts and descriptors itself. Its parts share the resources (cache.go), and call only those above them here:
+//
+//	packer       the pack and the catalog of one directory (pack.go, catalog.go)
+//	fileTable    which files are in service (table.go, dormant.go, drop.go)
+//	evictor      frees and reserves space (evict.go)
+//	dirKeeper    the directories' locks, identities and mounts (keeper.go, identity.go)
+//	cataloger    checkpoints, and the recovery of packs (catalog.go)
+//	loader       reads the directories at a start (load.go)
+//	diskWatcher  disks that hang or are slow (stall.go)
+//	scrubber     finds damage (scrub.go)
+//	mover        moves files between tiers, and out of the spool (move.go, spool.go)
+//
+// The exceptions concern the mover: it copies through the Cache, and the evictor offers it each block before evicting that.
+//
 // # Locks
 //
 // In this order, any of them may be skipped:
 //
-//	Cache.running   read-held by each call, so that Close can wait for them
-//	dir.checking    one goroutine at a time looks whether a directory was emptied
-//	Cache.cluster   the directories change to another cluster
-//	dir.evicting    one goroutine at a time frees space in a directory
-//	placements.mu   one goroutine at a time chooses the directory of a new file
-//	entry.names     the names of one file's pair are created, opened, punched or unlinked, or a damaged chunk is dropped
-//	Cache.files     the map of entries
-//	entry.mu        everything known of one file
-//	packer.mu       a directory's pack or catalog is written; never under entry.mu
-//	Cache.shares    the table of shares
-//	dir.mu          a directory's use and its blocks in order of heat
+//	resources.running  read-held by each call, so that Close can wait for them
+//	dir.checking       one goroutine at a time looks whether a directory was emptied
+//	dirKeeper.cluster  the directories change to another cluster
+//	dir.evicting       one goroutine at a time frees space in a directory
+//	placements.mu      one goroutine at a time chooses the directory of a new file
+//	entry.names        the names of one file's pair are created, opened, punched or unlinked, or a damaged chunk is dropped
+//	fileTable.files    the map of entries
+//	entry.mu           everything known of one file
+//	packer.mu          a directory's pack or catalog is written; never under entry.mu
+//	Cache.shares       the table of shares
+//	dir.mu             a directory's use and its blocks in order of heat
 //
 // descriptors.mu, changeLog.mu, sharedFiles.mu, history.mu and fileQueue.mu are leaves. Disk I/O
 // happens under the first four, entry.names and packer.mu only.

@@ -6,23 +6,23 @@ import (
 )
 
 // A packed file has an entry, a body and a block only while somebody holds it. Otherwise it is dormant: just a row of its directory.
-// Both changes happen under Cache.files and do no I/O, because the checksums stay in the head of the record. So whoever works on an
-// entry that may be packed holds it, by a [File] or by [Cache.hold]. An entry that went dormant is retired, and its body gone.
+// Both changes happen under fileTable.files and do no I/O, because the checksums stay in the head of the record. So whoever works on an
+// entry that may be packed holds it, by a [File] or by [fileTable.hold]. An entry that went dormant is retired, and its body gone.
 //
 // A crash may leave a file in two directories. The second row stays dormant until it is evicted or the file is dropped.
 
 // hold returns the entry of an id, or nil. The caller releases it.
-func (c *Cache) hold(id int64) *entry {
-	c.files.RLock()
-	e := c.files.byID[id].held()
-	dormant := e == nil && slices.ContainsFunc(c.dirs, func(d *dir) bool { return d.hasDormant(id) })
-	c.files.RUnlock()
+func (ft *fileTable) hold(id int64) *entry {
+	ft.files.RLock()
+	e := ft.files.byID[id].held()
+	dormant := e == nil && slices.ContainsFunc(ft.dirs, func(d *dir) bool { return d.hasDormant(id) })
+	ft.files.RUnlock()
 	if !dormant {
 		return e
 	}
-	c.files.Lock()
-	defer c.files.Unlock()
-	return c.findLocked(id).held()
+	ft.files.Lock()
+	defer ft.files.Unlock()
+	return ft.findLocked(id).held()
 }
 
 // held counts a handle on an entry, which may be nil.
@@ -36,7 +36,7 @@ func (e *entry) held() *entry {
 }
 
 // release ends a handle on an entry, which may be nil.
-func (c *Cache) release(e *entry) {
+func (ft *fileTable) release(e *entry) {
 	if e == nil {
 		return
 	}
@@ -45,18 +45,18 @@ func (c *Cache) release(e *entry) {
 	idle := e.mu.handles == 0 && (e.mu.body == nil || e.mu.body.packed != nil)
 	e.mu.Unlock()
 	if idle {
-		c.forgetIdle(e)
+		ft.forgetIdle(e)
 	}
 }
 
-// findLocked returns the entry of an id, or nil. It activates a dormant file. The caller holds Cache.files.
-func (c *Cache) findLocked(id int64) *entry {
-	if e := c.files.byID[id]; e != nil {
+// findLocked returns the entry of an id, or nil. It activates a dormant file. The caller holds fileTable.files.
+func (ft *fileTable) findLocked(id int64) *entry {
+	if e := ft.files.byID[id]; e != nil {
 		return e
 	}
-	for _, d := range c.dirs {
+	for _, d := range ft.dirs {
 		if e := d.activate(id); e != nil {
-			c.files.byID[id] = e
+			ft.files.byID[id] = e
 			return e
 		}
 	}
@@ -89,7 +89,7 @@ func (d *dir) activate(id int64) *entry {
 	return e
 }
 
-// deactivateLocked makes the file of a body dormant, if it can be. The caller holds Cache.files and entry.mu.
+// deactivateLocked makes the file of a body dormant, if it can be. The caller holds fileTable.files and entry.mu.
 func (b *body) deactivateLocked() {
 	if b.packed == nil || b.pins > 0 {
 		return
@@ -128,15 +128,15 @@ func (d *dir) useLocked(r *row) use {
 }
 
 // withBlock calls do with a candidate whose block is set, unless that is gone. It returns the bytes that were freed.
-func (c *Cache) withBlock(v candidate, do func(candidate) int64) (freed int64) {
+func (ft *fileTable) withBlock(v candidate, do func(candidate) int64) (freed int64) {
 	if v.block != nil {
 		return do(v)
 	}
-	e := c.hold(v.file)
+	e := ft.hold(v.file)
 	if e == nil {
 		return 0
 	}
-	defer c.release(e)
+	defer ft.release(e)
 	if freed = v.dir.dropDormant(v.file); freed > 0 {
 		return freed // a second copy
 	}
@@ -159,7 +159,7 @@ func (d *dir) dropDormant(id int64) (freed int64) {
 	p := packed{d.mu.rows.pack, r.extent()}
 	d.mu.rows.remove(r)
 	d.mu.Unlock()
-	d.removeRecord(id, p)
+	d.packer.removeRecord(id, p)
 	d.changes.note(blockKey{id, 0})
 	return p.at.Size
 }

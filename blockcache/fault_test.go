@@ -211,7 +211,7 @@ func TestARepairIsNotLost(t *testing.T) {
 	f := mustAcquire(t, c, FileInfo{ID: 1, Length: 4 * mib, BlockSize: mib})
 	put(t, f, 0, 4*mib)
 	late, _ := f.entry.pin(0, ChunkSize, nil)
-	defer c.unpin(late.body, late.block)
+	defer c.table.unpin(late.body, late.block)
 	flip(t, late.body.dataPath(), 0)
 	disk.set(func(op, path string) error {
 		if op == "write" && strings.HasSuffix(path, ".idx") {
@@ -229,7 +229,7 @@ func TestARepairIsNotLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.fds.release(files)
-	c.invalidate(late, 0, late.records[0], files, make([]byte, ChunkSize))
+	c.table.invalidate(late, 0, late.records[0], files, make([]byte, ChunkSize))
 	if check(t, f, 0, 4*mib) != 4*mib || c.Stats().Damaged != 1 {
 		t.Errorf("the later reader has dropped the repaired chunk: %+v", c.Stats())
 	}

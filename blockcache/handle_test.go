@@ -173,7 +173,7 @@ func TestABlockInUseIsNotEvicted(t *testing.T) {
 	if c.DropBlock(1, 1) != mib {
 		t.Error("its neighbour was not evicted")
 	}
-	c.unpin(s.body, s.block)
+	c.table.unpin(s.body, s.block)
 	if c.DropBlock(1, 0) != mib {
 		t.Error("not evicted after the reader has gone")
 	}
@@ -199,7 +199,7 @@ func TestReleasedAndClosed(t *testing.T) {
 		t.Error(err)
 	}
 	g.Release()
-	if n := len(c.entries()); n != 1 {
+	if n := len(c.table.entries()); n != 1 {
 		t.Errorf("%d entries, of which one has anything cached", n)
 	}
 	g = mustAcquire(t, c, FileInfo{ID: 1, Length: mib, BlockSize: mib})

@@ -142,18 +142,18 @@ const historyName = "history"
 func (d *dir) historyPath() string { return filepath.Join(d.path, historyName) }
 
 // historyDir is where the history is stored: in the slowest tier, which is the most likely to outlive a restart of the host.
-func (c *Cache) historyDir() *dir { return c.dirs[c.past.dirs-1] }
+func (cat *cataloger) historyDir() *dir { return cat.dirs[cat.past.dirs-1] }
 
 // writeHistory stores the history if d is its directory, as far as there is room. It is overwritten in place: any part is of use.
-func (c *Cache) writeHistory(d *dir) error {
-	h := &c.past
+func (cat *cataloger) writeHistory(d *dir) error {
+	h := &cat.past
 	h.mu.Lock()
 	buckets := len(h.mu.buckets)
 	h.mu.Unlock()
-	if d != c.historyDir() || buckets == 0 {
+	if d != cat.historyDir() || buckets == 0 {
 		return nil
 	}
-	file, err := c.open(d.historyPath(), os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+	file, err := cat.open(d.historyPath(), os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return err
 	}
@@ -188,17 +188,17 @@ func (h *history) appendBucket(b []byte, i int) []byte {
 }
 
 // loadHistory reads back as much of the history as is intact, and removes what an earlier arrangement of directories has left.
-func (c *Cache) loadHistory(d *dir) {
-	if d != c.historyDir() || d.adaptive == nil {
+func (cat *cataloger) loadHistory(d *dir) {
+	if d != cat.historyDir() || d.adaptive == nil {
 		_ = os.Remove(d.historyPath())
 		return
 	}
-	file, err := c.open(d.historyPath(), os.O_RDONLY)
+	file, err := cat.open(d.historyPath(), os.O_RDONLY)
 	if err != nil {
 		return
 	}
 	defer file.Close()
-	h := &c.past
+	h := &cat.past
 	d.chargeState(&h.charged, treeBytes(d.historyPath()), true)
 	readEntries(file, headerEntry(d.storeID, ""), func(kind byte, n *entryNumbers, _ int64) {
 		switch {

@@ -59,7 +59,7 @@ func TestAHolderKeepsItsBytes(t *testing.T) {
 			}
 			audit(t, c)
 			holder.Close()
-			wait.Until(t, "the orphan's space is given back", func() bool { c.wake(); return used(c) == full })
+			wait.Until(t, "the orphan's space is given back", func() bool { c.evictor.wake(); return used(c) == full })
 			audit(t, c)
 		})
 	}

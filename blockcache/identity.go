@@ -61,9 +61,9 @@ func unlockAll(dirs []*dir) (first error) {
 }
 
 // findOwner sets the one store id that the directories have, and returns those that have none.
-func (c *Cache) findOwner() (fresh []*dir, err error) {
+func (kp *dirKeeper) findOwner() (fresh []*dir, err error) {
 	var owner *dir
-	err = c.eachDir(func(d *dir) error {
+	err = kp.eachDir(func(d *dir) error {
 		text, err := d.readIdentity()
 		id := text.StoreID
 		d.cluster = text.Cluster
@@ -73,11 +73,11 @@ func (c *Cache) findOwner() (fresh []*dir, err error) {
 		case id == 0:
 			fresh = append(fresh, d)
 		case owner == nil:
-			owner, c.storeID = d, id
-		case id != c.storeID:
+			owner, kp.storeID = d, id
+		case id != kp.storeID:
 			return because(&fs.PathError{Op: "open cache", Path: d.path, Err: syscall.EINVAL},
 				"the directory belongs to worker %d, but %s belongs to worker %d; give each worker its own directories, or empty one of them",
-				id, owner.path, c.storeID)
+				id, owner.path, kp.storeID)
 		}
 		return nil
 	})
@@ -86,22 +86,22 @@ func (c *Cache) findOwner() (fresh []*dir, err error) {
 
 // identify finds the one store id of all directories, or makes it, and leaves
 // it in those that are new.
-func (c *Cache) identify() error {
-	fresh, err := c.findOwner()
+func (kp *dirKeeper) identify() error {
+	fresh, err := kp.findOwner()
 	if err != nil {
 		return err
 	}
-	if c.storeID == 0 {
-		c.storeID = newStoreID()
+	if kp.storeID == 0 {
+		kp.storeID = newStoreID()
 	}
-	for _, d := range c.dirs {
-		d.storeID = c.storeID
+	for _, d := range kp.dirs {
+		d.storeID = kp.storeID
 	}
 	for _, d := range fresh {
-		if err := d.writeIdentity(identity{StoreID: c.storeID}); err != nil {
+		if err := d.writeIdentity(identity{StoreID: kp.storeID}); err != nil {
 			switch judge(err) {
 			case faultDevice:
-				c.failDir(d, err)
+				kp.table.failDir(d, err)
 			default:
 				return err
 			}
@@ -174,8 +174,8 @@ func (d *dir) writeIdentity(id identity) error {
 
 // Cluster returns the cluster that the cached ids belong to. It is empty if there is none yet, or if the directories disagree.
 func (c *Cache) Cluster() (cluster string) {
-	c.cluster.Lock()
-	defer c.cluster.Unlock()
+	c.keeper.cluster.Lock()
+	defer c.keeper.cluster.Unlock()
 	for _, d := range c.dirs {
 		switch {
 		case d.isFailed() || d.cluster == "":
@@ -199,8 +199,8 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 	if c.closed {
 		return 0, nil
 	}
-	c.cluster.Lock()
-	defer c.cluster.Unlock()
+	c.keeper.cluster.Lock()
+	defer c.keeper.cluster.Unlock()
 	other := map[*dir]bool{}
 	for _, d := range c.dirs {
 		if !d.isFailed() && d.cluster != cluster {
@@ -211,11 +211,11 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 		return 0, nil
 	}
 	for d := range other {
-		d.restartPack(d.cluster) // first: then no file is dormant, or becomes so
-		dropped += d.takeLoss().bytes
+		d.packer.restartPack(d.cluster) // first: then no file is dormant, or becomes so
+		dropped += d.packer.takeLoss().bytes
 	}
 	aside := map[*dir]int64{}
-	for _, e := range c.entries() {
+	for _, e := range c.table.entries() {
 		e.mu.Lock()
 		b := e.mu.body
 		e.mu.Unlock()
@@ -225,10 +225,10 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 			if err := b.setAside(); err != nil {
 				return dropped, err
 			}
-			c.expel(e)
+			c.table.expel(e)
 			aside[b.dir] += e.info.Length
 		default:
-			dropped += c.expel(e)
+			dropped += c.table.expel(e)
 		}
 	}
 	for d, bytes := range aside {
@@ -239,7 +239,7 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 		}
 	}
 	for d := range other {
-		d.restartPack(cluster)
+		d.packer.restartPack(cluster)
 		if d.isFailed() { // it keeps its old cluster, and will be asked again
 			continue
 		}
@@ -247,11 +247,11 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 			if judge(err) != faultDevice {
 				return dropped, err
 			}
-			c.failDir(d, err)
+			c.table.failDir(d, err)
 			continue
 		}
 		d.cluster = cluster
-		if err := c.takeBack(d); err != nil {
+		if err := c.loader.takeBack(d); err != nil {
 			c.log.Error("cannot take back all data that was set aside; restart the worker to try again", "path", d.asidePath(), "err", err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -20,6 +21,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// loader reads back what the directories hold, and enters it in the table.
+type loader struct {
+	*resources
+	table    *fileTable
+	catalogs *cataloger
+}
+
 // loaded is a pair that was read back.
 type loaded struct {
 	body *body
@@ -28,17 +36,17 @@ type loaded struct {
 
 // load reads back what the directories hold. It runs before anything else can
 // reach the cache.
-func (c *Cache) load() error {
-	found := make([][]loaded, len(c.dirs))
-	restored := make([]*restoration, len(c.dirs))
-	errs := make([]error, len(c.dirs))
+func (ld *loader) load() error {
+	found := make([][]loaded, len(ld.dirs))
+	restored := make([]*restoration, len(ld.dirs))
+	errs := make([]error, len(ld.dirs))
 	var wg sync.WaitGroup
-	for i, d := range c.dirs {
+	for i, d := range ld.dirs {
 		if !d.isFailed() {
 			wg.Go(func() {
-				c.loadHistory(d)
-				if restored[i], errs[i] = c.loadCatalog(d); errs[i] == nil {
-					found[i], errs[i] = c.loadDir(d, restored[i])
+				ld.catalogs.loadHistory(d)
+				if restored[i], errs[i] = d.packer.loadCatalog(); errs[i] == nil {
+					found[i], errs[i] = ld.loadDir(d, restored[i])
 				}
 			})
 		}
@@ -46,7 +54,7 @@ func (c *Cache) load() error {
 	wg.Wait()
 	for i, err := range errs {
 		if judge(err) == faultDevice {
-			c.failDir(c.dirs[i], err)
+			ld.table.failDir(ld.dirs[i], err)
 		} else if err != nil {
 			return err
 		}
@@ -58,70 +66,33 @@ func (c *Cache) load() error {
 		}
 		return cmp.Or(a.put.Compare(b.put), cmp.Compare(a.body.entry.info.ID, b.body.entry.info.ID))
 	})
-	all = slices.DeleteFunc(all, func(l loaded) bool { return !c.install(l.body) })
+	all = slices.DeleteFunc(all, func(l loaded) bool { return !ld.table.install(l.body) })
 	for _, l := range all {
-		restored[slices.Index(c.dirs, l.body.dir)].recall(l.body)
+		restored[slices.Index(ld.dirs, l.body.dir)].recall(l.body)
 	}
 	for _, r := range restored {
 		if r != nil {
-			c.touches.Store(max(c.touches.Load(), r.touches))
-			c.past.clock.Store(max(c.past.now(), r.now))
+			ld.touches.Store(max(ld.touches.Load(), r.touches))
+			ld.past.clock.Store(max(ld.past.now(), r.now))
 			wg.Go(r.rank)
 		}
 	}
 	wg.Wait()
 	for _, l := range all {
-		c.rankFound(l.body)
+		ld.table.rankFound(l.body)
 	}
-	for _, d := range c.dirs {
+	for _, d := range ld.dirs {
 		wg.Go(func() {
-			c.recoverPack(context.Background(), d, recoveryAtOpen)
-			d.age(c.touches.Load(), 0) // nothing is being read yet
+			ld.catalogs.recoverPack(context.Background(), d, recoveryAtOpen)
+			d.age(ld.touches.Load(), 0) // nothing is being read yet
 		})
 	}
 	wg.Wait()
 	return nil
 }
 
-// install brings a body that was read back into service, unless the cache has its file. The caller ranks it.
-func (c *Cache) install(b *body) bool {
-	e := b.entry
-	if b.dir.isFailed() {
-		return false
-	}
-	if c.files.byID[e.info.ID] != nil {
-		c.log.Warn("the cache has the same file twice, dropped one", "path", b.dataPath())
-		if err := b.unlink(); err != nil {
-			c.failDir(b.dir, err) // else its space would be taken and not counted
-		}
-		return false
-	}
-	for _, d := range c.dirs {
-		d.dropDormant(e.info.ID)
-	}
-	b.dir.charge(b.charge)
-	c.files.byID[e.info.ID] = e
-	e.mu.body = b
-	b.countKept(b.kept.Load())
-	return true
-}
-
-// rankFound ranks those blocks of a body that the catalog did not know. Nobody else can reach them yet.
-func (c *Cache) rankFound(b *body) {
-	var blocks []*block
-	for _, k := range b.blocks.All() {
-		if k.row == nil {
-			blocks = append(blocks, k)
-		}
-	}
-	slices.SortFunc(blocks, func(x, y *block) int { return cmp.Compare(x.index, y.index) })
-	for _, k := range blocks {
-		b.dir.found(k, c.touches.Add(1))
-	}
-}
-
 // loadDir reads back one directory. What is not ours is moved out of the way.
-func (c *Cache) loadDir(d *dir, r *restoration) (found []loaded, err error) {
+func (ld *loader) loadDir(d *dir, r *restoration) (found []loaded, err error) {
 	if _, err := d.bringBack(); err != nil { // a crash has interrupted that
 		return nil, err
 	}
@@ -133,7 +104,7 @@ func (c *Cache) loadDir(d *dir, r *restoration) (found []loaded, err error) {
 	for _, s := range shards {
 		path := filepath.Join(root, s.Name())
 		if n, err := strconv.ParseUint(s.Name(), 16, 8); err != nil || !s.IsDir() || s.Name() != shardName(byte(n)) {
-			c.quarantine(d, errName, path)
+			ld.quarantine(d, errName, path)
 			continue
 		}
 		names, err := os.ReadDir(path)
@@ -149,7 +120,7 @@ func (c *Cache) loadDir(d *dir, r *restoration) (found []loaded, err error) {
 		d.mu.used += size
 		d.mu.Unlock()
 		for _, name := range names {
-			l, err := c.loadName(r, s.Name(), name, names)
+			l, err := ld.loadName(r, s.Name(), name, names)
 			if err != nil {
 				return nil, err
 			}
@@ -158,11 +129,11 @@ func (c *Cache) loadDir(d *dir, r *restoration) (found []loaded, err error) {
 			}
 		}
 	}
-	return found, c.trimQuarantine(d)
+	return found, ld.trimQuarantine(d)
 }
 
 // loadName looks at one name of a shard; an index stands for its pair. names are all of them, in order.
-func (c *Cache) loadName(r *restoration, shardName string, name fs.DirEntry, names []fs.DirEntry) (loaded, error) {
+func (ld *loader) loadName(r *restoration, shardName string, name fs.DirEntry, names []fs.DirEntry) (loaded, error) {
 	d := r.dir
 	has := func(name string) bool {
 		i, found := slices.BinarySearchFunc(names, name, func(e fs.DirEntry, name string) int { return strings.Compare(e.Name(), name) })
@@ -173,7 +144,7 @@ func (c *Cache) loadName(r *restoration, shardName string, name fs.DirEntry, nam
 		if path == d.packPath() {
 			return loaded{}, nil
 		}
-		l, err := c.loadSealed(d, path, name)
+		l, err := ld.loadSealed(d, path, name)
 		if err == nil && l.body == nil {
 			err = os.Remove(path) // its writer is no more
 		}
@@ -185,7 +156,7 @@ func (c *Cache) loadName(r *restoration, shardName string, name fs.DirEntry, nam
 	text, isIndex := strings.CutSuffix(name.Name(), ".idx")
 	id, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || id <= 0 || text != strconv.FormatInt(id, 10) || shard(id) != shardName || !name.Type().IsRegular() {
-		c.quarantine(d, errName, path)
+		ld.quarantine(d, errName, path)
 		return loaded{}, nil
 	}
 	if !isIndex {
@@ -193,7 +164,7 @@ func (c *Cache) loadName(r *restoration, shardName string, name fs.DirEntry, nam
 			return loaded{}, nil
 		}
 		if _, err := os.Lstat(d.indexPath(id)); os.IsNotExist(err) {
-			c.log.Debug("removed cached data without an index", "path", path)
+			ld.log.Debug("removed cached data without an index", "path", path)
 			return loaded{}, os.Remove(path)
 		}
 		return loaded{}, nil
@@ -201,25 +172,25 @@ func (c *Cache) loadName(r *restoration, shardName string, name fs.DirEntry, nam
 	if b := r.deferredBody(id); b != nil && has(text) {
 		return loaded{body: b}, nil
 	}
-	l, err := c.loadPair(d, id)
+	l, err := ld.table.loadPair(d, id)
 	switch {
 	case err == nil:
 		return l, nil
 	case judge(err) == faultDevice, judge(err) == faultCaller:
 		return loaded{}, err // the file is not to blame
 	}
-	c.quarantine(d, err, d.indexPath(id), d.dataPath(id))
+	ld.quarantine(d, err, d.indexPath(id), d.dataPath(id))
 	return loaded{}, nil
 }
 
 // loadPair reads an index and compares it with its data file. It returns no
 // body, and no error, for a pair that holds nothing; that is removed.
-func (c *Cache) loadPair(d *dir, id int64) (loaded, error) {
+func (ft *fileTable) loadPair(d *dir, id int64) (loaded, error) {
 	stat, err := os.Lstat(d.indexPath(id))
 	if err != nil {
 		return loaded{}, err
 	}
-	index, err := c.open(d.indexPath(id), os.O_RDONLY)
+	index, err := ft.open(d.indexPath(id), os.O_RDONLY)
 	if err != nil {
 		return loaded{}, err
 	}
@@ -257,7 +228,7 @@ func (c *Cache) loadPair(d *dir, id int64) (loaded, error) {
 	b := newBody(&entry{info: h.info}, d)
 	b.kept.Store(h.kept)
 	b.written = ds.Mtim.Nano()
-	if err := c.loadRecords(b, r); errors.Is(err, syscall.EIO) {
+	if err := ft.loadRecords(b, r); errors.Is(err, syscall.EIO) {
 		return loaded{}, errSector
 	} else if err != nil {
 		return loaded{}, err
@@ -267,17 +238,17 @@ func (c *Cache) loadPair(d *dir, id int64) (loaded, error) {
 		b.charge += k.charge.Load()
 	}
 	if lost := h.info.Length - b.bytesLocked(); h.kept && lost > 0 {
-		c.log.Error("lost data that had no other copy", "path", d.dataPath(id), "bytes", lost)
+		ft.log.Error("lost data that had no other copy", "path", d.dataPath(id), "bytes", lost)
 	}
 	if b.blocks.Len() == 0 {
 		return loaded{}, removeBoth(d.indexPath(id), d.dataPath(id))
 	}
-	c.reconcile(b, ds.Blocks*512)
+	ft.open.reconcile(b, ds.Blocks*512)
 	return loaded{b, stat.ModTime()}, nil
 }
 
 // loadRecords takes in the records that fit their place. The others are damage.
-func (c *Cache) loadRecords(b *body, r io.Reader) error {
+func (ft *fileTable) loadRecords(b *body, r io.Reader) error {
 	info := b.entry.info
 	var slot [8]byte
 	for chunk := range info.chunks() {
@@ -290,7 +261,7 @@ func (c *Cache) loadRecords(b *body, r io.Reader) error {
 		}
 		near := record == makeNearRecord(info.ID, chunk, uint32(record))
 		if !near && record != makeRecord(info.ID, chunk, uint32(record)) {
-			c.counts.damaged.Add(1)
+			ft.counts.damaged.Add(1)
 			continue
 		}
 		b.setSlotLocked(chunk, record)
@@ -317,7 +288,7 @@ func (c *Cache) loadRecords(b *body, r io.Reader) error {
 // lack the bytes that their records speak of. What cannot be freed is paid for: the file system
 // has no holes, somebody who was handed a descriptor in an earlier life of the
 // cache still reads from it, or it is the file system's own.
-func (c *Cache) reconcile(b *body, onDisk int64) {
+func (open opener) reconcile(b *body, onDisk int64) {
 	info := b.entry.info
 	may := overhead(info, b.dir.quota.Load()) - pageSize
 	for _, k := range b.blocks.All() {
@@ -326,7 +297,7 @@ func (c *Cache) reconcile(b *body, onDisk int64) {
 	if int64(b.records()) == info.chunks() && onDisk <= may {
 		return
 	}
-	if data, err := c.open(b.dir.dataPath(info.ID), os.O_RDWR); err == nil {
+	if data, err := open(b.dir.dataPath(info.ID), os.O_RDWR); err == nil {
 		if data.lockAlone() {
 			b.punchGaps(data)
 		}
@@ -349,7 +320,7 @@ func (b *body) records() (n int) {
 
 // punchGaps frees every run of chunks without a record, as far as that works.
 func (b *body) punchGaps(data diskFile) {
-	if s, err := data.stat(); err != nil || s.linked { // its writer may still need the bytes, see adopt.go
+	if s, err := data.stat(); err != nil || s.linked { // its writer may still need the bytes, see create.go
 		return
 	}
 	chunks := b.entry.info.chunks()
@@ -374,4 +345,95 @@ func diskBytes(info fs.FileInfo) int64 {
 		return s.Blocks * 512
 	}
 	return info.Size()
+}
+
+// maxQuarantine and quarantineShare bound what a directory keeps of files that
+// are not ours: so many bytes, and that part of its quota.
+const (
+	maxQuarantine   = 64 << 20
+	quarantineShare = 16
+)
+
+// quarantine moves paths out of the cache's way. It runs while the cache is
+// opened; trimQuarantine charges for what is kept.
+func (ld *loader) quarantine(d *dir, reason error, paths ...string) {
+	for _, path := range paths {
+		if _, err := os.Lstat(path); os.IsNotExist(err) {
+			continue
+		}
+		ld.counts.quarantined.Add(1)
+		to, err := d.moveToQuarantine(path)
+		ld.log.Warn("unusable file in the cache directory, moved to quarantine", "path", path, "to", to, "reason", reason, "err", err)
+		if judge(err) == faultDevice {
+			ld.table.failDir(d, err)
+		}
+	}
+}
+
+// moveToQuarantine finds a free name; the newest keep theirs longest.
+func (d *dir) moveToQuarantine(path string) (to string, err error) {
+	for n := range 1 << 20 {
+		to = filepath.Join(d.path, "quarantine", fmt.Sprintf("%s.%d", filepath.Base(path), n))
+		if _, err := os.Lstat(to); os.IsNotExist(err) {
+			break
+		}
+	}
+	return to, os.Rename(path, to)
+}
+
+// trimQuarantine removes the oldest until the rest is within bounds, and
+// charges the directory for the rest.
+func (ld *loader) trimQuarantine(d *dir) error {
+	root := filepath.Join(d.path, "quarantine")
+	names, err := os.ReadDir(root)
+	if err != nil {
+		return err
+	}
+	type kept struct {
+		path string
+		info fs.FileInfo
+		size int64
+	}
+	var all []kept
+	var total int64
+	for _, n := range names {
+		info, err := n.Info()
+		if err != nil {
+			continue
+		}
+		k := kept{filepath.Join(root, n.Name()), info, treeBytes(filepath.Join(root, n.Name()))}
+		all = append(all, k)
+		total += k.size
+	}
+	slices.SortFunc(all, func(a, b kept) int {
+		return cmp.Or(a.info.ModTime().Compare(b.info.ModTime()), cmp.Compare(a.path, b.path))
+	})
+	for _, k := range all {
+		if total <= min(maxQuarantine, d.quota.Load()/quarantineShare) {
+			break
+		}
+		if err := os.RemoveAll(k.path); err != nil {
+			ld.log.Warn("cannot empty the quarantine", "path", k.path, "err", err)
+			continue
+		}
+		total -= k.size
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.used += total
+	return nil
+}
+
+// treeBytes is the space a file or folder takes.
+func treeBytes(path string) (total int64) {
+	_ = filepath.WalkDir(path, func(_ string, e fs.DirEntry, err error) error {
+		if err != nil {
+			return nil // what cannot be seen is not counted
+		}
+		if info, err := e.Info(); err == nil {
+			total += diskBytes(info)
+		}
+		return nil
+	})
+	return total
 }

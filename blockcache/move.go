@@ -4,12 +4,24 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
 
-// Under the adaptive policy, completely cached files move between tiers in the background: up when they are used much more
-// often than what a faster tier holds, and down instead of out while a slower tier has room.
+// mover moves completely cached files in the background. Under the adaptive policy they go up when they are used much more often
+// than what a faster tier holds, and down instead of out while a slower tier has room. It also empties the spool (spool.go).
+type mover struct {
+	*resources
+	table   *fileTable
+	evictor *evictor
+	keeper  *dirKeeper
+	cache   *Cache // a move reads and writes as a caller does
+
+	hot       *fileQueue    // files that may belong in a faster tier; nil: files do not move
+	demotions atomic.Int64  // bytes that the evictor may still move down in this second
+	spoolKick chan struct{} // wakes the goroutine that empties the spool; holds one
+}
 
 const (
 	moveRate   = 64 << 20 // bytes a second, in each direction
@@ -17,26 +29,26 @@ const (
 )
 
 // promoteAll is the goroutine that moves hot files up. It waits a round, because a file that is just being read cannot move.
-func (c *Cache) promoteAll(ctx context.Context) {
+func (mv *mover) promoteAll(ctx context.Context) {
 	tick := time.NewTicker(roundInterval)
 	defer tick.Stop()
 	pace := func(bytes int64) bool {
 		return received(ctx, time.After(time.Duration(bytes)*time.Second/moveRate))
 	}
 	for received(ctx, tick.C) {
-		for range len(c.hot.next) {
-			id := <-c.hot.next
-			c.hot.remove(id)
-			c.promote(id, pace)
+		for range len(mv.hot.next) {
+			id := <-mv.hot.next
+			mv.hot.remove(id)
+			mv.promote(id, pace)
 		}
 	}
 }
 
 // promote moves a file to the fastest tier that has room for it, or much colder files. It calls pace for the bytes that it
 // copies, and gives up when that is false.
-func (c *Cache) promote(id int64, pace func(bytes int64) bool) {
-	e := c.hold(id)
-	defer c.release(e)
+func (mv *mover) promote(id int64, pace func(bytes int64) bool) {
+	e := mv.table.hold(id)
+	defer mv.table.release(e)
 	if e == nil {
 		return
 	}
@@ -44,12 +56,12 @@ func (c *Cache) promote(id int64, pace func(bytes int64) bool) {
 	if b == nil {
 		return
 	}
-	c.shared.pollBody(b) // a change is found again when the evictor looks
+	mv.shared.pollBody(b) // a change is found again when the evictor looks
 	span, hot := b.span()
 	if !hot || !b.movable() {
 		return
 	}
-	for i, t := range c.tiers[:max(0, slices.Index(c.tiers, b.dir.tier))] {
+	for i, t := range mv.tiers[:max(0, slices.Index(mv.tiers, b.dir.tier))] {
 		for _, d := range t.dirs {
 			s := d.state()
 			need := s.used + whole(e.info) + s.limit/passingPart - int64(t.high*float64(s.limit))
@@ -58,9 +70,9 @@ func (c *Cache) promote(id int64, pace func(bytes int64) bool) {
 				continue
 			}
 			for _, v := range victims {
-				c.withBlock(v, func(v candidate) int64 { return c.makeWay(v, c.tiers[i+1:], pace) })
+				mv.table.withBlock(v, func(v candidate) int64 { return mv.makeWay(v, mv.tiers[i+1:], pace) })
 			}
-			_ = c.move(b, d, pace) // or it stays where it is
+			_ = mv.move(b, d, pace) // or it stays where it is
 			return
 		}
 	}
@@ -81,29 +93,29 @@ func (b *body) span() (span uint64, hot bool) {
 }
 
 // makeWay moves the file of a block to one of the slower tiers, or else evicts the block.
-func (c *Cache) makeWay(v candidate, slower []*tier, pace func(bytes int64) bool) (freed int64) {
+func (mv *mover) makeWay(v candidate, slower []*tier, pace func(bytes int64) bool) (freed int64) {
 	b := v.block.body
-	if to := chooseDir(slower, b.entry.info, false); to != nil && c.move(b, to, pace) == nil {
+	if to := chooseDir(slower, b.entry.info, false); to != nil && mv.move(b, to, pace) == nil {
 		return v.bytes
 	}
 	b.dir.evicting.Lock()
 	defer b.dir.evicting.Unlock()
-	return c.evict(v)
+	return mv.evictor.evict(v)
 }
 
 // demote moves the file of a block that is to be evicted to a slower tier that has room, and returns how many bytes that has
 // freed. The evictor cannot wait, so it moves only what is left of the budget of this second.
-func (c *Cache) demote(v candidate) (freed int64) {
+func (mv *mover) demote(v candidate) (freed int64) {
 	b := v.block.body
-	slower, need := c.tiers[slices.Index(c.tiers, b.dir.tier)+1:], whole(b.entry.info)
-	if len(slower) == 0 || need > c.demotions.Load() {
+	slower, need := mv.tiers[slices.Index(mv.tiers, b.dir.tier)+1:], whole(b.entry.info)
+	if len(slower) == 0 || need > mv.demotions.Load() {
 		return 0
 	}
 	t, d, ok := planRoomy(statesOf(slower), need+pageSize)
-	if !ok || c.move(b, slower[t].dirs[d], func(int64) bool { return true }) != nil {
+	if !ok || mv.move(b, slower[t].dirs[d], func(int64) bool { return true }) != nil {
 		return 0
 	}
-	c.demotions.Add(-max(need, scrubLeast))
+	mv.demotions.Add(-max(need, scrubLeast))
 	return need
 }
 
@@ -124,11 +136,11 @@ func (b *body) movable() bool {
 
 // move puts a copy in another directory in the place of a body. Readers find one of the two at any moment. If it fails, the body
 // stays. It calls pace for the bytes that it copies, and gives up when that is false.
-func (c *Cache) move(b *body, to *dir, pace func(bytes int64) bool) error {
-	if !c.readDeferred(b) || !b.movable() {
+func (mv *mover) move(b *body, to *dir, pace func(bytes int64) bool) error {
+	if !mv.table.readDeferred(b) || !b.movable() {
 		return errStays
 	}
-	if err := c.checkInPlace(to); err != nil {
+	if err := mv.keeper.checkInPlace(to); err != nil {
 		return err
 	}
 	info := b.entry.info
@@ -136,9 +148,9 @@ func (c *Cache) move(b *body, to *dir, pace func(bytes int64) bool) error {
 		if !pace(max(info.Length, scrubLeast)) {
 			return syscall.ECANCELED
 		}
-		return c.movePacked(b, to)
+		return mv.movePacked(b, to)
 	}
-	w, err := c.createIn([]*tier{{high: to.tier.high, dirs: []*dir{to}}}, info.ID, info.Length, false, nil)
+	w, err := mv.cache.createIn([]*tier{{high: to.tier.high, dirs: []*dir{to}}}, info.ID, info.Length, false, nil)
 	if err != nil {
 		return err
 	}
@@ -168,31 +180,31 @@ func (w *Writer) copyOf(b *body, buf []byte, pace func(bytes int64) bool) error 
 }
 
 // movePacked is move from one pack to another.
-func (c *Cache) movePacked(old *body, to *dir) error {
-	c.running.RLock()
-	defer c.running.RUnlock()
+func (mv *mover) movePacked(old *body, to *dir) error {
+	mv.running.RLock()
+	defer mv.running.RUnlock()
 	e := old.entry
 	content := make([]byte, e.info.Length)
-	if n, _ := c.readSpan(e, content, 0, false); n < len(content) {
+	if n, _ := mv.cache.readSpan(e, content, 0, false); n < len(content) {
 		return ErrMiss
 	}
-	if !c.reserve(to, packedCost(e.info)+pageSize, false) {
+	if !mv.evictor.reserve(to, packedCost(e.info)+pageSize, false) {
 		return syscall.ENOSPC
 	}
-	err := c.repack(old, to, content)
+	err := mv.repack(old, to, content)
 	switch {
 	case err == errNoPack:
 		to.packer.unable.Store(true)
 	case judge(err) == faultSpace:
 		to.full()
 	case judge(err) == faultDevice:
-		c.failDir(to, err)
+		mv.table.failDir(to, err)
 	}
 	return err
 }
 
 // repack takes over the reserved space: the packedCost, and a page for the shard.
-func (c *Cache) repack(old *body, to *dir, content []byte) error {
+func (mv *mover) repack(old *body, to *dir, content []byte) error {
 	e := old.entry
 	e.names.Lock()
 	defer e.names.Unlock()
@@ -208,7 +220,7 @@ func (c *Cache) repack(old *body, to *dir, content []byte) error {
 		to.release(packedCost(e.info))
 		return err
 	}
-	b, err := c.createPacked(e, to, content, false)
+	b, err := to.packer.createPacked(e, content, false)
 	if err != nil {
 		return err
 	}
@@ -217,22 +229,12 @@ func (c *Cache) repack(old *body, to *dir, content []byte) error {
 	oldBlock := old.blocks.Get(0)
 	if old.gone || to.isFailed() {
 		e.mu.Unlock()
-		c.retire(b)
+		mv.table.retire(b)
 		return ErrMiss
 	}
 	b.pinned.Store(old.pinned.Load())
 	e.mu.body, old.successor = b, b
-	c.unlinkLocked(old, nil)
-	to.succeed(k, oldBlock, c.touches.Add(1))
+	mv.table.unlinkLocked(old, nil)
+	to.succeed(k, oldBlock, mv.touches.Add(1))
 	return nil
-}
-
-// unlinkReplaced removes a body whose place another one has taken. The caller holds entry.names.
-func (c *Cache) unlinkReplaced(old *body) {
-	files, err := c.fds.getNamed(old)
-	if err != nil {
-		files = nil // then a holder goes unnoticed; it keeps its bytes all the same
-	}
-	old.entry.mu.Lock()
-	c.unlinkLocked(old, files)
 }

@@ -41,7 +41,7 @@ func TestRoomOfTiersAddsUp(t *testing.T) {
 		put(t, f, 0, mib)
 	}
 	c.dirs[0].age(c.touches.Load(), 0)
-	c.round(t.Context())
+	c.evictor.round(t.Context())
 	if s := c.Stats(); s.EvictedBlocks > 0 || s.NotKept > 0 || c.TierOf(3) != 0 || c.TierOf(4) != 1 {
 		t.Errorf("%+v; the third and the fourth file are in the tiers %d and %d", s, c.TierOf(3), c.TierOf(4))
 	}
@@ -85,7 +85,7 @@ func TestEpochsMoveNothing(t *testing.T) {
 	for range 4 {
 		for id := int64(1); id <= 8; id++ {
 			readThrough(t, c, FileInfo{ID: id, Length: mib, BlockSize: mib}, 1)
-			if c.promote(id, unpaced); c.TierOf(id) != min(int(id/4), 1) {
+			if c.mover.promote(id, unpaced); c.TierOf(id) != min(int(id/4), 1) {
 				t.Fatalf("file %d is in tier %d", id, c.TierOf(id))
 			}
 		}
@@ -98,7 +98,7 @@ func TestEvictedFilesMoveDown(t *testing.T) {
 	for id := int64(1); id <= 7; id++ {
 		readThrough(t, c, FileInfo{ID: id, Length: mib, BlockSize: mib}, 1)
 	}
-	wait.Until(t, "the evictor has a budget", func() bool { return c.demotions.Load() > 0 })
+	wait.Until(t, "the evictor has a budget", func() bool { return c.mover.demotions.Load() > 0 })
 	if err := c.SetQuota(o.Tiers[0].Dirs[0].Path, 4*mib); err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestMovesThatFail(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := mustOpen(t, twoTiers(t, 8*mib, 8*mib))
 			f := readThrough(t, c, FileInfo{ID: 1, Length: 2 * mib, BlockSize: mib}, 0)
-			err := c.move(f.entry.body(), c.dirs[1], func(int64) bool { return trouble.during(t, c) })
+			err := c.mover.move(f.entry.body(), c.dirs[1], func(int64) bool { return trouble.during(t, c) })
 			left, _ := filepath.Glob(filepath.Join(c.dirs[1].path, "blocks", "*", "*"))
 			if !errors.Is(err, trouble.want) || c.TierOf(1) != 0 || c.CachedBytes(1) != trouble.left || len(left) > 0 || c.Usage()[1].Used > 0 {
 				t.Errorf("%v; %d bytes in tier %d; left are %v, %+v", err, c.CachedBytes(1), c.TierOf(1), left, c.Usage()[1])
@@ -148,7 +148,7 @@ func TestTheOnlyCopyDoesNotMove(t *testing.T) {
 	if _, err := w.Write([]byte("bytes")); errors.Join(err, w.Commit()) != nil {
 		t.Fatal("cannot write")
 	}
-	if err := c.move(c.lookup(1).body(), c.dirs[1], unpaced); err != errStays {
+	if err := c.mover.move(c.table.lookup(1).body(), c.dirs[1], unpaced); err != errStays {
 		t.Errorf("moved: %v", err)
 	}
 }

@@ -18,7 +18,7 @@ func (f *File) PutNear(off int64, p []byte) (kept bool, err error) { return f.pu
 func (c *Cache) MarkSpare(id int64) {
 	c.running.RLock()
 	defer c.running.RUnlock()
-	e := c.lookup(id)
+	e := c.table.lookup(id)
 	if e == nil || c.closed {
 		return
 	}
@@ -30,7 +30,7 @@ func (c *Cache) MarkSpare(id int64) {
 	}
 	k := b.pinLocked(0)
 	e.mu.Unlock()
-	defer c.unpin(b, k)
+	defer c.table.unpin(b, k)
 	b.spare.Store(true)
 	if files, err := c.fds.get(b); err == nil {
 		files.data.dropPages()
@@ -40,8 +40,8 @@ func (c *Cache) MarkSpare(id int64) {
 
 // IsNear says whether a block is cached as a near copy.
 func (c *Cache) IsNear(id, index int64) bool {
-	e := c.hold(id)
-	defer c.release(e)
+	e := c.table.hold(id)
+	defer c.table.release(e)
 	if e == nil {
 		return false
 	}

@@ -14,7 +14,7 @@ func Check(o Options, former []string) (abandoned []string, err error) {
 	if o, err = o.withDefaults(); err != nil {
 		return nil, err
 	}
-	c, used := &Cache{}, map[string]bool{o.Spool.Path: true}
+	c, used := newCache(o), map[string]bool{o.Spool.Path: true}
 	for _, t := range o.Tiers {
 		for _, d := range t.Dirs {
 			used[d.Path] = true
@@ -23,7 +23,7 @@ func Check(o Options, former []string) (abandoned []string, err error) {
 			}
 		}
 	}
-	if _, err := c.findOwner(); err != nil {
+	if _, err := c.keeper.findOwner(); err != nil {
 		return nil, err
 	}
 	for _, path := range former {

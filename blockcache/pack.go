@@ -25,8 +25,11 @@ const packGrowth = 4 << 20
 // nameSpace of the records pays for further pages of that map.
 const packOverhead = 2 * pageSize
 
-// packer keeps the pack of a directory. There is one while it has records.
+// packer keeps the pack of a directory, and its catalog (catalog.go). There is a pack while it has records.
 type packer struct {
+	*resources
+	dir *dir
+
 	unable atomic.Bool // the file system cannot free single pages: small files are files of their own
 	exists atomic.Bool // current is not nil; for those who hold dir.mu
 
@@ -37,7 +40,7 @@ type packer struct {
 		sync.Mutex
 		cluster string    // for the next pack's header
 		current *packFile // nil: there is none
-		lost    loss      // see [dir.takeLoss]
+		lost    loss      // see [packer.takeLoss]
 		catalog catalog
 	}
 }
@@ -49,7 +52,7 @@ type packFile struct {
 	header pack.Header
 	state  diskState // when it was opened
 	reader *pack.Reader
-	cold   *pack.Reader      // see uncached.go
+	cold   *pack.Reader      // see disk.go
 	direct *pagecache.Reader // of cold; nil: the file has no such means
 	shared sharedIndex
 
@@ -72,17 +75,17 @@ var errNoPack = errors.New("the file system cannot free single pages of a file")
 
 // addRecord writes a record. The caller has reserved its size, and packOverhead for a new pack. spent is how much of
 // that is used now, even if it fails.
-func (c *Cache) addRecord(d *dir, r pack.Record, content []byte) (p *packFile, at pack.Extent, spent int64, err error) {
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
-	if d.packer.mu.current == nil {
-		if p, err = c.createPack(d, d.packer.mu.cluster); err != nil {
+func (pk *packer) addRecord(r pack.Record, content []byte) (p *packFile, at pack.Extent, spent int64, err error) {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	if pk.mu.current == nil {
+		if p, err = pk.createPack(pk.mu.cluster); err != nil {
 			return nil, at, 0, err
 		}
-		d.usePackLocked(p)
+		pk.usePackLocked(p)
 		spent = packOverhead
 	}
-	p = d.packer.mu.current
+	p = pk.mu.current
 	at = p.space.Take(pack.Size(r.Length))
 	if end := at.At + at.Size; end > p.size {
 		size := (end/packGrowth + 1) * packGrowth
@@ -94,23 +97,23 @@ func (c *Cache) addRecord(d *dir, r pack.Record, content []byte) (p *packFile, a
 		err = p.header.Write(p.file, at.At, r, content)
 	}
 	if err != nil {
-		return nil, at, spent + at.Size - d.freeLocked(p, at), err
+		return nil, at, spent + at.Size - pk.freeLocked(p, at), err
 	}
-	c.noteRecordLocked(d, p, at, r)
+	pk.noteRecordLocked(p, at, r)
 	return p, at, spent + at.Size, nil
 }
 
 // createPack creates an empty pack. If it fails, nothing is left.
-func (c *Cache) createPack(d *dir, cluster string) (*packFile, error) {
+func (pk *packer) createPack(cluster string) (*packFile, error) {
 	var disk unix.Statfs_t
-	if err := unix.Statfs(d.path, &disk); err == nil && disk.Bsize > pageSize {
+	if err := unix.Statfs(pk.dir.path, &disk); err == nil && disk.Bsize > pageSize {
 		return nil, errNoPack
 	}
-	file, err := c.createSparse(d.packPath(), packGrowth)
+	file, err := pk.open.createSparse(pk.dir.packPath(), packGrowth)
 	if err != nil {
 		return nil, err
 	}
-	header := pack.Header{StoreID: d.storeID, Salt: rand.Uint64(), Cluster: pack.ClusterSum(cluster)}
+	header := pack.Header{StoreID: pk.dir.storeID, Salt: rand.Uint64(), Cluster: pack.ClusterSum(cluster)}
 	if err = file.punch(pageSize, pageSize); errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS) {
 		err = errNoPack
 	}
@@ -119,21 +122,22 @@ func (c *Cache) createPack(d *dir, cluster string) (*packFile, error) {
 	}
 	var p *packFile
 	if err == nil {
-		p, err = d.newPackFile(file, header)
+		p, err = pk.newPackFile(file, header)
 	}
 	if err != nil {
 		_ = file.Close()
-		_ = os.Remove(d.packPath())
+		_ = os.Remove(pk.dir.packPath())
 	}
 	return p, err
 }
 
-func (d *dir) newPackFile(file diskFile, header pack.Header) (*packFile, error) {
+func (pk *packer) newPackFile(file diskFile, header pack.Header) (*packFile, error) {
 	state, err := file.stat()
 	if err != nil {
 		return nil, err
 	}
-	p := &packFile{id: PackID(max(1, rand.Uint64())), file: file, header: header, state: state, size: state.size, reader: header.Reader(file, &d.seeks)}
+	p := &packFile{id: PackID(max(1, rand.Uint64())), file: file, header: header, state: state, size: state.size}
+	p.reader = header.Reader(file, &pk.dir.seeks)
 	p.cold = p.reader
 	if plain, ok := file.(osFile); ok {
 		p.direct = pagecache.NewReader(plain.File, pagecache.Bypass)
@@ -143,53 +147,53 @@ func (d *dir) newPackFile(file diskFile, header pack.Header) (*packFile, error) 
 }
 
 // removeRecord takes the record of a file out of its pack, and releases its space.
-func (d *dir) removeRecord(id int64, r packed) {
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
+func (pk *packer) removeRecord(id int64, r packed) {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
 	r.pack.records--
 	r.pack.shared.update(id, r.at, false)
 	if !r.pack.closed {
-		d.logLocked(appendEntry(nil, entryRemoved, uint64(id), uint64(r.at.At/pageSize)))
+		pk.logLocked(appendEntry(nil, entryRemoved, uint64(id), uint64(r.at.At/pageSize)))
 	}
-	d.release(nameSpace + d.freeLocked(r.pack, r.at))
+	pk.dir.release(nameSpace + pk.freeLocked(r.pack, r.at))
 }
 
 // noteRecordLocked counts a new record, and enters it in the shared index and the catalog.
-func (c *Cache) noteRecordLocked(d *dir, p *packFile, at pack.Extent, r pack.Record) {
+func (pk *packer) noteRecordLocked(p *packFile, at pack.Extent, r pack.Record) {
 	p.records++
 	p.shared.fit(p.records)
 	p.shared.update(r.ID, at, true)
-	s := savedBlock{info: FileInfo{r.ID, r.Length, r.BlockSize}, place: at.At / pageSize, touched: c.touches.Load(), last: c.past.now(), class: onceClass}
+	s := savedBlock{info: FileInfo{r.ID, r.Length, r.BlockSize}, place: at.At / pageSize, touched: pk.touches.Load(), last: pk.past.now(), class: onceClass}
 	if r.Near {
 		s.class = nearClass
 	}
-	d.logLocked(s.append(nil, entryPacked))
+	pk.logLocked(s.append(nil, entryPacked))
 }
 
 // usePackLocked puts a pack into service.
-func (d *dir) usePackLocked(p *packFile) {
-	d.packer.mu.current = p
-	d.packer.exists.Store(true)
-	d.logLocked(appendEntry(nil, entryPack, p.header.Salt))
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.mu.rows.pack = p
+func (pk *packer) usePackLocked(p *packFile) {
+	pk.mu.current = p
+	pk.exists.Store(true)
+	pk.logLocked(appendEntry(nil, entryPack, p.header.Salt))
+	pk.dir.mu.Lock()
+	defer pk.dir.mu.Unlock()
+	pk.dir.mu.rows.pack = p
 }
 
 // takeLoss returns the dormant files that have gone with their packs since the last call.
-func (d *dir) takeLoss() (lost loss) {
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
-	lost, d.packer.mu.lost = d.packer.mu.lost, loss{}
+func (pk *packer) takeLoss() (lost loss) {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	lost, pk.mu.lost = pk.mu.lost, loss{}
 	return lost
 }
 
 // freeLocked frees a place, and with the last record the whole pack. It returns how many bytes the caller may release.
-func (d *dir) freeLocked(p *packFile, at pack.Extent) (freed int64) {
+func (pk *packer) freeLocked(p *packFile, at pack.Extent) (freed int64) {
 	switch {
 	case p.closed:
-	case p.records == 0 || d.isFailed():
-		return at.Size + d.discardLocked()
+	case p.records == 0 || pk.dir.isFailed():
+		return at.Size + pk.discardLocked()
 	case p.file.punch(at.At, at.Size) == nil:
 		p.space.Free(at)
 	default:
@@ -202,50 +206,50 @@ func (d *dir) freeLocked(p *packFile, at pack.Extent) (freed int64) {
 
 // discardLocked removes the pack, and returns what it took beside the records of active files. It is emptied first, so that processes which
 // have it open keep no space.
-func (d *dir) discardLocked() (freed int64) {
-	p := d.packer.mu.current
+func (pk *packer) discardLocked() (freed int64) {
+	p := pk.mu.current
 	if p == nil {
 		return 0
 	}
-	if !d.isFailed() {
+	if !pk.dir.isFailed() {
 		_ = p.file.Truncate(0)
-		if p.isAt(d.packPath()) {
-			_ = os.Remove(d.packPath()) // what stays is removed at the next start
+		if p.isAt(pk.dir.packPath()) {
+			_ = os.Remove(pk.dir.packPath()) // what stays is removed at the next start
 		}
 	}
-	d.closePackLocked()
+	pk.closePackLocked()
 	for _, at := range p.stuck {
 		freed += at.Size
 	}
-	return freed + packOverhead + p.unknown + d.forgetDormant(&d.packer.mu.lost)
+	return freed + packOverhead + p.unknown + pk.dir.forgetDormant(&pk.mu.lost)
 }
 
-func (d *dir) closePackLocked() {
-	if p := d.packer.mu.current; p != nil {
+func (pk *packer) closePackLocked() {
+	if p := pk.mu.current; p != nil {
 		p.shared.close()
 		if _ = p.file.Close(); p.direct != nil {
 			p.direct.Close()
 		}
-		p.closed, d.packer.mu.current = true, nil
-		d.packer.exists.Store(false)
+		p.closed, pk.mu.current = true, nil
+		pk.exists.Store(false)
 	}
 }
 
 // closePack leaves the pack and the catalog on the disk.
-func (d *dir) closePack() {
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
-	d.closePackLocked()
-	d.packer.mu.catalog.close()
+func (pk *packer) closePack() {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	pk.closePackLocked()
+	pk.mu.catalog.close()
 }
 
 // restartPack removes the pack and the catalog. The next ones are those of another cluster.
-func (d *dir) restartPack(cluster string) {
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
-	d.release(d.discardLocked())
-	d.removeCatalogLocked()
-	d.packer.mu.cluster = cluster
+func (pk *packer) restartPack(cluster string) {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	pk.dir.release(pk.discardLocked())
+	pk.removeCatalogLocked()
+	pk.mu.cluster = cluster
 }
 
 // isAt says whether the pack has a name. One that cannot be looked up for now counts as there.
@@ -258,15 +262,15 @@ func (p *packFile) isAt(path string) bool {
 }
 
 // checkPack gives up a pack that another program has removed, replaced or emptied, and says so. It also frees what could not be freed before.
-func (d *dir) checkPack() (vanished bool) {
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
-	p := d.packer.mu.current
+func (pk *packer) checkPack() (vanished bool) {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
+	p := pk.mu.current
 	if p == nil {
 		return false
 	}
-	if _, err := pack.ReadHeader(p.file); err == pack.ErrMismatch || !p.isAt(d.packPath()) {
-		d.release(d.discardLocked())
+	if _, err := pack.ReadHeader(p.file); err == pack.ErrMismatch || !p.isAt(pk.dir.packPath()) {
+		pk.dir.release(pk.discardLocked())
 		return true
 	}
 	p.stuck = slices.DeleteFunc(p.stuck, func(at pack.Extent) bool {
@@ -274,30 +278,30 @@ func (d *dir) checkPack() (vanished bool) {
 			return false
 		}
 		p.space.Free(at)
-		d.release(at.Size)
+		pk.dir.release(at.Size)
 		return true
 	})
 	return false
 }
 
 // openPack opens the pack of a directory, if there is one. One that cannot be used is removed: all that it holds can be fetched again.
-func (c *Cache) openPack(d *dir) (p *packFile, err error) {
-	stat, err := os.Lstat(d.packPath())
+func (pk *packer) openPack() (p *packFile, err error) {
+	stat, err := os.Lstat(pk.dir.packPath())
 	if err != nil || !stat.Mode().IsRegular() {
 		return nil, nil // anything else is moved to the quarantine
 	}
-	file, err := c.open(d.packPath(), os.O_RDWR)
+	file, err := pk.open(pk.dir.packPath(), os.O_RDWR)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
 	header, err := pack.ReadHeader(file)
-	if err == nil && (header.StoreID != d.storeID || header.Cluster != pack.ClusterSum(d.cluster)) {
+	if err == nil && (header.StoreID != pk.dir.storeID || header.Cluster != pack.ClusterSum(pk.dir.cluster)) {
 		err = errOtherPack
 	}
 	if err == nil {
-		p, err = d.newPackFile(file, header)
+		p, err = pk.newPackFile(file, header)
 	}
 	if err == nil {
 		p.unknown = diskBytes(stat)
@@ -307,14 +311,14 @@ func (c *Cache) openPack(d *dir) (p *packFile, err error) {
 	if judge(err) != faultFile && !errors.Is(err, syscall.EIO) {
 		return nil, err // the file is not to blame
 	}
-	c.notePackDropped(d, err)
+	pk.notePackDropped(err)
 	_ = file.Truncate(0)
-	return nil, os.Remove(d.packPath())
+	return nil, os.Remove(pk.dir.packPath())
 }
 
-func (c *Cache) notePackDropped(d *dir, reason error) {
-	c.counts.damaged.Add(1)
-	c.log.Warn("cannot use the pack of small files, dropped", "path", d.packPath(), "reason", reason)
+func (pk *packer) notePackDropped(reason error) {
+	pk.counts.damaged.Add(1)
+	pk.log.Warn("cannot use the pack of small files, dropped", "path", pk.dir.packPath(), "reason", reason)
 }
 
 var errOtherPack = errors.New("it belongs to another worker or cluster")
@@ -334,21 +338,21 @@ const (
 )
 
 // recoverPack takes so many steps at most. It ends early at an error that may pass.
-func (c *Cache) recoverPack(ctx context.Context, d *dir, steps int) {
+func (cat *cataloger) recoverPack(ctx context.Context, d *dir, steps int) {
 	for r := d.packer.recovery; r != nil && steps > 0 && ctx.Err() == nil && !d.isHung(); steps-- {
-		err := c.recoverNext(d, r)
+		err := cat.recoverNext(d, r)
 		if err == nil {
 			continue
 		}
 		if judge(err) != faultCaller {
-			c.endRecovery(d, err)
+			d.packer.endRecovery(err)
 		}
 		return
 	}
 }
 
 // recoverNext takes one step. It returns [io.EOF] if there is nothing left.
-func (c *Cache) recoverNext(d *dir, r *recovery) error {
+func (cat *cataloger) recoverNext(d *dir, r *recovery) error {
 	p := r.pack
 	d.packer.mu.Lock()
 	if r.gap.Size == 0 {
@@ -365,7 +369,7 @@ func (c *Cache) recoverNext(d *dir, r *recovery) error {
 	}
 	end := r.gap.End()
 	from := min(data/pageSize*pageSize, end)
-	at, record, err := d.findRecord(p, from, end)
+	at, record, err := d.packer.findRecord(p, from, end)
 	if err != nil {
 		return err
 	}
@@ -373,7 +377,7 @@ func (c *Cache) recoverNext(d *dir, r *recovery) error {
 		return errNoPack
 	}
 	if record.ID != 0 {
-		c.adopt(d, packed{p, pack.Extent{At: at, Size: pack.Size(record.Length)}}, record)
+		cat.adopt(d, packed{p, pack.Extent{At: at, Size: pack.Size(record.Length)}}, record)
 		at += pack.Size(record.Length)
 	}
 	r.gap = pack.Extent{At: at, Size: end - at}
@@ -381,13 +385,13 @@ func (c *Cache) recoverNext(d *dir, r *recovery) error {
 }
 
 // findRecord returns the first record from an offset on, or none and how far it has looked. It passes over a few bad sectors.
-func (d *dir) findRecord(p *packFile, from, end int64) (at int64, r pack.Record, err error) {
+func (pk *packer) findRecord(p *packFile, from, end int64) (at int64, r pack.Record, err error) {
 	for at = from; at < min(end, from+recoveryStep); at += pageSize {
 		r, err = p.header.RecordAt(p.file, at, min(end, p.state.size))
-		if errors.Is(err, syscall.EIO) && d.readErrors.Add(1) < maxReadErrors {
+		if errors.Is(err, syscall.EIO) && pk.dir.readErrors.Add(1) < maxReadErrors {
 			continue
 		}
-		d.readErrors.Store(0)
+		pk.dir.readErrors.Store(0)
 		if err != pack.ErrMismatch {
 			return at, r, err
 		}
@@ -396,12 +400,12 @@ func (d *dir) findRecord(p *packFile, from, end int64) (at int64, r pack.Record,
 }
 
 // adopt brings a record into service, or frees it if the cache has the file already.
-func (c *Cache) adopt(d *dir, at packed, r pack.Record) {
-	e, same := c.acquire(FileInfo{r.ID, r.Length, r.BlockSize})
-	defer c.release(e)
+func (cat *cataloger) adopt(d *dir, at packed, r pack.Record) {
+	e, same := cat.table.acquire(FileInfo{r.ID, r.Length, r.BlockSize})
+	defer cat.table.release(e)
 	e.names.Lock()
 	defer e.names.Unlock()
-	if !c.chargeFound(d, at, r) {
+	if !d.packer.chargeFound(at, r) {
 		return
 	}
 	e.mu.Lock()
@@ -410,47 +414,47 @@ func (c *Cache) adopt(d *dir, at packed, r pack.Record) {
 	d.mu.Unlock()
 	if ok {
 		e.mu.body = newPackedBody(e, d, &at, r.Near)
-		d.found(e.mu.body.blocks.Get(0), c.touches.Add(1))
+		d.found(e.mu.body.blocks.Get(0), cat.touches.Add(1))
 	}
 	e.mu.Unlock()
 	if !ok {
-		d.removeRecord(r.ID, at)
+		d.packer.removeRecord(r.ID, at)
 		return
 	}
-	c.changes.note(blockKey{r.ID, 0})
+	cat.changes.note(blockKey{r.ID, 0})
 }
 
 // chargeFound accounts for a record that was found. It is false if its pack is closed.
-func (c *Cache) chargeFound(d *dir, at packed, r pack.Record) bool {
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
+func (pk *packer) chargeFound(at packed, r pack.Record) bool {
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
 	p := at.pack
 	if p.closed || !p.space.Found(at.at) {
 		return false
 	}
 	counted := min(p.unknown, at.at.Size)
 	p.unknown -= counted
-	d.charge(nameSpace + at.at.Size - counted)
-	c.noteRecordLocked(d, p, at.at, r)
+	pk.dir.charge(nameSpace + at.at.Size - counted)
+	pk.noteRecordLocked(p, at.at, r)
 	return true
 }
 
 // endRecovery opens the free space of the pack to new records. After any error but [io.EOF] it gives up the pack.
-func (c *Cache) endRecovery(d *dir, err error) {
-	p := d.packer.recovery.pack
-	d.packer.recovery = nil
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
+func (pk *packer) endRecovery(err error) {
+	p := pk.recovery.pack
+	pk.recovery = nil
+	pk.mu.Lock()
+	defer pk.mu.Unlock()
 	switch p.records--; {
 	case p.closed:
 	case err != io.EOF:
-		c.notePackDropped(d, err)
-		d.release(d.discardLocked())
-		d.cleared.Store(true)
+		pk.notePackDropped(err)
+		pk.dir.release(pk.discardLocked())
+		pk.dir.cleared.Store(true)
 	case p.records == 0:
-		d.release(d.discardLocked())
+		pk.dir.release(pk.discardLocked())
 	default:
-		d.release(p.unknown)
+		pk.dir.release(p.unknown)
 		p.unknown = 0
 		p.space.Unfence()
 	}

@@ -56,7 +56,7 @@ func packedDir(t *testing.T, n int64) (path string, places map[int64]pack.Extent
 	c := mustOpen(t, packing(path, 16*mib))
 	putLittle(t, c, n)
 	for id := int64(1); id <= n; id++ {
-		places[id] = c.lookup(id).body().packed.at
+		places[id] = c.table.lookup(id).body().packed.at
 	}
 	c.Close()
 	return path, places
@@ -169,7 +169,7 @@ func TestWhatIsNotPacked(t *testing.T) {
 		_, _ = w.Write(make([]byte, 100))
 		err = w.Commit()
 	}
-	if err != nil || c.lookup(5).body().packed != nil {
+	if err != nil || c.table.lookup(5).body().packed != nil {
 		t.Errorf("an only copy: %v", err)
 	}
 }
@@ -207,7 +207,7 @@ func TestDroppedFilesLeaveThePack(t *testing.T) {
 		t.Errorf("another process finds a dropped file at %d, or misses its neighbour", at)
 	}
 	put(t, mustAcquire(t, c, little(18)), 0, mib)
-	if c.lookup(18).body().packed.at.At != places[5].At || !o.has(t, little(18)) || o.hasAt(t, little(6), places[6].At) {
+	if c.table.lookup(18).body().packed.at.At != places[5].At || !o.has(t, little(18)) || o.hasAt(t, little(6), places[6].At) {
 		t.Error("the free place does not belong to the next file that fits")
 	}
 	if got := readable(t, mustOpen(t, packing(copyDir(t, path), 16*mib)), 18); !slices.Equal(got, []int64{1, 2, 3, 4, 7, 8, 9, 10, 11, 12, 18}) {
@@ -308,7 +308,7 @@ func TestSharingUnpacks(t *testing.T) {
 		}
 		f.Close()
 	}
-	if !c.lookup(1).body().pinned.Load() || exists(packIn(path)) {
+	if !c.table.lookup(1).body().pinned.Load() || exists(packIn(path)) {
 		t.Error("the pin is lost, or the empty pack is still there")
 	}
 	if got := readable(t, mustOpen(t, packing(copyDir(t, path), 16*mib)), 6); len(got) != 6 {
@@ -454,7 +454,7 @@ func TestDamageInAnOpenPack(t *testing.T) {
 		t.Errorf("a damaged file is unpacked: %v", err)
 	}
 	check(t, mustAcquire(t, c, little(6)), 0, mib)
-	c.scrubAll(func(int64) bool { return true })
+	c.scrubber.scrubAll(func(int64) bool { return true })
 	if s := c.Stats(); s.Rotten != 1 || c.Has(5) || c.Has(6) || c.Has(12) || len(readable(t, c, 12)) != 9 {
 		t.Errorf("%+v", s)
 	}
@@ -473,7 +473,7 @@ func TestAPackThatOthersTakeAway(t *testing.T) {
 			if err := do(path); err != nil {
 				t.Fatal(err)
 			}
-			c.wake()
+			c.evictor.wake()
 			wait.Until(t, "the files are dropped", func() bool { return c.Usage()[0].Used == 0 })
 			putLittle(t, c, 6)
 			if !borrow(t, c, mustAcquire(t, c, little(1)).Packed()).has(t, little(6)) {
@@ -524,7 +524,7 @@ func TestFaultsUnderAPack(t *testing.T) {
 			t.Errorf("a full disk with %d files: it has %v", files, readable(t, c, 6))
 		}
 		disk.set(nil)
-		wait.Until(t, "there is room again", func() bool { c.wake(); return put(t, mustAcquire(t, c, little(6)), 0, mib) })
+		wait.Until(t, "there is room again", func() bool { c.evictor.wake(); return put(t, mustAcquire(t, c, little(6)), 0, mib) })
 		balanced(t, c, path)
 	}
 	for op, errno := range map[string]error{"punch": syscall.EOPNOTSUPP, "truncate": syscall.EFBIG} {
@@ -547,7 +547,7 @@ func TestFaultsUnderAPack(t *testing.T) {
 			t.Errorf("after a restart: %v", got)
 		}
 		disk.set(nil)
-		c.wake()
+		c.evictor.wake()
 		wait.Until(t, "it is freed", func() bool { return used(c) == before-nameSpace-pack.Size(little(6).Length) })
 		disk.on("punch", ".pack", syscall.ENOSPC)
 		balanced(t, c, path)

@@ -23,11 +23,11 @@ func (c *Cache) readPacked(s span, buf []byte) (good int, ok bool) {
 	b, info := s.body, s.body.entry.info
 	err := s.block.packReader().Read(b.packed.at.At, info.ID, info.Length, buf, s.first*ChunkSize)
 	if errors.Is(err, syscall.EIO) { // see badSectors
-		disk := directReader(func(p []byte, off int64) (int, error) { return c.readPack(b.dir, p, off) })
+		disk := directReader(func(p []byte, off int64) (int, error) { return c.open.readPack(b.dir, p, off) })
 		err = b.packed.pack.reader.By(disk).Read(b.packed.at.At, info.ID, info.Length, buf, s.first*ChunkSize)
 	}
 	if err != nil {
-		c.packedFailed(b, err)
+		c.table.packedFailed(b, err)
 		return 0, false
 	}
 	b.dir.readErrors.Store(0)
@@ -35,11 +35,11 @@ func (c *Cache) readPacked(s span, buf []byte) (good int, ok bool) {
 }
 
 // packedFailed handles an error of a read from a pack. One bad sector costs the file, many in a row the directory.
-func (c *Cache) packedFailed(b *body, err error) {
+func (ft *fileTable) packedFailed(b *body, err error) {
 	if err == pack.ErrMismatch || errors.Is(err, syscall.EIO) && !b.noteBadSector(0, err) {
 		err = errDamaged
 	}
-	c.openFailed(b, err)
+	ft.openFailed(b, err)
 }
 
 // Packs says whether the file goes into a pack if all of it is put at once.
@@ -53,15 +53,15 @@ func (c *Cache) packs(info FileInfo) bool {
 func packedCost(info FileInfo) int64 { return nameSpace + pack.Size(info.Length) + packOverhead }
 
 // createPacked writes a file into the pack. It takes over the reserved packedCost, and releases what is not needed.
-func (c *Cache) createPacked(e *entry, d *dir, content []byte, near bool) (*body, error) {
+func (pk *packer) createPacked(e *entry, content []byte, near bool) (*body, error) {
 	r := pack.Record{ID: e.info.ID, Length: e.info.Length, BlockSize: e.info.BlockSize, Time: time.Now().UnixNano(), Near: near, Sums: pack.Sums(content)}
-	p, at, spent, err := c.addRecord(d, r, content)
+	p, at, spent, err := pk.addRecord(r, content)
 	if err != nil {
-		d.release(packedCost(e.info) - spent)
+		pk.dir.release(packedCost(e.info) - spent)
 		return nil, err
 	}
-	d.release(packedCost(e.info) - nameSpace - spent)
-	return newPackedBody(e, d, &packed{p, at}, near), nil
+	pk.dir.release(packedCost(e.info) - nameSpace - spent)
+	return newPackedBody(e, pk.dir, &packed{p, at}, near), nil
 }
 
 func newPackedBody(e *entry, d *dir, p *packed, near bool) *body {
@@ -90,7 +90,7 @@ func (b *body) inOpenPack() bool {
 func (c *Cache) ownBody(e *entry, verifies bool) (*body, error) {
 	for moved := false; ; moved = true {
 		switch b := e.body(); {
-		case b == nil || b.bypassed() || !c.readDeferred(b):
+		case b == nil || b.bypassed() || !c.table.readDeferred(b):
 			return nil, ErrMiss
 		case !verifies && !b.dir.trusted:
 			return nil, ErrUntrusted
@@ -118,7 +118,7 @@ func (c *Cache) unpack(e *entry) error {
 		return ErrMiss
 	}
 	old, d, near := s.body, s.body.dir, s.block.near.Load()
-	defer c.unpin(old, s.block)
+	defer c.table.unpin(old, s.block)
 	if old.packed == nil {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (c *Cache) unpack(e *entry) error {
 	for chunk := range e.info.chunks() {
 		s.records[chunk] = recordOf(e.info.ID, chunk, content[chunk*ChunkSize:][:e.info.chunkLen(chunk)], near)
 	}
-	if !c.reserve(d, whole(e.info)+pageSize, near) {
+	if !c.evictor.reserve(d, whole(e.info)+pageSize, near) {
 		return ErrTooMany
 	}
 	err := c.replacePacked(s, content)
@@ -137,11 +137,11 @@ func (c *Cache) unpack(e *entry) error {
 	case noFault:
 		return nil
 	case faultDevice:
-		c.failDir(d, err)
+		c.table.failDir(d, err)
 		return ErrMiss
 	case faultSpace:
 		d.full()
-		c.wake()
+		c.evictor.wake()
 	}
 	return ErrTooMany
 }
@@ -196,7 +196,7 @@ func (c *Cache) replacePacked(s span, content []byte) error {
 	e.mu.Unlock()
 	if !replaced {
 		err = errors.Join(err, b.unlink())
-		c.retire(b)
+		c.table.retire(b)
 		return err
 	}
 	d.succeed(k, s.block, c.touches.Add(1))

@@ -90,8 +90,8 @@ func (c *Cache) TierOf(id int64) int {
 	if len(c.tiers) == 1 {
 		return 0
 	}
-	e := c.hold(id)
-	defer c.release(e)
+	e := c.table.hold(id)
+	defer c.table.release(e)
 	if e == nil {
 		return 0
 	}
@@ -99,10 +99,10 @@ func (c *Cache) TierOf(id int64) int {
 	if b == nil {
 		return 0
 	}
-	return c.tierIndex(b.dir)
+	return c.table.tierIndex(b.dir)
 }
 
-func (c *Cache) tierIndex(d *dir) int { return max(0, slices.Index(c.tiers, d.tier)) }
+func (ft *fileTable) tierIndex(d *dir) int { return max(0, slices.Index(ft.tiers, d.tier)) }
 
 // This file decides and touches nothing: which blocks are evicted, and where a new file
 // is put. evict.go and allocate.go carry it out.
@@ -137,7 +137,7 @@ type candidate struct {
 	busy        bool   // it is being read, and can go in a moment
 	awaited     bool   // busy, too: see [File.Await]
 	spared      bool   // it is expected to be read again
-	block       *block // for the executor; nil for a packed file, see [Cache.withBlock]
+	block       *block // for the executor; nil for a packed file, see [fileTable.withBlock]
 	dir         *dir
 }
 

@@ -60,7 +60,7 @@ func (c *Cache) putSpan(e *entry, off int64, p []byte, near bool) (n int64, resu
 	}
 	b, stored := c.bodyFor(e, content, near)
 	switch {
-	case b == nil || !stored && (b.dir.avoided() || !c.readDeferred(b)):
+	case b == nil || !stored && (b.dir.avoided() || !c.table.readDeferred(b)):
 		return 0, spanRefused
 	case stored:
 		c.counts.bytesKept.Add(int64(len(p)))
@@ -73,7 +73,7 @@ func (c *Cache) putSpan(e *entry, off int64, p []byte, near bool) (n int64, resu
 	if cl.block == nil {
 		return min(skip*ChunkSize, int64(len(p))), result
 	}
-	defer c.unpin(b, cl.block)
+	defer c.table.unpin(b, cl.block)
 	start := (cl.first - first) * ChunkSize
 	length := min(cl.n*ChunkSize, int64(len(p))-start)
 	if !c.write(cl, p[start:start+length]) {
@@ -106,11 +106,11 @@ func (c *Cache) claim(b *body, first, end int64, near bool) (cl claim, skip int6
 	}
 	k := b.pinLocked(e.info.blockOf(at))
 	chunks, pages := b.costLocked(at, n)
-	ok := c.reserveFree(d, chunks+pages, near)
+	ok := c.evictor.reserveFree(d, chunks+pages, near)
 	if !ok {
 		reserved := chunks + pages
 		e.mu.Unlock()
-		ok = c.reserve(d, reserved, near)
+		ok = c.evictor.reserve(d, reserved, near)
 		e.mu.Lock()
 		at, n, result = b.writableLocked(at, at+n) // others may have put or evicted some of the run
 		chunks, pages = b.costLocked(at, n)
@@ -127,7 +127,7 @@ func (c *Cache) claim(b *body, first, end int64, near bool) (cl claim, skip int6
 		return claim{b, k, at, n}, 0, result
 	}
 	e.mu.Unlock()
-	c.unpin(b, k)
+	c.table.unpin(b, k)
 	e.mu.Lock()
 	if n == 0 && !b.gone {
 		return claim{}, at - first, result // others put it meanwhile
@@ -250,8 +250,8 @@ func (c *Cache) writeFailed(b *body, err error) {
 	case faultSpace:
 		b.dir.full()
 		c.log.Info("disk is full", "path", b.dir.path)
-		c.wake()
+		c.evictor.wake()
 	default:
-		c.openFailed(b, err)
+		c.table.openFailed(b, err)
 	}
 }

@@ -68,13 +68,13 @@ func (c *Cache) readSpan(e *entry, p []byte, off int64, forReader bool) (n int, 
 	if !ok {
 		return 0, false
 	}
-	defer c.unpin(s.body, s.block)
+	defer c.table.unpin(s.body, s.block)
 	if forReader {
 		s.body.dir.read(s.block, c.touches.Add(1), off, min(int64(len(p)), (s.first+int64(len(s.records)))*ChunkSize-off))
 	}
 	files, err := c.fds.get(s.body)
 	if err != nil {
-		c.openFailed(s.body, err)
+		c.table.openFailed(s.body, err)
 		return 0, e.hasOther(s.body) // it has moved out of the spool since it was pinned
 	}
 	defer c.fds.release(files)
@@ -157,14 +157,14 @@ func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool
 			d.readErrors.Store(0)
 		}
 	case err == io.EOF: // others cut it off; put back in place, what lies between would be zeros to those who hold it
-		c.openFailed(s.body, err)
+		c.table.openFailed(s.body, err)
 		return 0, false
 	case errors.Is(err, syscall.EIO):
 		if s.body.noteBadSector(s.first+int64(got/ChunkSize), err) {
-			c.failDir(d, err)
+			c.table.failDir(d, err)
 		}
 	case judge(err) == faultDevice:
-		c.failDir(d, err)
+		c.table.failDir(d, err)
 	case judge(err) == faultCaller:
 		buf = buf[:got/ChunkSize*ChunkSize] // nothing is known of the rest
 	}
@@ -175,11 +175,11 @@ func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool
 		}
 		end := min(start+ChunkSize, len(buf))
 		if end > got {
-			c.invalidate(s, s.first+int64(j), record, files, nil)
+			c.table.invalidate(s, s.first+int64(j), record, files, nil)
 			return start, false
 		}
 		if !recordFits(record, buf[start:end]) {
-			c.invalidate(s, s.first+int64(j), record, files, buf[start:end])
+			c.table.invalidate(s, s.first+int64(j), record, files, buf[start:end])
 			return start, false
 		}
 	}
@@ -191,10 +191,10 @@ func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool
 //
 // Several readers may find the same damage, and a repaired chunk has the same record. So a caller that passes a buffer of the chunk's length
 // has it read again first. The chunk goes straight from present to writable: a repair that found it in between would not be stored.
-func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair, again []byte) {
+func (ft *fileTable) invalidate(s span, chunk int64, record uint64, files *pair, again []byte) {
 	b, e := s.body, s.body.entry
 	if b.seal != 0 {
-		c.openFailed(b, errDamaged)
+		ft.openFailed(b, errDamaged)
 		return
 	}
 	e.names.Lock()
@@ -209,7 +209,7 @@ func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair, agai
 		e.names.Unlock()
 		return
 	}
-	c.log.Warn("damaged chunk in a cached file, dropped", "path", b.dataPath(), "offset", chunk*ChunkSize)
+	ft.log.Warn("damaged chunk in a cached file, dropped", "path", b.dataPath(), "offset", chunk*ChunkSize)
 	var err error
 	if !b.kept.Load() || !b.badSector.Load() {
 		_, err = files.index.WriteAt(encodeSlots([]uint64{absent}), slotOffset(chunk))
@@ -222,10 +222,10 @@ func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair, agai
 	e.mu.Unlock()
 	e.names.Unlock()
 	b.noteChanged()
-	c.counts.damaged.Add(1)
-	c.changes.note(blockKey{e.info.ID, s.block.index})
+	ft.counts.damaged.Add(1)
+	ft.changes.note(blockKey{e.info.ID, s.block.index})
 	if judge(err) == faultDevice {
-		c.failDir(b.dir, err)
+		ft.failDir(b.dir, err)
 	}
 }
 
@@ -292,7 +292,7 @@ func (f *File) Resident(off, n int64) (file *os.File, sums []uint32) {
 	if !ok {
 		return nil, nil
 	}
-	defer c.unpin(s.body, s.block)
+	defer c.table.unpin(s.body, s.block)
 	if s.body.packed != nil || !s.trusted {
 		return nil, nil
 	}

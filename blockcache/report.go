@@ -23,7 +23,7 @@ func (c *Cache) Usage() []TierUsage {
 				u.Quota += du.Quota
 				u.Used += max(0, du.Used-folders)
 				var evictable int64
-				if c.evicts {
+				if c.evictor.evicts {
 					evictable = max(0, du.Used-folders-d.keptBytes.Load())
 				}
 				u.Evictable += evictable
@@ -58,7 +58,7 @@ func (c *Cache) Blocks() iter.Seq[BlockState] {
 func (c *Cache) BlockDetails() iter.Seq[BlockDetail] {
 	return func(yield func(BlockDetail) bool) {
 		for _, d := range c.dirs {
-			tier := c.tierIndex(d)
+			tier := c.table.tierIndex(d)
 			for s := range selectRows(d, func(r *row) (BlockDetail, bool) {
 				return BlockDetail{BlockState{r.file, 0, r.length()}, tier, d.mu.rows.queueOf(r) == &d.mu.near, false}, r.is(rowPacked)
 			}) {
@@ -67,8 +67,8 @@ func (c *Cache) BlockDetails() iter.Seq[BlockDetail] {
 				}
 			}
 		}
-		for _, e := range c.entries() {
-			for _, s := range c.blocksOf(e) {
+		for _, e := range c.table.entries() {
+			for _, s := range c.table.blocksOf(e) {
 				if !yield(s) {
 					return
 				}
@@ -78,7 +78,7 @@ func (c *Cache) BlockDetails() iter.Seq[BlockDetail] {
 }
 
 // blocksOf are the blocks of a file in order, unless it is packed.
-func (c *Cache) blocksOf(e *entry) (states []BlockDetail) {
+func (ft *fileTable) blocksOf(e *entry) (states []BlockDetail) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.mu.body == nil || e.mu.body.packed != nil {
@@ -86,7 +86,7 @@ func (c *Cache) blocksOf(e *entry) (states []BlockDetail) {
 	}
 	for _, k := range e.mu.body.blocks.All() {
 		if k.bytes > 0 {
-			states = append(states, BlockDetail{BlockState{e.info.ID, k.index, k.bytes}, c.tierIndex(k.body.dir), k.near.Load(), k.body.kept.Load()})
+			states = append(states, BlockDetail{BlockState{e.info.ID, k.index, k.bytes}, ft.tierIndex(k.body.dir), k.near.Load(), k.body.kept.Load()})
 		}
 	}
 	slices.SortFunc(states, func(a, b BlockDetail) int { return cmp.Compare(a.Index, b.Index) })
@@ -95,8 +95,8 @@ func (c *Cache) blocksOf(e *entry) (states []BlockDetail) {
 
 // blockBytes is how much of a block is present.
 func (c *Cache) blockBytes(key blockKey) int64 {
-	e := c.hold(key.file)
-	defer c.release(e)
+	e := c.table.hold(key.file)
+	defer c.table.release(e)
 	if e == nil {
 		return 0
 	}
@@ -112,8 +112,8 @@ func (c *Cache) blockBytes(key blockKey) int64 {
 
 // CachedBytes is how much of a file is present.
 func (c *Cache) CachedBytes(id int64) int64 {
-	e := c.hold(id)
-	defer c.release(e)
+	e := c.table.hold(id)
+	defer c.table.release(e)
 	if e == nil {
 		return 0
 	}
@@ -132,15 +132,15 @@ func (c *Cache) Stats() Stats {
 		Misses:        c.counts.misses.Load(),
 		BytesRead:     c.counts.bytesRead.Load(),
 		BytesKept:     c.counts.bytesKept.Load(),
-		EvictedBlocks: c.counts.evictedBlocks.Load(),
-		EvictedBytes:  c.counts.evictedBytes.Load(),
+		EvictedBlocks: c.evictor.evictedBlocks.Load(),
+		EvictedBytes:  c.evictor.evictedBytes.Load(),
 		Damaged:       c.counts.damaged.Load(),
 		Quarantined:   c.counts.quarantined.Load(),
 		NotKept:       c.counts.notKept.Load(),
 		NotKeptBytes:  c.counts.notKeptBytes.Load(),
-		Scrubbed:      c.counts.scrubbed.Load(),
-		ScrubPasses:   c.counts.scrubPasses.Load(),
-		Rotten:        c.counts.rotten.Load(),
+		Scrubbed:      c.scrubber.bytes.Load(),
+		ScrubPasses:   c.scrubber.passes.Load(),
+		Rotten:        c.scrubber.damaged.Load(),
 	}
 }
 

@@ -132,7 +132,7 @@ func TestALookAtAFileDoesNotVerifyAllOfIt(t *testing.T) {
 			defer c.unverified.mu.Unlock()
 			return len(c.unverified.mu.waiting) == 0
 		})
-		off, _ := c.lookup(1).nextUnverified(0)
+		off, _ := c.table.lookup(1).nextUnverified(0)
 		return off
 	}
 	for _, want := range []int64{mib, 3 * mib} {

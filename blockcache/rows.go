@@ -41,7 +41,7 @@ const chunkRows = 1024
 type row struct {
 	file    int64  // 0: the row is free
 	size    uint64 // of a packed file: its first page, above lengthBits of its length. Otherwise what it counts for in its queue
-	touched uint64 // as of Cache.touches
+	touched uint64 // as of resources.touches
 	last    uint64 // see [standing]
 
 	id, colder, hotter, next rowID

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
@@ -19,42 +20,38 @@ import (
 	"goosefs/blockcache/pack"
 )
 
-// Nobody checks what the kernel reads from a shared file, and nobody reads a kept file until it is needed. So the scrubber reads
-// all that is cached, slowly and past the page cache, and compares it with the checksums. It changes no block's rank.
+// scrubber reads all that is cached, slowly and past the page cache, and compares it with the checksums: nobody checks what the
+// kernel reads from a shared file, and nobody reads a kept file until it is needed. It changes no block's rank.
+type scrubber struct {
+	*resources
+	table *fileTable
+
+	bytes, passes, damaged atomic.Int64 // see [Stats]
+}
 
 // scrubLeast is what one read counts for at least: it bounds the seeks for small files.
 const scrubLeast = 4 * ChunkSize
 
 // scrub is the scrubber's goroutine. A pass begins each interval, or when the one before has ended.
-func (c *Cache) scrub(ctx context.Context, rate int64, interval time.Duration) {
+func (sc *scrubber) scrub(ctx context.Context, rate int64, interval time.Duration) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for received(ctx, tick.C) {
-		c.scrubAll(func(bytes int64) bool {
+		sc.scrubAll(func(bytes int64) bool {
 			return received(ctx, time.After(time.Duration(max(bytes, scrubLeast))*time.Second/time.Duration(rate)))
 		})
 	}
 }
 
-// received waits for the channel, and reports false if ctx ended first.
-func received[T any](ctx context.Context, until <-chan T) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-until:
-		return true
-	}
-}
-
 // scrubAll is one pass. It calls pace after each read, and ends when that is false.
-func (c *Cache) scrubAll(pace func(bytes int64) bool) {
+func (sc *scrubber) scrubAll(pace func(bytes int64) bool) {
 	buf := alignedBuffer(maxSpan * ChunkSize)
-	for _, b := range c.scrubOrder() {
+	for _, b := range sc.scrubOrder() {
 		e := b.entry
-		c.readDeferred(b)
-		for _, k := range c.blocksOf(e) {
+		sc.table.readDeferred(b)
+		for _, k := range sc.table.blocksOf(e) {
 			for chunk, end := e.info.blockChunks(k.Index); chunk < end; {
-				next, bytes := c.scrubFrom(e, chunk, end, buf)
+				next, bytes := sc.scrubFrom(e, chunk, end, buf)
 				if bytes > 0 && !pace(b.dir.scrubCost(bytes)) {
 					return
 				}
@@ -62,12 +59,12 @@ func (c *Cache) scrubAll(pace func(bytes int64) bool) {
 			}
 		}
 	}
-	for _, d := range c.dirs {
-		if !c.scrubPack(d, pace) {
+	for _, d := range sc.dirs {
+		if !sc.scrubPack(d, pace) {
 			return
 		}
 	}
-	c.counts.scrubPasses.Add(1)
+	sc.passes.Add(1)
 }
 
 // scrubCost is what a read of the scrubber counts for. It yields to the readers of a hard disk.
@@ -81,9 +78,9 @@ func (d *dir) scrubCost(bytes int64) int64 {
 
 // scrubOrder lists the files that are not packed, those first that are shared or kept. The rest go by folder, whose files the file
 // system keeps together.
-func (c *Cache) scrubOrder() (order []*body) {
+func (sc *scrubber) scrubOrder() (order []*body) {
 	folders := map[string][]*body{}
-	for _, e := range c.entries() {
+	for _, e := range sc.table.entries() {
 		switch b := e.body(); {
 		case b == nil || b.packed != nil:
 		case b.shared.Load() || b.kept.Load():
@@ -111,10 +108,10 @@ func alignedBuffer(n int) []byte {
 func wholePages(p []byte) []byte { return p[:(len(p)+pageSize-1)/pageSize*pageSize] }
 
 // scrubFrom checks a run of chunks of a block, which ends before the chunk end. It returns where to go on, and how much it read.
-func (c *Cache) scrubFrom(e *entry, chunk, end int64, buf []byte) (next, bytes int64) {
-	c.running.RLock()
-	defer c.running.RUnlock()
-	if c.closed {
+func (sc *scrubber) scrubFrom(e *entry, chunk, end int64, buf []byte) (next, bytes int64) {
+	sc.running.RLock()
+	defer sc.running.RUnlock()
+	if sc.closed {
 		return end, 0
 	}
 	off := chunk * ChunkSize
@@ -122,47 +119,47 @@ func (c *Cache) scrubFrom(e *entry, chunk, end int64, buf []byte) (next, bytes i
 	if !ok {
 		return chunk + 1, 0
 	}
-	defer c.unpin(s.body, s.block)
+	defer sc.table.unpin(s.body, s.block)
 	if s.body.packed != nil { // it was cached anew
 		return end, 0
 	}
 	bytes = min(int64(len(s.records))*ChunkSize, e.info.Length-off)
-	got, err := c.readDisk(s.body, wholePages(buf[:bytes]), off)
+	got, err := sc.open.readDisk(s.body, wholePages(buf[:bytes]), off)
 	if int64(got) < bytes && !errors.Is(err, syscall.EIO) {
-		c.openFailed(s.body, err)
+		sc.table.openFailed(s.body, err)
 		return end, bytes
 	}
 	if int64(got) >= bytes {
 		s.body.dir.readErrors.Store(0)
 	}
-	c.counts.scrubbed.Add(min(int64(got), bytes))
+	sc.bytes.Add(min(int64(got), bytes))
 	for j, record := range s.records {
 		at := chunk + int64(j)
 		from := int64(j) * ChunkSize
 		part := buf[from : from+e.info.chunkLen(at)]
 		if from+int64(len(part)) > int64(got) { // a bad sector somewhere in the run: is it here?
-			if got, err := c.readDisk(s.body, wholePages(part), at*ChunkSize); got < len(part) {
-				c.unreadable(s, at, record, part, err)
+			if got, err := sc.open.readDisk(s.body, wholePages(part), at*ChunkSize); got < len(part) {
+				sc.unreadable(s, at, record, part, err)
 				continue
 			}
 		}
 		if !recordFits(record, part) {
-			c.rotten(s, at, record, part)
+			sc.rotten(s, at, record, part)
 		}
 	}
 	return chunk + int64(len(s.records)), bytes
 }
 
 // readDisk reads whole pages of a data file past the page cache, where the file system can do so. A short count comes with an error.
-func (c *Cache) readDisk(b *body, p []byte, off int64) (int, error) {
-	n, err := c.readOpened(b, os.O_RDONLY|syscall.O_DIRECT, p, off)
+func (open opener) readDisk(b *body, p []byte, off int64) (int, error) {
+	n, err := open.readOpened(b, os.O_RDONLY|syscall.O_DIRECT, p, off)
 	if n == 0 && errors.Is(err, syscall.EINVAL) {
-		n, err = c.readOpened(b, os.O_RDONLY, p, off)
+		n, err = open.readOpened(b, os.O_RDONLY, p, off)
 	}
 	return n, err
 }
 
-func (c *Cache) readOpened(b *body, flag int, p []byte, off int64) (int, error) {
+func (open opener) readOpened(b *body, flag int, p []byte, off int64) (int, error) {
 	b.entry.names.Lock()
 	b.entry.mu.Lock()
 	gone := b.gone
@@ -171,7 +168,7 @@ func (c *Cache) readOpened(b *body, flag int, p []byte, off int64) (int, error) 
 		b.entry.names.Unlock()
 		return 0, io.EOF
 	}
-	f, err := c.open(b.dataPath(), flag)
+	f, err := open(b.dataPath(), flag)
 	b.entry.names.Unlock()
 	if err != nil {
 		return 0, err
@@ -181,35 +178,35 @@ func (c *Cache) readOpened(b *body, flag int, p []byte, off int64) (int, error) 
 }
 
 // unreadable handles a chunk that the disk does not give. Many in a row say that the disk has failed, not the chunks.
-func (c *Cache) unreadable(s span, chunk int64, record uint64, buf []byte, err error) {
+func (sc *scrubber) unreadable(s span, chunk int64, record uint64, buf []byte, err error) {
 	switch d := s.body.dir; {
 	case !errors.Is(err, syscall.EIO):
-		c.openFailed(s.body, err)
+		sc.table.openFailed(s.body, err)
 	case s.body.noteBadSector(chunk, err):
-		c.failDir(d, err)
+		sc.table.failDir(d, err)
 	default:
-		c.rotten(s, chunk, record, buf)
+		sc.rotten(s, chunk, record, buf)
 	}
 }
 
 // rotten handles a chunk that is wrong on the disk. buf is as long as the chunk. The page cache may still have the right bytes: then
 // those of a kept file are written again. Any other chunk is dropped.
-func (c *Cache) rotten(s span, chunk int64, record uint64, buf []byte) {
+func (sc *scrubber) rotten(s span, chunk int64, record uint64, buf []byte) {
 	b, off := s.body, chunk*ChunkSize
-	files, err := c.fds.get(b)
+	files, err := sc.fds.get(b)
 	if err != nil {
-		c.openFailed(b, err)
+		sc.table.openFailed(b, err)
 		return
 	}
-	defer c.fds.release(files)
-	c.counts.rotten.Add(1)
+	defer sc.fds.release(files)
+	sc.damaged.Add(1)
 	kept := b.kept.Load()
 	if kept && rewrite(files.data, record, buf, off) {
-		c.log.Warn("the scrubber found a damaged chunk, and wrote it again from memory", "path", b.dataPath(), "offset", off)
+		sc.log.Warn("the scrubber found a damaged chunk, and wrote it again from memory", "path", b.dataPath(), "offset", off)
 		return
 	}
-	c.log.Error("the scrubber found a damaged chunk", "path", b.dataPath(), "offset", off, "persisted", !kept, "open_elsewhere", b.shared.Load())
-	c.invalidate(s, chunk, record, files, nil)
+	sc.log.Error("the scrubber found a damaged chunk", "path", b.dataPath(), "offset", off, "persisted", !kept, "open_elsewhere", b.shared.Load())
+	sc.table.invalidate(s, chunk, record, files, nil)
 }
 
 func rewrite(data diskFile, record uint64, buf []byte, off int64) bool {
@@ -240,7 +237,7 @@ func (d *dir) packedFiles(from, to int64) iter.Seq[packedFile] {
 }
 
 // scrubPack checks a pack from its start to its end, many neighbors with one read. It is false if pace was.
-func (c *Cache) scrubPack(d *dir, pace func(bytes int64) bool) bool {
+func (sc *scrubber) scrubPack(d *dir, pace func(bytes int64) bool) bool {
 	if d.avoided() {
 		return true
 	}
@@ -260,11 +257,11 @@ func (c *Cache) scrubPack(d *dir, pace func(bytes int64) bool) bool {
 				n++
 			}
 			run := buf[:files[n-1].at.End()-start]
-			got, _ := c.readPack(d, run, start) // what is missing is read again by itself
+			got, _ := sc.open.readPack(d, run, start) // what is missing is read again by itself
 			for _, f := range files[:n] {
-				c.counts.scrubbed.Add(f.length)
+				sc.bytes.Add(f.length)
 				if !p.header.Intact(run[min(f.at.At-start, int64(got)):got], f.at.At, f.id, f.length) {
-					c.scrubSuspect(f.id)
+					sc.scrubSuspect(f.id)
 				}
 			}
 			if files = files[n:]; !pace(d.scrubCost(int64(len(run)))) {
@@ -276,39 +273,39 @@ func (c *Cache) scrubPack(d *dir, pace func(bytes int64) bool) bool {
 }
 
 // scrubSuspect checks a packed file while it is pinned: it may just have been evicted or moved.
-func (c *Cache) scrubSuspect(id int64) {
-	e := c.hold(id)
+func (sc *scrubber) scrubSuspect(id int64) {
+	e := sc.table.hold(id)
 	if e == nil {
 		return
 	}
-	defer c.release(e)
+	defer sc.table.release(e)
 	s, ok := e.pin(0, 1, nil)
 	if !ok {
 		return
 	}
-	defer c.unpin(s.body, s.block)
+	defer sc.table.unpin(s.body, s.block)
 	p := s.body.packed
 	if p == nil {
 		return
 	}
 	buf := alignedBuffer(int(p.at.Size))
-	got, err := c.readPack(s.body.dir, buf, p.at.At)
+	got, err := sc.open.readPack(s.body.dir, buf, p.at.At)
 	if p.pack.header.Intact(buf[:got], p.at.At, id, e.info.Length) {
 		s.body.dir.readErrors.Store(0)
 		return
 	}
 	if err == nil || errors.Is(err, syscall.EIO) {
-		c.counts.rotten.Add(1)
-		c.log.Error("the scrubber found a damaged chunk", "path", s.body.dataPath(), "offset", p.at.At, "persisted", true)
+		sc.damaged.Add(1)
+		sc.log.Error("the scrubber found a damaged chunk", "path", s.body.dataPath(), "offset", p.at.At, "persisted", true)
 	}
-	c.packedFailed(s.body, cmp.Or(err, errDamaged))
+	sc.table.packedFailed(s.body, cmp.Or(err, errDamaged))
 }
 
 // readPack reads whole pages of a pack past the page cache, where the file system can do so.
-func (c *Cache) readPack(d *dir, p []byte, off int64) (n int, err error) {
+func (open opener) readPack(d *dir, p []byte, off int64) (n int, err error) {
 	for _, flag := range []int{os.O_RDONLY | syscall.O_DIRECT, os.O_RDONLY} {
 		var f diskFile
-		if f, err = c.open(d.packPath(), flag); err == nil {
+		if f, err = open(d.packPath(), flag); err == nil {
 			n, err = f.ReadAt(p, off)
 			_ = f.Close()
 		}
@@ -368,7 +365,7 @@ func (c *Cache) DamagedDisks() (faults []DiskFault) {
 
 // salvage continues a read of a span that failed after got bytes. It returns how many there are before the first unreadable chunk.
 func (c *Cache) salvage(s span, buf []byte, got int) int {
-	disk := directReader(func(p []byte, off int64) (int, error) { return c.readDisk(s.body, p, off) })
+	disk := directReader(func(p []byte, off int64) (int, error) { return c.open.readDisk(s.body, p, off) })
 	for got -= got % ChunkSize; got < len(buf); got += ChunkSize {
 		if _, err := disk.ReadAt(buf[got:min(got+ChunkSize, len(buf))], s.first*ChunkSize+int64(got)); err != nil {
 			return got

@@ -62,7 +62,7 @@ func (f platterFile) WriteAt(p []byte, off int64) (int, error) {
 	return f.diskFile.WriteAt(p, off)
 }
 
-func scrubOnce(c *Cache) { c.scrubAll(func(int64) bool { return true }) }
+func scrubOnce(c *Cache) { c.scrubber.scrubAll(func(int64) bool { return true }) }
 
 // rot changes a byte of a cached file behind the cache's back.
 func rot(t *testing.T, c *Cache, id, off int64) {
@@ -86,7 +86,7 @@ func TestScrubbingSoundFilesChangesNothing(t *testing.T) {
 	write(t, c, 3, 2*mib+1, true)
 	touches := c.touches.Load()
 	var paced int64
-	c.scrubAll(func(n int64) bool { paced += n; return true })
+	c.scrubber.scrubAll(func(n int64) bool { paced += n; return true })
 	want := c.CachedBytes(1) + c.CachedBytes(2) + c.CachedBytes(3)
 	if s := c.Stats(); s.Scrubbed != want || paced != want || s.Rotten+s.Damaged+s.Hits != 0 || s.ScrubPasses != 1 || c.touches.Load() != touches {
 		t.Errorf("of %d bytes %d were paced: %+v", want, paced, s)

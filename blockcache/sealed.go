@@ -49,7 +49,7 @@ func parseSealed(name string) (info FileInfo, seal uint64, ok bool) {
 func (c *Cache) createSealed(e *entry, d *dir, content []byte, near bool) (*body, diskFile, error) {
 	b := newBody(e, d)
 	b.fill(makeSeal(c.storeID, e.info, checksum(content), near), near)
-	data, err := c.createNew(b.dataPath())
+	data, err := c.open.createNew(b.dataPath())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -66,7 +66,7 @@ func (c *Cache) createSealed(e *entry, d *dir, content []byte, near bool) (*body
 }
 
 // loadSealed reads back a sealed file. It returns no body for another one.
-func (c *Cache) loadSealed(d *dir, path string, name fs.DirEntry) (loaded, error) {
+func (ld *loader) loadSealed(d *dir, path string, name fs.DirEntry) (loaded, error) {
 	info, seal, ok := parseSealed(name.Name())
 	if !ok || path != d.sealedPath(info, seal) { // another folder, or another spelling
 		return loaded{}, nil
@@ -77,8 +77,8 @@ func (c *Cache) loadSealed(d *dir, path string, name fs.DirEntry) (loaded, error
 	}
 	info.Length = stat.Size()
 	crc := uint32(seal)
-	near := seal == makeSeal(c.storeID, info, crc, true)
-	if !near && seal != makeSeal(c.storeID, info, crc, false) || info.validate() != nil || info.chunks() != 1 {
+	near := seal == makeSeal(ld.storeID, info, crc, true)
+	if !near && seal != makeSeal(ld.storeID, info, crc, false) || info.validate() != nil || info.chunks() != 1 {
 		return loaded{}, nil
 	}
 	b := newBody(&entry{info: info}, d)

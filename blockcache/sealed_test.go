@@ -185,7 +185,7 @@ func TestSealedFileVanishesWhileOpening(t *testing.T) {
 	if err := os.Remove(dir + name); err != nil {
 		t.Fatal(err)
 	}
-	if l, err := c.loadName(&restoration{dir: c.dirs[0]}, shard(1), names[0], nil); l.body != nil || err != nil {
+	if l, err := c.loader.loadName(&restoration{dir: c.dirs[0]}, shard(1), names[0], nil); l.body != nil || err != nil {
 		t.Errorf("%v, %v", l.body, err)
 	}
 }

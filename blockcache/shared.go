@@ -40,8 +40,8 @@ func (c *Cache) CheckShared(id int64) error {
 func (c *Cache) openWhole(id int64, verifyAll bool) (*os.File, error) {
 	c.running.RLock()
 	defer c.running.RUnlock()
-	e := c.hold(id)
-	defer c.release(e)
+	e := c.table.hold(id)
+	defer c.table.release(e)
 	if e == nil || c.closed {
 		return nil, ErrMiss
 	}
@@ -56,7 +56,7 @@ func (c *Cache) openWhole(id int64, verifyAll bool) (*os.File, error) {
 		e.verifyAll.CompareAndSwap(false, verifyAll)
 		c.unverified.add(id)
 	default:
-		c.openFailed(b, err)
+		c.table.openFailed(b, err)
 		err = ErrMiss
 	}
 	return f, err
@@ -342,7 +342,7 @@ func (f *File) OpenSharedRange(off, n int64, have SharedID, verifies bool) (Shar
 	case ErrMiss, ErrUnverified, ErrTooMany:
 		return SharedRange{}, err
 	}
-	c.openFailed(b, err)
+	c.table.openFailed(b, err)
 	return SharedRange{}, ErrMiss
 }
 

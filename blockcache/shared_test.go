@@ -225,7 +225,7 @@ func TestOthersWriteUnderAHolder(t *testing.T) {
 			if err := story.spoil(dirPath{path}.data(1)); err != nil {
 				t.Fatal(err)
 			}
-			wait.Until(t, "it is found out", func() bool { c.wake(); return c.CachedBytes(1) == story.before })
+			wait.Until(t, "it is found out", func() bool { c.evictor.wake(); return c.CachedBytes(1) == story.before })
 			wait.Until(t, "it is whole again", func() bool {
 				put(t, f, 0, info.Length)
 				again, err := c.OpenShared(1)
@@ -287,7 +287,7 @@ func TestHandedOutFilesAreNoVictims(t *testing.T) {
 	}
 	wantBytes(t, held, info)
 	held.Close()
-	wait.Until(t, "it is let go", func() bool { c.wake(); return !c.lookup(1).mu.body.shared.Load() })
+	wait.Until(t, "it is let go", func() bool { c.evictor.wake(); return !c.table.lookup(1).mu.body.shared.Load() })
 	others(200)
 	if n := c.CachedBytes(1); n == info.Length {
 		t.Error("it is never evicted any more")
@@ -429,7 +429,7 @@ func TestLentPartsStay(t *testing.T) {
 
 	// A descriptor that its holder gave back protects nothing: it gets a new one.
 	next.Close()
-	wait.Until(t, "it is let go", func() bool { c.wake(); return !c.lookup(1).mu.body.shared.Load() })
+	wait.Until(t, "it is let go", func() bool { c.evictor.wake(); return !c.table.lookup(1).mu.body.shared.Load() })
 	if _, again, _, err := openRange(f, 4*mib, mib, other); again == nil {
 		t.Errorf("who gave it back gets %v, %v", again, err)
 	} else {
@@ -514,7 +514,7 @@ func TestLentPartsAreBounded(t *testing.T) {
 	}
 	first.Close()
 	wait.Until(t, "there is room", func() bool {
-		c.wake()
+		c.evictor.wake()
 		_, file, _, err := openRange(files[2], 0, mib, 0)
 		if err == nil {
 			file.Close()
@@ -528,8 +528,8 @@ func TestEvictionIsNotTakenForTampering(t *testing.T) {
 	c := mustOpen(t, one(t.TempDir(), 64*mib))
 	f := mustAcquire(t, c, FileInfo{ID: 1, Length: 8 * mib, BlockSize: 4 * mib})
 	put(t, f, 0, 8*mib)
-	b := c.lookup(1).mu.body
-	if c.evictBlock(b.blocks.Get(0)) == 0 {
+	b := c.table.lookup(1).mu.body
+	if c.evictor.evictBlock(b.blocks.Get(0)) == 0 {
 		t.Fatal("nothing was evicted")
 	}
 	wantPart(t, f, 4*mib, 4*mib, 0)

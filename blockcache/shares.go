@@ -50,7 +50,7 @@ func (c *Cache) SetShares(list []Share) {
 			d.mu.Unlock()
 		}
 	}
-	c.wake()
+	c.evictor.wake()
 }
 
 func (c *Cache) shareLocked(name string) *share {
@@ -65,8 +65,8 @@ func (c *Cache) shareLocked(name string) *share {
 // Assign puts a file into the share with a name, or into none if there is no such share. That holds while something of the file
 // is cached, or somebody has a handle on it.
 func (c *Cache) Assign(id int64, name string) {
-	e := c.hold(id)
-	defer c.release(e)
+	e := c.table.hold(id)
+	defer c.table.release(e)
 	if e == nil {
 		return
 	}
@@ -138,10 +138,10 @@ func (e *entry) countFetched(n int64) {
 }
 
 // evictOverdrawn evicts the blocks that exceed their shares, however much room is free.
-func (c *Cache) evictOverdrawn(d *dir) {
+func (ev *evictor) evictOverdrawn(d *dir) {
 	for _, v := range d.overdrawn() {
 		d.evicting.Lock()
-		c.evict(v)
+		ev.evict(v)
 		d.evicting.Unlock()
 	}
 }
@@ -232,7 +232,7 @@ func (c *Cache) SetQuota(path string, quota int64) error {
 			continue
 		}
 		d.quota.Store(quota)
-		c.wake()
+		c.evictor.wake()
 		if err := d.measure(); !d.isFailed() {
 			return err
 		}
@@ -242,9 +242,9 @@ func (c *Cache) SetQuota(path string, quota int64) error {
 }
 
 // aboveQuota says whether a directory holds more than it may, because its quota was lowered.
-func (c *Cache) aboveQuota() bool {
-	for _, d := range c.dirs {
-		if s := d.state(); s.used > s.limit && d != c.spool {
+func (ev *evictor) aboveQuota() bool {
+	for _, d := range ev.dirs {
+		if s := d.state(); s.used > s.limit && d != ev.spool {
 			return true
 		}
 	}

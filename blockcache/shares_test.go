@@ -69,7 +69,7 @@ func TestSharesOnDisk(t *testing.T) {
 		t.Helper()
 		wait.Until(t, what, func() bool {
 			c.dirs[0].age(c.touches.Load(), 0)
-			c.round(t.Context())
+			c.evictor.round(t.Context())
 			return c.CachedBytes(id) == want
 		})
 	}
@@ -105,7 +105,7 @@ func TestOtherPoliciesKnowNoShares(t *testing.T) {
 	c.SetShares([]Share{{Name: "a"}})
 	readThrough(t, c, FileInfo{ID: 1, Length: mib, BlockSize: mib}, 1)
 	c.Assign(1, "a")
-	if c.round(t.Context()); c.CachedBytes(1) != mib || c.Shares()[0].Enforced {
+	if c.evictor.round(t.Context()); c.CachedBytes(1) != mib || c.Shares()[0].Enforced {
 		t.Errorf("%+v", c.Shares())
 	}
 }

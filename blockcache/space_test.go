@@ -264,7 +264,7 @@ func discrepancies(c *Cache) (wrong []string) {
 	note := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
 	charged := map[*dir]int64{}
 	ranked := map[*dir]int{}
-	for _, e := range c.entries() {
+	for _, e := range c.table.entries() {
 		e.mu.Lock()
 		b := e.mu.body
 		if b == nil {

@@ -33,19 +33,10 @@ func (c *Cache) createDurable(id, about int64, from *os.File) (*Writer, error) {
 		return c.createIn(c.tiers, id, about, true, from)
 	}
 	w, err := c.createIn(c.disks, id, about, true, from)
-	if errors.Is(err, syscall.ENOSPC) && c.allFailed(c.disks) {
+	if errors.Is(err, syscall.ENOSPC) && !anyDir(c.disks, func(d *dir) bool { return !d.isFailed() }) {
 		return nil, errors.Join(ErrNoDisk, err)
 	}
 	return w, err
-}
-
-func (c *Cache) allFailed(tiers []*tier) bool {
-	for _, t := range tiers {
-		if slices.ContainsFunc(t.dirs, func(d *dir) bool { return !d.isFailed() }) {
-			return false
-		}
-	}
-	return true
 }
 
 // findDisks decides where durable files go. It opens the spool if they go there, or may have gone there before.
@@ -68,10 +59,10 @@ func (c *Cache) findDisks(o Options) {
 		return
 	}
 	t := &tier{high: 1, low: 1}
-	c.spool = t.addDir(Dir{o.Spool.Path, cmp.Or(o.Spool.Quota, quota)}, LRU, c)
+	c.spool = t.addDir(Dir{o.Spool.Path, cmp.Or(o.Spool.Quota, quota)}, LRU, &c.resources)
 	c.dirs = append(c.dirs, c.spool)
-	if err := c.openSpool(); err != nil {
-		c.failDir(c.spool, err) // the tiers work without it
+	if err := c.keeper.openSpool(); err != nil {
+		c.table.failDir(c.spool, err) // the tiers work without it
 	}
 	switch {
 	case !needed:
@@ -82,9 +73,9 @@ func (c *Cache) findDisks(o Options) {
 	}
 }
 
-func (c *Cache) openSpool() error {
-	d := c.spool
-	if err := c.prepare(d); err != nil {
+func (kp *dirKeeper) openSpool() error {
+	d := kp.spool
+	if err := kp.prepare(d); err != nil {
 		return err
 	}
 	id, err := d.readIdentity()
@@ -96,7 +87,7 @@ func (c *Cache) openSpool() error {
 		return err
 	}
 	d.storeID, d.cluster = id.StoreID, id.Cluster
-	if err := errors.Join(c.noteMount(d), d.makeFolders()); err != nil {
+	if err := errors.Join(kp.noteMount(d), d.makeFolders()); err != nil {
 		return err
 	}
 	return syncUpwards(d.path)
@@ -129,44 +120,44 @@ func (c *Cache) SpoolUsage() (DirUsage, bool) {
 }
 
 // wakeSpool has the files moved that the spool need not keep any more.
-func (c *Cache) wakeSpool() { notify(c.spoolKick) }
+func (mv *mover) wakeSpool() { notify(mv.spoolKick) }
 
 // emptySpool is the goroutine that does so.
-func (c *Cache) emptySpool(ctx context.Context) {
+func (mv *mover) emptySpool(ctx context.Context) {
 	buf := make([]byte, maxSpan*ChunkSize)
 	for {
-		for _, k := range c.spool.cold(math.MaxInt64) { // kept files are not ranked
+		for _, k := range mv.spool.cold(math.MaxInt64) { // kept files are not ranked
 			if ctx.Err() != nil {
 				return
 			}
-			c.unspool(k.block.body, buf)
+			mv.unspool(k.block.body, buf)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.spoolKick:
+		case <-mv.spoolKick:
 		}
 	}
 }
 
 // unspool moves a file that has another copy to a tier. If that fails or the file is a spare copy, it is dropped, unless it is pinned.
-func (c *Cache) unspool(b *body, buf []byte) {
+func (mv *mover) unspool(b *body, buf []byte) {
 	if !b.spare.Load() || b.pinned.Load() {
-		if err := c.copyToTier(b, buf); err != nil && b.pinned.Load() {
+		if err := mv.copyToTier(b, buf); err != nil && b.pinned.Load() {
 			return
 		}
 	}
-	c.running.RLock()
-	defer c.running.RUnlock()
-	if !c.closed {
-		c.dropBody(b, func() bool { return !b.kept.Load() })
+	mv.running.RLock()
+	defer mv.running.RUnlock()
+	if !mv.closed {
+		mv.table.dropBody(b, func() bool { return !b.kept.Load() })
 	}
 }
 
 // copyToTier puts a copy in the place of a body. Readers find one of the two at any moment.
-func (c *Cache) copyToTier(b *body, buf []byte) error {
+func (mv *mover) copyToTier(b *body, buf []byte) error {
 	info := b.entry.info
-	w, err := c.Create(info.ID, info.Length, false)
+	w, err := mv.cache.Create(info.ID, info.Length, false)
 	if err != nil {
 		return err
 	}
@@ -233,7 +224,7 @@ func (d *dir) bringBack() (ids []int64, err error) {
 }
 
 // takeBack is bringBack for a cache in service.
-func (c *Cache) takeBack(d *dir) error {
+func (ld *loader) takeBack(d *dir) error {
 	ids, failure := d.bringBack()
 	for _, id := range ids {
 		made, err := d.makeShard(id)
@@ -244,30 +235,14 @@ func (c *Cache) takeBack(d *dir) error {
 		}
 		var l loaded
 		if err == nil {
-			l, err = c.loadPair(d, id)
+			l, err = ld.table.loadPair(d, id)
 		}
 		if failure = errors.Join(failure, err); l.body != nil {
-			c.installLate(l.body)
+			ld.table.installLate(l.body)
 		}
 	}
 	if len(ids) > 0 {
-		c.log.Info("took back the unpersisted data of a cluster", "path", d.path, "files", len(ids), "cluster", d.cluster)
+		ld.log.Info("took back the unpersisted data of a cluster", "path", d.path, "files", len(ids), "cluster", d.cluster)
 	}
 	return failure
-}
-
-// installLate is install while others can reach the cache. They may have asked for the file, and found nothing.
-func (c *Cache) installLate(b *body) {
-	for {
-		c.files.Lock()
-		asked := c.files.byID[b.entry.info.ID]
-		if asked == nil && c.install(b) {
-			c.rankFound(b)
-		}
-		c.files.Unlock()
-		if asked == nil {
-			return
-		}
-		c.expel(asked)
-	}
 }

@@ -42,7 +42,7 @@ const (
 	busySeeks  = 50                    // requests a second that do: a hard disk seeks 75 to 200 times
 )
 
-// diskWatch is what is known of the disk of one directory. A goroutine probes it: see [Cache.watchDisk].
+// diskWatch is what is known of the disk of one directory. A goroutine probes it: see [diskWatcher.watchDisk].
 //
 // Nothing is dropped for a stall. The directory gets no new files, and reads miss it unless it has the only copy. A slow directory stays
 // in use while no other one is well, so that verdict can never make a call fail. Calls that are in the kernel cannot be ended:
@@ -116,8 +116,17 @@ func (j *diskJudge) detail(tick time.Duration) string {
 	return ""
 }
 
+// diskWatcher probes the disks, takes those that stall out of service, and tells callers when one has begun to hang.
+type diskWatcher struct {
+	*resources
+	table *fileTable
+
+	mu   sync.Mutex    // also held while a stall changes
+	next chan struct{} // see [Cache.NextHang]; nil: nobody waits
+}
+
 // watchDisk probes the disk of a directory until ctx ends or the directory fails. It does not wait for a probe that hangs.
-func (c *Cache) watchDisk(ctx context.Context, d *dir, tick time.Duration) {
+func (dw *diskWatcher) watchDisk(ctx context.Context, d *dir, tick time.Duration) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	due, results := make(chan struct{}, 1), make(chan probeResult, 1)
@@ -140,34 +149,28 @@ func (c *Cache) watchDisk(ctx context.Context, d *dir, tick time.Duration) {
 			probing = false
 			judge.probed(r)
 			if r.broken != nil {
-				c.failDir(d, r.broken)
+				dw.table.failDir(d, r.broken)
 			}
 		}
-		c.setStall(d, judge.stall, judge.detail(tick))
+		dw.setStall(d, judge.stall, judge.detail(tick))
 	}
-	c.setStall(d, NoStall, "")
-}
-
-// hangs tells callers that a disk has begun to hang.
-type hangs struct {
-	mu   sync.Mutex    // also held while a stall changes
-	next chan struct{} // nil: nobody waits
+	dw.setStall(d, NoStall, "")
 }
 
 // NextHang returns a channel that is closed when the next disk begins to hang.
 func (c *Cache) NextHang() <-chan struct{} {
-	c.hangs.mu.Lock()
-	defer c.hangs.mu.Unlock()
-	if c.hangs.next == nil {
-		c.hangs.next = make(chan struct{})
+	c.watcher.mu.Lock()
+	defer c.watcher.mu.Unlock()
+	if c.watcher.next == nil {
+		c.watcher.next = make(chan struct{})
 	}
-	return c.hangs.next
+	return c.watcher.next
 }
 
 // setStall records the state of a disk, and decides anew which directories are avoided.
-func (c *Cache) setStall(d *dir, stall Stall, detail string) {
-	c.hangs.mu.Lock()
-	defer c.hangs.mu.Unlock()
+func (dw *diskWatcher) setStall(d *dir, stall Stall, detail string) {
+	dw.mu.Lock()
+	defer dw.mu.Unlock()
 	d.watch.mu.Lock()
 	was := Stall(d.watch.stall.Swap(int32(stall)))
 	d.watch.detail = detail
@@ -177,13 +180,13 @@ func (c *Cache) setStall(d *dir, stall Stall, detail string) {
 	}
 	d.watch.mu.Unlock()
 	// A durable file can go only to a disk, so a slow disk gives way only to another disk.
-	others := c.disks
+	others := dw.disks
 	if len(others) == 0 || !hasDir(others, d) {
-		others = c.tiers
+		others = dw.tiers
 	}
 	d.watch.avoided.Store(stall == Hung || stall == Slow && anyDir(others, (*dir).isWell))
 	if len(postponed) > 0 {
-		c.evictor.Go(func() {
+		dw.background.Go(func() {
 			for _, do := range postponed {
 				do()
 			}
@@ -192,13 +195,13 @@ func (c *Cache) setStall(d *dir, stall Stall, detail string) {
 	switch {
 	case stall == was || d.isFailed():
 	case stall == NoStall:
-		c.log.Info("the disk of a cache directory has recovered, back in service", "path", d.path)
+		dw.log.Info("the disk of a cache directory has recovered, back in service", "path", d.path)
 	default:
-		c.log.Error("the disk of a cache directory stalls, out of service until it recovers", "path", d.path, "state", stall, "reason", detail)
+		dw.log.Error("the disk of a cache directory stalls, out of service until it recovers", "path", d.path, "state", stall, "reason", detail)
 	}
-	if stall == Hung && was != Hung && c.hangs.next != nil {
-		close(c.hangs.next)
-		c.hangs.next = nil
+	if stall == Hung && was != Hung && dw.next != nil {
+		close(dw.next)
+		dw.next = nil
 	}
 }
 

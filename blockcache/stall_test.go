@@ -61,13 +61,13 @@ func TestHungDirectoryIsLeftAloneAndComesBack(t *testing.T) {
 	c, disk, a, _ := sick(t)
 	cached := mustAcquire(t, c, FileInfo{ID: 1, Length: mib, BlockSize: mib})
 	freed := mustAcquire(t, c, FileInfo{ID: 2, Length: mib, BlockSize: mib})
-	c.setStall(c.dirs[1], Hung, "test")
+	c.watcher.setStall(c.dirs[1], Hung, "test")
 	if !put(t, cached, 0, mib) || !put(t, freed, 0, mib) {
 		t.Fatal("not kept")
 	}
-	c.setStall(c.dirs[1], NoStall, "")
+	c.watcher.setStall(c.dirs[1], NoStall, "")
 	hang := c.NextHang()
-	c.setStall(c.dirs[0], Hung, "test")
+	c.watcher.setStall(c.dirs[0], Hung, "test")
 	<-hang
 	disk.set(func(op, path string) error {
 		if strings.HasPrefix(path, a) {
@@ -86,12 +86,12 @@ func TestHungDirectoryIsLeftAloneAndComesBack(t *testing.T) {
 	if faults := c.DiskFaults(); len(faults) != 1 || faults[0].Path != a || faults[0].Stall != Hung {
 		t.Errorf("faults: %v", faults)
 	}
-	c.setStall(c.dirs[1], Hung, "test")
+	c.watcher.setStall(c.dirs[1], Hung, "test")
 	if c.Fit() || !c.WritesHang() {
 		t.Error("a cache whose disks all hang seems well")
 	}
 	disk.set(nil)
-	c.setStall(c.dirs[0], NoStall, "")
+	c.watcher.setStall(c.dirs[0], NoStall, "")
 	if check(t, cached, 0, mib) != mib {
 		t.Error("the file has not outlived the hang")
 	}
@@ -102,11 +102,11 @@ func TestHungDirectoryIsLeftAloneAndComesBack(t *testing.T) {
 
 func TestSlowDirectoryIsTheLastResort(t *testing.T) {
 	c, _, _, _ := sick(t)
-	c.setStall(c.dirs[0], Slow, "test")
+	c.watcher.setStall(c.dirs[0], Slow, "test")
 	if !c.dirs[0].avoided() {
 		t.Error("it is used though another one is well")
 	}
-	c.setStall(c.dirs[1], Slow, "test")
+	c.watcher.setStall(c.dirs[1], Slow, "test")
 	f := mustAcquire(t, c, FileInfo{ID: 1, Length: mib, BlockSize: mib})
 	if !put(t, f, 0, mib) || check(t, f, 0, mib) != mib || c.Fit() {
 		t.Error("a cache whose disks are all slow has to work, and say that it is unfit")
@@ -152,7 +152,7 @@ func TestDiskBusy(t *testing.T) {
 			if err := os.WriteFile(stats, fmt.Appendf(nil, "%d 0 0 0 0 0 0 0 32 %d 0\n", reads, active), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if c.setStall(f.entry.body().dir, second.stall, "test"); busy() != second.want {
+			if c.watcher.setStall(f.entry.body().dir, second.stall, "test"); busy() != second.want {
 				t.Errorf("%s: busy is %v", second.name, !second.want)
 			}
 		}

@@ -182,10 +182,10 @@ const (
 )
 
 func newPaper(policy string, quotas ...int64) *paper {
-	c := &Cache{evicts: policy != NONE}
+	c := newCache(Options{Policy: policy})
 	t := &tier{high: 0.95, low: 0.7}
 	for _, quota := range quotas {
-		t.addDir(Dir{Quota: quota}, policy, c)
+		t.addDir(Dir{Quota: quota}, policy, &c.resources)
 	}
 	c.past.dirs = len(quotas)
 	c.tiers, c.dirs = []*tier{t}, t.dirs
@@ -239,7 +239,7 @@ func (p *paper) write(id int64) {
 
 func (p *paper) reserve(d *dir) bool {
 	ok, nearFull := d.reserve(paperStep, false)
-	if p.cache.evicts && !ok {
+	if p.cache.evictor.evicts && !ok {
 		s := d.state()
 		s.cold = d.cold(paperStep)
 		for _, v := range planRoom(s, paperStep) {
@@ -247,7 +247,7 @@ func (p *paper) reserve(d *dir) bool {
 		}
 		ok, nearFull = d.reserve(paperStep, false)
 	}
-	if p.cache.evicts && nearFull {
+	if p.cache.evictor.evicts && nearFull {
 		for _, v := range p.cache.tiers[0].victims(nil) {
 			p.evict(v)
 		}

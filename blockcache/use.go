@@ -108,8 +108,8 @@ func (d *dir) succeed(k, old *block, now uint64) {
 
 // Served says that a reader got n bytes of one block of a file from memory, while they were being put.
 func (c *Cache) Served(id, off, n int64) {
-	e := c.hold(id)
-	defer c.release(e)
+	e := c.table.hold(id)
+	defer c.table.release(e)
 	if e == nil {
 		return
 	}
@@ -124,8 +124,8 @@ func (c *Cache) Served(id, off, n int64) {
 
 // Used says that a file was read where the cache does not see it, as from the pages of a kernel.
 func (c *Cache) Used(id int64) {
-	if e := c.hold(id); e != nil {
-		defer c.release(e)
+	if e := c.table.hold(id); e != nil {
+		defer c.table.release(e)
 		for _, k := range e.blocksIn(0, e.info.Length) {
 			k.body.dir.readWhole(k, c.touches.Add(1))
 		}
@@ -204,7 +204,7 @@ func (c *Cache) UnreadRoom() (bytes int64) {
 // ages translates the evictor's rounds into the two clocks that rank blocks.
 type ages struct {
 	rounds  int
-	touches [busyRounds]uint64              // Cache.touches in each of the last rounds
+	touches [busyRounds]uint64              // resources.touches in each of the last rounds
 	hours   [expireAfter / time.Hour]uint64 // the time of the history in each of the last hours
 	expired uint64
 }

@@ -100,7 +100,7 @@ func (c *Cache) verify(ctx context.Context) {
 // verifyBudget is how many bytes one request for a descriptor has verified: twice as many as are already, by readers or by earlier
 // requests. So a look at a footer does not read the file, and a file in use is soon done.
 func (c *Cache) verifyBudget(id int64) int64 {
-	e := c.lookup(id)
+	e := c.table.lookup(id)
 	if e == nil {
 		return 0
 	}
@@ -119,7 +119,7 @@ func (c *Cache) verifyBudget(id int64) int64 {
 func (c *Cache) verifyFrom(id, off int64, buf []byte) (next int64) {
 	c.running.RLock()
 	defer c.running.RUnlock()
-	e := c.lookup(id)
+	e := c.table.lookup(id)
 	if e == nil || c.closed {
 		return -1
 	}

@@ -12,6 +12,8 @@
 //
 // Nothing here is synced or locked. Instead each read checks the record's id, length and checksums. The bytes of an id never
 // change, so a stale index, a torn write and a record that is being removed are all just [ErrMismatch].
+//
+// [SeekAhead] makes the reads of neighboring records cheap on hard disks.
 package pack
 
 import (

@@ -11,11 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FORMERLY Package seekahead turns reads that lie close together into large ones, on disks for which seeks are the cost.
-//
-// The kernel's readahead needs reads in exact order, and its window takes less time than a seek. So neighbors in a pack, which
-// arrive in rough order, would cost a seek each, and several streams would keep the head moving between them.
-
 const (
 	seekWindow = 8 << 20   // bytes that are read at once: some seven times what a seek costs
 	step       = 128 << 10 // of a piece of advice that the kernel follows on any device; it may drop the rest
@@ -30,6 +25,10 @@ const (
 )
 
 // SeekAhead watches the reads of one disk, and reads ahead once they prove slow. The zero value is ready. It is safe for concurrent use.
+//
+// It turns reads that lie close together into large ones. The kernel's readahead needs reads in exact order, and its window takes less
+// time than a seek. So neighbors in a pack, which arrive in rough order, would cost a seek each, and several streams would keep the head
+// moving between them.
 type SeekAhead struct {
 	score    atomic.Int32
 	lastSlow atomic.Pointer[time.Time] // the end of the last slow read that counted

@@ -170,7 +170,7 @@ func TestEmptiedAndTakenByAnother(t *testing.T) {
 	path := t.TempDir()
 	c := mustOpen(t, one(path, 64*mib))
 	c.stop() // else it may notice before the other starts
-	c.evictor.Wait()
+	c.background.Wait()
 	empty(t, path)
 	other := mustOpen(t, one(path, 64*mib))
 	if _, err := c.Create(1, mib, true); !errors.Is(err, syscall.ENOSPC) {

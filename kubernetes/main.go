@@ -16,7 +16,6 @@ import (
 
 	"goosefs/kubernetes/cacheruntime"
 	"goosefs/kubernetes/internal/demand"
-	"goosefs/kubernetes/internal/downlevel"
 	"goosefs/kubernetes/internal/podtask"
 	"goosefs/kubernetes/internal/prestop"
 	"goosefs/kubernetes/internal/sidecar"
@@ -93,13 +92,13 @@ func run(o plan.Options, probes, preferences string) error {
 	}
 	host, _, _ := net.SplitHostPort(preferences)
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewTextHandler(os.Stderr, nil)))
-	features.ReplaceFeatureGates(downlevel.Gates{Gates: features.FeatureGates()})
+	features.ReplaceFeatureGates(downlevelGates{Gates: features.FeatureGates()})
 	config, err := ctrl.GetConfig()
 	if err != nil {
 		return err
 	}
 	config.WarningHandler = rest.NoWarnings{} // of the API server, about every claim of 100Pi
-	config.Wrap(downlevel.Transport)
+	config.Wrap(downlevelTransport)
 	if o.Image == "" {
 		if o.Image, o.PullSecrets, err = ownImage(config); err != nil {
 			return fmt.Errorf("find the image of this pod: %w; or name one by --image", err)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"goosefs/kubernetes/internal/backupfile"
-	"goosefs/kubernetes/internal/diagnose"
 	"goosefs/kubernetes/plan"
 
 	corev1 "k8s.io/api/core/v1"
@@ -18,20 +17,25 @@ import (
 )
 
 // backups runs a pod for each DataBackup, which asks the masters for a backup and writes it to the volume.
-type backups struct{ *Operator }
+type backups struct {
+	*api
+	events     *events
+	clusters   *clusters
+	operations *operations
+}
 
 // startBackups waits until the kind is there and may be watched. Helm adds no CRD in an upgrade, and the rest has to run without it.
-func (o *Operator) startBackups(ctx context.Context, m ctrl.Manager) error {
+func (b *backups) startBackups(ctx context.Context, m ctrl.Manager) error {
 	list := &unstructured.UnstructuredList{}
 	list.SetGroupVersionKind(kind("DataBackupList"))
-	for o.Fresh.List(ctx, list, client.Limit(1)) != nil {
+	for b.Fresh.List(ctx, list, client.Limit(1)) != nil {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(later):
 		}
 	}
-	return ctrl.NewControllerManagedBy(m).Named("databackup").For(object("DataBackup")).Complete(backups{o})
+	return ctrl.NewControllerManagedBy(m).Named("databackup").For(object("DataBackup")).Complete(b)
 }
 
 // backupSpec is what a DataBackup asks for.
@@ -70,13 +74,13 @@ func readBackup(backup *unstructured.Unstructured) (when plan.When, s backupSpec
 }
 
 // Reconcile starts the pod of a DataBackup, or sees how it has ended.
-func (b backups) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
+func (b *backups) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	backup, err := b.findObject(ctx, "DataBackup", r.NamespacedName)
 	if backup == nil || !backup.GetDeletionTimestamp().IsZero() {
 		return ctrl.Result{}, err
 	}
 	when, spec, wrong := readBackup(backup)
-	if due, result, err := b.isDue(ctx, backup, when, wrong); !due {
+	if due, result, err := b.operations.isDue(ctx, backup, when, wrong); !due {
 		return result, err
 	}
 	if phaseOf(backup) == "Executing" {
@@ -91,7 +95,7 @@ func (b backups) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, er
 	}
 	err = b.start(ctx, backup, spec)
 	if refused, ok := errors.AsType[refusal](err); ok {
-		return ctrl.Result{}, b.endRun(ctx, backup, "Failed", string(refused))
+		return ctrl.Result{}, b.operations.endRun(ctx, backup, "Failed", string(refused))
 	}
 	return ctrl.Result{RequeueAfter: soon}, err
 }
@@ -104,17 +108,17 @@ func backupPodName(backup *unstructured.Unstructured) string {
 // flushBeforeBackup is how long a backup waits for pending changes. It lacks their bytes, so a restore would park them.
 const flushBeforeBackup = time.Minute
 
-func (b backups) start(ctx context.Context, backup *unstructured.Unstructured, spec backupSpec) error {
+func (b *backups) start(ctx context.Context, backup *unstructured.Unstructured, spec backupSpec) error {
 	at := client.ObjectKey{Namespace: backup.GetNamespace(), Name: spec.dataset}
 	if dataset, _ := b.findObject(ctx, "Dataset", at); dataset != nil && plan.ReferenceURI(dataset) != "" {
 		return refusal("the Dataset " + at.Name + " mounts " + plan.ReferenceURI(dataset) + ": create the DataBackup for that Dataset")
 	}
-	s, cluster, why := b.session(ctx, at)
+	s, cluster, why := b.clusters.session(ctx, at)
 	if s == nil {
-		return b.postpone(ctx, backup, why)
+		return b.operations.postpone(ctx, backup, why)
 	}
 	runtime := object("GooseFSRuntime")
-	err := errors.Join(b.Get(ctx, at, runtime), b.beginRun(ctx, backup))
+	err := errors.Join(b.Get(ctx, at, runtime), b.operations.beginRun(ctx, backup))
 	if err == nil {
 		_, cluster.Record, err = b.findRecord(ctx, runtime)
 	}
@@ -140,30 +144,30 @@ func (b backups) start(ctx context.Context, backup *unstructured.Unstructured, s
 		limited, cancel := context.WithTimeout(ctx, flushBeforeBackup)
 		defer cancel()
 		if err := s.fs.Flush(limited, "/", nil); err != nil {
-			b.warn(backup, "NotStored", "the backup lacks the bytes of pending files, which a restore parks: %v", err)
+			b.events.warn(backup, "NotStored", "the backup lacks the bytes of pending files, which a restore parks: %v", err)
 		}
 	}
 	return refusedBy(pod, b.Create(ctx, pod))
 }
 
 // follow ends a run with its pod.
-func (b backups) follow(ctx context.Context, backup *unstructured.Unstructured, spec backupSpec, pod *corev1.Pod) (ctrl.Result, error) {
+func (b *backups) follow(ctx context.Context, backup *unstructured.Unstructured, spec backupSpec, pod *corev1.Pod) (ctrl.Result, error) {
 	var err error
-	switch why := diagnose.Pod(pod); {
+	switch why := podProblem(pod); {
 	case !metav1.IsControlledBy(pod, backup):
-		return ctrl.Result{}, b.endRun(ctx, backup, "Failed", "pod "+pod.Name+" exists and was not made for this DataBackup")
+		return ctrl.Result{}, b.operations.endRun(ctx, backup, "Failed", "pod "+pod.Name+" exists and was not made for this DataBackup")
 	case pod.Status.Phase == corev1.PodFailed:
-		err = b.endRun(ctx, backup, "Failed", why)
+		err = b.operations.endRun(ctx, backup, "Failed", why)
 	case pod.Status.Phase == corev1.PodSucceeded:
 		infos := map[string]any{"BackupLocationPath": spec.uri, "BackupLocationNodeName": "NA"}
 		if spec.to.Claim == "" {
 			infos["BackupLocationNodeName"] = pod.Spec.NodeName
 		}
 		if err = b.writeStatus(ctx, backup, map[string]any{"infos": infos}); err == nil {
-			err = b.endRun(ctx, backup, "Complete", "wrote "+spec.to.File)
+			err = b.operations.endRun(ctx, backup, "Complete", "wrote "+spec.to.File)
 		}
 	case why != "":
-		return ctrl.Result{RequeueAfter: 2 * soon}, b.postpone(ctx, backup, why)
+		return ctrl.Result{RequeueAfter: 2 * soon}, b.operations.postpone(ctx, backup, why)
 	default:
 		return ctrl.Result{RequeueAfter: soon}, nil
 	}
@@ -175,17 +179,17 @@ func (b backups) follow(ctx context.Context, backup *unstructured.Unstructured, 
 
 // chooseRestore gives a cluster the backup that it begins with. One that has begun without stays as it is: its manifest may name a backup of
 // Tencent's GooseFS, from the time when the field had no effect.
-func (o *Operator) chooseRestore(ctx context.Context, runtime, dataset *unstructured.Unstructured, c *plan.Cluster) error {
+func (rs *runtimes) chooseRestore(ctx context.Context, runtime, dataset *unstructured.Unstructured, c *plan.Cluster) error {
 	from, wrong := backupfile.OfDataset(dataset.Object["spec"], dataset.GetNamespace(), dataset.GetName())
 	if from == nil && wrong == nil {
 		return nil
 	}
-	record, runs, err := o.recall(ctx, runtime)
+	record, runs, err := rs.recall(ctx, runtime)
 	switch {
 	case err != nil:
 		return err
 	case runs && !record.Restored:
-		o.note(dataset, "Ignored", "spec.dataRestoreLocation has no effect, because the runtime began without it: to restore, create the GooseFSRuntime again")
+		rs.events.note(dataset, "Ignored", "spec.dataRestoreLocation has no effect, because the runtime began without it: to restore, create the GooseFSRuntime again")
 	case wrong != nil:
 		return refusal(wrong.Error())
 	default:

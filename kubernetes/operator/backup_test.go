@@ -18,7 +18,7 @@ func backupRuns(t *testing.T, i *installation) {
 	round := func(name, spec, phase, words string) {
 		t.Helper()
 		backup := n.write(`{apiVersion: data.fluid.io/v1alpha1, kind: DataBackup, metadata: {name: ` + name + `}, spec: {` + spec + `}}`)
-		_, err := backups{n.Operator}.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(backup)})
+		_, err := n.backups.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(backup)})
 		n.must(err)
 		dataLoad{n, backup}.expect(phase, words)
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"goosefs/internal/manifest"
@@ -48,7 +49,12 @@ const (
 //
 // A pod gets the volume only by a [manifest.VolumeGrant], or by the Secret of its sidecar. Both are given only if the runtime has accepted the
 // volume and its Secret as they were read after the pod was. An edit that running mounts cannot follow makes a further runtime.
-type buckets struct{ *Operator }
+type buckets struct {
+	*api
+	events  *events
+	nodes   *nodeLabels
+	faulted sync.Map // the names of the volumes whose own rounds have a warning for their users
+}
 
 func namesBucket(volume *corev1.PersistentVolume) bool {
 	source := volume.Spec.CSI
@@ -64,23 +70,23 @@ func parseBucket(volume *corev1.PersistentVolume) (manifest.BucketVolume, error)
 }
 
 // bucketOf returns the name of the volume for which a Dataset or a runtime was made, or "".
-func (o *Operator) bucketOf(made client.Object) string {
-	if made.GetNamespace() != o.namespace() {
+func (a *api) bucketOf(made client.Object) string {
+	if made.GetNamespace() != a.namespace() {
 		return ""
 	}
 	return made.GetAnnotations()[volumeNote]
 }
 
 // volumeOfBucket maps a Dataset or a runtime to that volume.
-func (o *Operator) volumeOfBucket(_ context.Context, made client.Object) []ctrl.Request {
-	if name := o.bucketOf(made); name != "" {
+func (b *buckets) volumeOfBucket(_ context.Context, made client.Object) []ctrl.Request {
+	if name := b.bucketOf(made); name != "" {
 		return []ctrl.Request{{NamespacedName: client.ObjectKey{Name: name}}}
 	}
 	return nil
 }
 
 // Reconcile makes or removes the objects behind one volume.
-func (b buckets) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
+func (b *buckets) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	volume := &corev1.PersistentVolume{}
 	var all users
 	err := b.Get(ctx, r.NamespacedName, volume)
@@ -133,13 +139,13 @@ func (b buckets) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, er
 }
 
 // fault warns a volume, its claim and the pods that wait for it.
-func (b buckets) fault(ctx context.Context, to users, reason, text string) {
+func (b *buckets) fault(ctx context.Context, to users, reason, text string) {
 	b.faulted.Store(to.volumes[0].Name, true)
-	b.notify(ctx, to, notice{corev1.EventTypeWarning, reason, text, []corev1.PodPhase{corev1.PodPending}})
+	b.events.notify(ctx, to, notice{corev1.EventTypeWarning, reason, text, []corev1.PodPhase{corev1.PodPending}})
 }
 
 // sharesHandle returns the name of an older volume with the handle of one, or "". The kubelet takes the two for the same.
-func (b buckets) sharesHandle(ctx context.Context, volume *corev1.PersistentVolume) string {
+func (b *buckets) sharesHandle(ctx context.Context, volume *corev1.PersistentVolume) string {
 	var all corev1.PersistentVolumeList
 	_ = b.List(ctx, &all, client.UnsafeDisableDeepCopy) // the next round looks again
 	for _, v := range all.Items {
@@ -158,13 +164,13 @@ func isWanted(volume *corev1.PersistentVolume, pods []user) bool {
 }
 
 // serveBucket applies the objects of a volume. It returns their name if they serve the volume as it is now, and otherwise "".
-func (b buckets) serveBucket(ctx context.Context, volume *corev1.PersistentVolume) (accepted string, err error) {
+func (b *buckets) serveBucket(ctx context.Context, volume *corev1.PersistentVolume) (accepted string, err error) {
 	r, err := b.request(ctx, volume)
 	if err != nil {
 		return "", err
 	}
 	if ignored := slices.Concat(r.Ignored, r.unused); len(ignored) > 0 {
-		b.note(volume, "Ignored", "%s", plan.IgnoredText(ignored))
+		b.events.note(volume, "Ignored", "%s", plan.IgnoredText(ignored))
 	}
 	err = b.patchExactly(ctx, volume, func() {
 		if metav1.SetMetaDataAnnotation(&volume.ObjectMeta, currentNote, r.Dataset); volume.DeletionTimestamp.IsZero() {
@@ -194,7 +200,7 @@ func (b buckets) serveBucket(ctx context.Context, volume *corev1.PersistentVolum
 }
 
 // copyKeys writes the Secret that a dataset refers to. It goes with the dataset.
-func (b buckets) copyKeys(ctx context.Context, volume *corev1.PersistentVolume, dataset *unstructured.Unstructured, keys map[string][]byte) error {
+func (b *buckets) copyKeys(ctx context.Context, volume *corev1.PersistentVolume, dataset *unstructured.Unstructured, keys map[string][]byte) error {
 	return b.Patch(ctx, &corev1.Secret{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, Data: keys,
 		ObjectMeta: metav1.ObjectMeta{
@@ -205,7 +211,7 @@ func (b buckets) copyKeys(ctx context.Context, volume *corev1.PersistentVolume, 
 }
 
 // applyForBucket applies a Dataset or a runtime, unless one of that name is not the volume's. Fields that people have added stay.
-func (b buckets) applyForBucket(ctx context.Context, volume *corev1.PersistentVolume, wanted *unstructured.Unstructured) error {
+func (b *buckets) applyForBucket(ctx context.Context, volume *corev1.PersistentVolume, wanted *unstructured.Unstructured) error {
 	there := object(wanted.GetKind())
 	switch err := b.Fresh.Get(ctx, client.ObjectKeyFromObject(wanted), there); {
 	case apierrors.IsNotFound(err):
@@ -221,7 +227,7 @@ func (b buckets) applyForBucket(ctx context.Context, volume *corev1.PersistentVo
 
 // retire removes the objects that were made for a volume, except those named current, and reports whether any are left. The Dataset and its
 // keys go last, because the runtime may have writes to store. With a current one, the others first serve their pods to the end.
-func (b buckets) retire(ctx context.Context, volume *corev1.PersistentVolume, current string) (left bool, err error) {
+func (b *buckets) retire(ctx context.Context, volume *corev1.PersistentVolume, current string) (left bool, err error) {
 	datasets, err := b.madeFor(ctx, volume, "DatasetList", current)
 	if err != nil {
 		return true, err
@@ -244,7 +250,7 @@ func (b buckets) retire(ctx context.Context, volume *corev1.PersistentVolume, cu
 }
 
 // passKeysToAll is for a volume whose edit is refused.
-func (b buckets) passKeysToAll(ctx context.Context, volume *corev1.PersistentVolume) error {
+func (b *buckets) passKeysToAll(ctx context.Context, volume *corev1.PersistentVolume) error {
 	datasets, err := b.madeFor(ctx, volume, "DatasetList", "")
 	for _, dataset := range datasets {
 		err = errors.Join(err, b.passKeys(ctx, volume, &dataset))
@@ -253,7 +259,7 @@ func (b buckets) passKeysToAll(ctx context.Context, volume *corev1.PersistentVol
 }
 
 // madeFor lists the Datasets or the runtimes of a volume, except one.
-func (b buckets) madeFor(ctx context.Context, volume *corev1.PersistentVolume, listKind, except string) ([]unstructured.Unstructured, error) {
+func (b *buckets) madeFor(ctx context.Context, volume *corev1.PersistentVolume, listKind, except string) ([]unstructured.Unstructured, error) {
 	from := b.cached()
 	if volume.DeletionTimestamp != nil { // the cache may lack what the last round has made
 		from = b.Fresh
@@ -264,7 +270,7 @@ func (b buckets) madeFor(ctx context.Context, volume *corev1.PersistentVolume, l
 	return slices.DeleteFunc(list.Items, func(u unstructured.Unstructured) bool { return b.bucketOf(&u) != volume.Name || u.GetName() == except }), err
 }
 
-func (b buckets) retireRuntime(ctx context.Context, runtime *unstructured.Unstructured, superseded bool) error {
+func (b *buckets) retireRuntime(ctx context.Context, runtime *unstructured.Unstructured, superseded bool) error {
 	if !runtime.GetDeletionTimestamp().IsZero() {
 		return nil
 	}
@@ -282,12 +288,12 @@ func (b buckets) retireRuntime(ctx context.Context, runtime *unstructured.Unstru
 }
 
 // isUsed reports whether a pod may have the mount of a superseded runtime.
-func (b buckets) isUsed(ctx context.Context, runtime *unstructured.Unstructured) (bool, error) {
+func (b *buckets) isUsed(ctx context.Context, runtime *unstructured.Unstructured) (bool, error) {
 	all, err := b.usersOf(ctx, runtime)
 	if err != nil {
 		return true, err
 	}
-	mounts, err := b.nodesWith(ctx, nodelabel.Mount(client.ObjectKeyFromObject(runtime)))
+	mounts, err := b.nodes.nodesWith(ctx, nodelabel.Mount(client.ObjectKeyFromObject(runtime)))
 	return slices.ContainsFunc(all.pods, func(u user) bool {
 		if sidecar.Serves(u.volume) {
 			return demand.Needs(u.Pod) && runtime.GetAnnotations()[acceptedNote] != ""
@@ -297,7 +303,7 @@ func (b buckets) isUsed(ctx context.Context, runtime *unstructured.Unstructured)
 }
 
 // grant lets the drivers show a dataset to the pods of a volume, and to no others. Without a dataset no further pod gets the volume.
-func (b buckets) grant(ctx context.Context, volume, dataset string, pods []user) error {
+func (b *buckets) grant(ctx context.Context, volume, dataset string, pods []user) error {
 	var drivers corev1.PodList
 	err := b.cached().List(ctx, &drivers, client.InNamespace(b.namespace()), client.MatchingLabels{"app": demand.DriverApp}, client.UnsafeDisableDeepCopy)
 	byNode := map[string][]string{}
@@ -325,10 +331,10 @@ func (b buckets) grant(ctx context.Context, volume, dataset string, pods []user)
 }
 
 // bucketsOf maps a pod to its volumes that name a bucket. A new driver gets the grants of its predecessor with the next round of each volume.
-func (o *Operator) bucketsOf(ctx context.Context, object client.Object) (requests []ctrl.Request) {
+func (b *buckets) bucketsOf(ctx context.Context, object client.Object) (requests []ctrl.Request) {
 	pod := object.(*corev1.Pod)
 	for _, v := range pod.Spec.Volumes {
-		if volume := o.volumeOf(ctx, pod, v); volume != nil && namesBucket(volume) {
+		if volume := b.volumeOf(ctx, pod, v); volume != nil && namesBucket(volume) {
 			requests = append(requests, ctrl.Request{NamespacedName: client.ObjectKey{Name: volume.Name}})
 		}
 	}
@@ -429,7 +435,7 @@ type bucketRequest struct {
 }
 
 // request reads a volume and its Secret, and chooses its runtime.
-func (b buckets) request(ctx context.Context, volume *corev1.PersistentVolume) (r bucketRequest, err error) {
+func (b *buckets) request(ctx context.Context, volume *corev1.PersistentVolume) (r bucketRequest, err error) {
 	if r.BucketVolume, err = parseBucket(volume); err != nil {
 		return r, refusal(err.Error())
 	}
@@ -449,7 +455,7 @@ func (b buckets) request(ctx context.Context, volume *corev1.PersistentVolume) (
 }
 
 // secretOf returns the Secret of a volume. It has no name if the volume has none.
-func (b buckets) secretOf(ctx context.Context, volume *corev1.PersistentVolume) (secret corev1.Secret, err error) {
+func (b *buckets) secretOf(ctx context.Context, volume *corev1.PersistentVolume) (secret corev1.Secret, err error) {
 	ref := cmp.Or(volume.Spec.CSI.NodePublishSecretRef, volume.Spec.CSI.NodeStageSecretRef)
 	if ref == nil {
 		return secret, nil
@@ -461,7 +467,7 @@ func (b buckets) secretOf(ctx context.Context, volume *corev1.PersistentVolume) 
 }
 
 // chooseRuntime returns the name of a runtime of the volume that can follow its options, or else the name for a new one.
-func (b buckets) chooseRuntime(ctx context.Context, volume *corev1.PersistentVolume, bucket manifest.BucketVolume) (string, error) {
+func (b *buckets) chooseRuntime(ctx context.Context, volume *corev1.PersistentVolume, bucket manifest.BucketVolume) (string, error) {
 	datasets := &unstructured.UnstructuredList{}
 	datasets.SetGroupVersionKind(kind("DatasetList"))
 	if err := b.cached().List(ctx, datasets, client.InNamespace(b.namespace())); err != nil {
@@ -498,7 +504,7 @@ func notMadeForVolume(there *unstructured.Unstructured) refusal {
 }
 
 // canFollow reports whether a dataset can take the options of a volume. A mount keeps those that it began with, and all pods of its node share it.
-func (b buckets) canFollow(ctx context.Context, dataset *unstructured.Unstructured, bucket manifest.BucketVolume) (bool, error) {
+func (b *buckets) canFollow(ctx context.Context, dataset *unstructured.Unstructured, bucket manifest.BucketVolume) (bool, error) {
 	if modes, _, _ := unstructured.NestedStringSlice(dataset.Object, "spec", "accessModes"); !slices.Equal(modes, []string{accessMode(bucket)}) {
 		return false, nil
 	}
@@ -522,16 +528,16 @@ func accepts(runtime *unstructured.Unstructured, version string) bool {
 }
 
 // accept records that the masters have the source as the runtime of a volume wants it.
-func (o *Operator) accept(ctx context.Context, runtime *unstructured.Unstructured, wanted string, bound bool) error {
+func (rs *runtimes) accept(ctx context.Context, runtime *unstructured.Unstructured, wanted string, bound bool) error {
 	if wanted == "" || !bound && runtime.GetAnnotations()[acceptedNote] == "" { // the first pod also waits for a worker
 		return nil
 	}
-	return o.annotate(ctx, runtime, acceptedNote, wanted)
+	return rs.annotate(ctx, runtime, acceptedNote, wanted)
 }
 
 // passKeys gives a dataset that no longer follows its volume the volume's present keys, and its options if it has the same source. It may
 // have pods or pending changes. Its masters keep their keys if the new ones do not open its source.
-func (b buckets) passKeys(ctx context.Context, volume *corev1.PersistentVolume, dataset *unstructured.Unstructured) error {
+func (b *buckets) passKeys(ctx context.Context, volume *corev1.PersistentVolume, dataset *unstructured.Unstructured) error {
 	mounts, _, _ := unstructured.NestedSlice(dataset.Object, "spec", "mounts")
 	if volume.Spec.CSI == nil || len(mounts) == 0 {
 		return nil

@@ -31,17 +31,17 @@ const (
 )
 
 // certify gives the pods of an admitted cluster their certificates, and renews them.
-func (o *Operator) certify(ctx context.Context, runtime client.Object, c plan.Cluster, now time.Time) error {
-	kept := o.Options.RecordSecret(runtime)
-	err := o.Fresh.Get(ctx, client.ObjectKeyFromObject(kept), kept)
+func (rs *runtimes) certify(ctx context.Context, runtime client.Object, c plan.Cluster, now time.Time) error {
+	kept := rs.Options.RecordSecret(runtime)
+	err := rs.Fresh.Get(ctx, client.ObjectKeyFromObject(kept), kept)
 	if client.IgnoreNotFound(err) != nil {
 		return err
 	}
 	var masters pki.Files
 	if runtime.GetAnnotations()[certificatesNote] == "own" {
-		masters, err = o.ownCertificates(ctx, c)
+		masters, err = rs.ownCertificates(ctx, c)
 	} else {
-		masters, err = o.issue(ctx, runtime, c, kept.Data, now)
+		masters, err = rs.issue(ctx, runtime, c, kept.Data, now)
 	}
 	if err != nil {
 		return err
@@ -50,13 +50,13 @@ func (o *Operator) certify(ctx context.Context, runtime client.Object, c plan.Cl
 	if c.PlainMasters {
 		mode = plan.TLSOptional
 	}
-	return o.keepCopy(ctx, runtime, kept, masters, mode)
+	return rs.keepCopy(ctx, runtime, kept, masters, mode)
 }
 
 // ownCertificates checks the Secrets of another authority, and returns the masters'.
-func (o *Operator) ownCertificates(ctx context.Context, c plan.Cluster) (masters pki.Files, err error) {
+func (rs *runtimes) ownCertificates(ctx context.Context, c plan.Cluster) (masters pki.Files, err error) {
 	for _, h := range c.Holders() {
-		err := o.Fresh.Get(ctx, client.ObjectKeyFromObject(h.Secret), h.Secret)
+		err := rs.Fresh.Get(ctx, client.ObjectKeyFromObject(h.Secret), h.Secret)
 		if apierrors.IsNotFound(err) {
 			return nil, refusal(fmt.Sprintf("waits for the Secret %s with a certificate of the organization goosefs:%s: create it, or remove the annotation %s", h.Secret.Name, h.Name.Role, certificatesNote))
 		}
@@ -78,10 +78,10 @@ func (o *Operator) ownCertificates(ctx context.Context, c plan.Cluster) (masters
 }
 
 // issue writes the Secrets, and returns the masters'. That one has the authority, and is written first. If it is lost, it comes back from kept.
-func (o *Operator) issue(ctx context.Context, runtime client.Object, c plan.Cluster, kept pki.Files, now time.Time) (masters pki.Files, err error) {
+func (rs *runtimes) issue(ctx context.Context, runtime client.Object, c plan.Cluster, kept pki.Files, now time.Time) (masters pki.Files, err error) {
 	var authority *pki.Credentials
 	for _, h := range c.Holders() {
-		there, err := o.findOwn(ctx, runtime, h.Secret)
+		there, err := rs.findOwn(ctx, runtime, h.Secret)
 		if err != nil {
 			return nil, err
 		}
@@ -97,7 +97,7 @@ func (o *Operator) issue(ctx context.Context, runtime client.Object, c plan.Clus
 		if err != nil {
 			return nil, err
 		}
-		if err := o.writeSecret(ctx, h.Secret, files); err != nil {
+		if err := rs.writeSecret(ctx, h.Secret, files); err != nil {
 			return nil, refusedBy(h.Secret, err)
 		}
 		if h.Name.Role == pki.Master {
@@ -123,18 +123,18 @@ func authorityIn(now time.Time, places ...pki.Files) (*pki.Credentials, error) {
 }
 
 // writeSecret creates a Secret, or changes one that was read.
-func (o *Operator) writeSecret(ctx context.Context, secret *corev1.Secret, data map[string][]byte) error {
+func (a *api) writeSecret(ctx context.Context, secret *corev1.Secret, data map[string][]byte) error {
 	if secret.ResourceVersion != "" {
-		return o.patchExactly(ctx, secret, func() { secret.Data = data })
+		return a.patchExactly(ctx, secret, func() { secret.Data = data })
 	}
 	secret.Data = data
-	return o.Create(ctx, secret)
+	return a.Create(ctx, secret)
 }
 
 // keepCopy writes the operator's own credentials for a runtime, and uses them from now on. They are deleted with the record.
-func (o *Operator) keepCopy(ctx context.Context, runtime client.Object, kept *corev1.Secret, masters pki.Files, mode string) error {
+func (rs *runtimes) keepCopy(ctx context.Context, runtime client.Object, kept *corev1.Secret, masters pki.Files, mode string) error {
 	if kept.ResourceVersion == "" {
-		record, _, err := o.findRecord(ctx, runtime)
+		record, _, err := rs.findRecord(ctx, runtime)
 		if record == nil {
 			return cmp.Or(err, fmt.Errorf("the record %s is gone", kept.Name))
 		}
@@ -142,12 +142,12 @@ func (o *Operator) keepCopy(ctx context.Context, runtime client.Object, kept *co
 	}
 	data := maps.Clone(masters)
 	data[modeKey] = []byte(mode)
-	if err := o.writeSecret(ctx, kept, data); err != nil {
+	if err := rs.writeSecret(ctx, kept, data); err != nil {
 		return err
 	}
 	network, err := networkWith(runtime.GetNamespace(), data)
 	if err == nil {
-		o.networks.Store(runtime.GetUID(), network)
+		rs.sessions.networks.Store(runtime.GetUID(), network)
 	}
 	return err
 }
@@ -169,28 +169,28 @@ func networkWith(namespace string, kept pki.Files) (wire.Network, error) {
 }
 
 // networkOf reaches the masters of a runtime, with the credentials that hold when it dials.
-func (o *Operator) networkOf(runtime metav1.Object) wire.Network {
-	return runtimeNetwork{o: o, runtime: &metav1.ObjectMeta{Namespace: runtime.GetNamespace(), UID: runtime.GetUID()}}
+func (s *sessions) networkOf(runtime metav1.Object) wire.Network {
+	return runtimeNetwork{sessions: s, runtime: &metav1.ObjectMeta{Namespace: runtime.GetNamespace(), UID: runtime.GetUID()}}
 }
 
 type runtimeNetwork struct {
 	wire.TCP
-	o       *Operator
-	runtime metav1.Object
+	sessions *sessions
+	runtime  metav1.Object
 }
 
 func (n runtimeNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
-	network, ok := n.o.networks.Load(n.runtime.GetUID())
+	network, ok := n.sessions.networks.Load(n.runtime.GetUID())
 	if !ok {
-		kept := n.o.Options.RecordSecret(n.runtime)
-		if err := n.o.Fresh.Get(ctx, client.ObjectKeyFromObject(kept), kept); client.IgnoreNotFound(err) != nil {
+		kept := n.sessions.Options.RecordSecret(n.runtime)
+		if err := n.sessions.Fresh.Get(ctx, client.ObjectKeyFromObject(kept), kept); client.IgnoreNotFound(err) != nil {
 			return nil, err
 		}
 		read, err := networkWith(n.runtime.GetNamespace(), kept.Data)
 		if err != nil {
 			return nil, err
 		}
-		network, _ = n.o.networks.LoadOrStore(n.runtime.GetUID(), read)
+		network, _ = n.sessions.networks.LoadOrStore(n.runtime.GetUID(), read)
 	}
 	return network.(wire.Network).Dial(ctx, address)
 }
@@ -241,11 +241,11 @@ func withoutCertificate(pods []corev1.Pod) []corev1.Pod {
 }
 
 // findUncertified finds nothing once a runtime has required TLS: no pod may open it again.
-func (o *Operator) findUncertified(ctx context.Context, runtime client.Object, c plan.Cluster, pods map[string][]corev1.Pod) (uncertified, error) {
+func (rs *runtimes) findUncertified(ctx context.Context, runtime client.Object, c plan.Cluster, pods map[string][]corev1.Pod) (uncertified, error) {
 	if c.Record.TLS == plan.TLSRequired {
 		return uncertified{}, nil
 	}
-	all, err := o.usersOf(ctx, runtime)
+	all, err := rs.usersOf(ctx, runtime)
 	if err != nil {
 		return uncertified{}, err
 	}
@@ -255,9 +255,9 @@ func (o *Operator) findUncertified(ctx context.Context, runtime client.Object, c
 			continue
 		}
 		pod, secret := &corev1.Pod{}, &corev1.Secret{}
-		err := o.Fresh.Get(ctx, client.ObjectKeyFromObject(u.Pod), pod) // the cache lacks its containers
+		err := rs.Fresh.Get(ctx, client.ObjectKeyFromObject(u.Pod), pod) // the cache lacks its containers
 		if name := sidecar.SecretOf(pod, u.volume); name != "" {
-			err = o.Fresh.Get(ctx, client.ObjectKey{Namespace: pod.Namespace, Name: name}, secret)
+			err = rs.Fresh.Get(ctx, client.ObjectKey{Namespace: pod.Namespace, Name: name}, secret)
 		}
 		if client.IgnoreNotFound(err) != nil {
 			return uncertified{}, err
@@ -276,24 +276,24 @@ func lacksCertificate(secret *corev1.Secret) bool {
 
 // replaceUncertified deletes the mounts that have been unused for [demand.Linger], and says why the cluster is open. The DaemonSet must
 // have its new template.
-func (o *Operator) replaceUncertified(ctx context.Context, runtime client.Object, u uncertified) error {
+func (rs *runtimes) replaceUncertified(ctx context.Context, runtime client.Object, u uncertified) error {
 	if len(u.pods) == 0 {
-		o.idle.Delete(runtime.GetUID())
+		rs.idle.Delete(runtime.GetUID())
 		return nil
 	}
 	const most = 10
-	o.warn(runtime, "Open", "callers need no certificate while %d pods have none, such as %s: these are replaced when no pod uses them",
+	rs.events.warn(runtime, "Open", "callers need no certificate while %d pods have none, such as %s: these are replaced when no pod uses them",
 		len(u.pods), strings.Join(slices.Sorted(slices.Values(u.pods))[:min(most, len(u.pods))], ", "))
 	nodes := demand.Nodes{Labeled: map[string]bool{}, Used: u.used}
 	for node := range u.mounts {
 		nodes.Labeled[node] = true
 	}
-	before, _ := o.idle.Load(runtime.GetUID())
+	before, _ := rs.idle.Load(runtime.GetUID())
 	idle, _ := before.(demand.Idle)
 	_, unused, idle := demand.OnDemand.Next(nodes, idle, time.Now())
-	o.idle.Store(runtime.GetUID(), idle)
+	rs.idle.Store(runtime.GetUID(), idle)
 	for _, node := range unused {
-		if err := o.deleteExactly(ctx, new(u.mounts[node])); err != nil {
+		if err := rs.deleteExactly(ctx, new(u.mounts[node])); err != nil {
 			return err
 		}
 	}
@@ -302,13 +302,13 @@ func (o *Operator) replaceUncertified(ctx context.Context, runtime client.Object
 
 // keepKey makes the Secret with the masters' key if it is missing. One that exists stays as it is, whoever made it: the key of a backup
 // can be put there first. After a loss the masters encrypt anew with the new key, or are told the Dataset's credentials again.
-func (o *Operator) keepKey(ctx context.Context, c plan.Cluster) error {
+func (rs *runtimes) keepKey(ctx context.Context, c plan.Cluster) error {
 	if !c.NeedsKey() {
 		return nil
 	}
 	secret := c.KeySecret(secrets.NewKey())
-	if err := o.Fresh.Get(ctx, client.ObjectKeyFromObject(secret), &corev1.Secret{}); !apierrors.IsNotFound(err) {
+	if err := rs.Fresh.Get(ctx, client.ObjectKeyFromObject(secret), &corev1.Secret{}); !apierrors.IsNotFound(err) {
 		return err
 	}
-	return refusedBy(secret, client.IgnoreAlreadyExists(o.Create(ctx, secret)))
+	return refusedBy(secret, client.IgnoreAlreadyExists(rs.Create(ctx, secret)))
 }

@@ -78,10 +78,10 @@ func (b *bench) reaches(masters pki.Files) {
 	server := wire.NewServer(slog.New(slog.DiscardHandler))
 	go server.Serve(l)
 	defer server.Stop()
-	b.networks.Clear()
+	b.sessions.networks.Clear()
 	ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute)
 	defer cancel()
-	conn, err := wire.ToMasters(b.networkOf(b.runtime)).Dial(ctx, l.Addr().String())
+	conn, err := wire.ToMasters(b.sessions.networkOf(b.runtime)).Dial(ctx, l.Addr().String())
 	b.must(err)
 	defer conn.Close()
 	if _, plain := conn.(*net.TCPConn); plain {
@@ -117,7 +117,7 @@ func TestNewRuntimeRequiresTLS(t *testing.T) {
 	masters := b.tlsSecret("master")
 	b.must(b.deleteExactly(t.Context(), masters)) // as with its namespace
 	b.reaches(masters.Data)
-	c, err := b.read(t.Context(), b.runtime, b.dataset)
+	c, err := b.clusters.read(t.Context(), b.runtime, b.dataset)
 	b.must(err)
 	b.must(b.certify(t.Context(), b.runtime, c, time.Now().Add(pki.Life*3/4)))
 	if after := b.tlsSecret("worker"); bytes.Equal(after.Data[pki.CertificateFile], before.Data[pki.CertificateFile]) || !bytes.Equal(after.Data[pki.KeyFile], before.Data[pki.KeyFile]) {
@@ -243,7 +243,7 @@ func TestEarlierRuntimeGetsCertificates(t *testing.T) {
 	b.linger()
 	b.round()
 
-	if _, err := (sidecars{b.Operator}).supply(t.Context(), withSidecar, withSidecar.Spec.Volumes[0], secret.Name); err != nil {
+	if _, err := b.sidecars.supply(t.Context(), withSidecar, withSidecar.Spec.Volumes[0], secret.Name); err != nil {
 		t.Fatal(err)
 	}
 	b.wantTLS("OPTIONAL")

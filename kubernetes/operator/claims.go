@@ -16,10 +16,14 @@ import (
 )
 
 // claims makes folders in datasets for the claims of StorageClasses that want that.
-type claims struct{ *Operator }
+type claims struct {
+	*api
+	events   *events
+	clusters *clusters
+}
 
 // Reconcile makes the folder of a claim, and the volume that shows it, or expands them.
-func (c claims) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
+func (c *claims) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	var claim corev1.PersistentVolumeClaim
 	if err := c.Get(ctx, r.NamespacedName, &claim); err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
@@ -39,22 +43,22 @@ func (c claims) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, err
 	}
 	folder, volume, err := plan.FolderFor(&claim, &class)
 	if err != nil {
-		c.warn(&claim, "ProvisioningFailed", "%s", err.Error())
+		c.events.warn(&claim, "ProvisioningFailed", "%s", err.Error())
 		return ctrl.Result{RequeueAfter: later}, nil
 	}
-	s, _, why := c.session(ctx, client.ObjectKey{Namespace: folder.Namespace, Name: folder.Dataset})
+	s, _, why := c.clusters.session(ctx, client.ObjectKey{Namespace: folder.Namespace, Name: folder.Dataset})
 	if s == nil {
-		c.note(&claim, "Waiting", "%s", why)
+		c.events.note(&claim, "Waiting", "%s", why)
 		return ctrl.Result{RequeueAfter: 2 * soon}, nil
 	}
 	if err := s.makeFolder(ctx, folder); err != nil {
-		c.warn(&claim, "ProvisioningFailed", "cannot make the folder %s in Dataset %s: %s", folder.Path, folder.Dataset, err.Error())
+		c.events.warn(&claim, "ProvisioningFailed", "cannot make the folder %s in Dataset %s: %s", folder.Path, folder.Dataset, err.Error())
 		return ctrl.Result{RequeueAfter: later}, nil
 	}
 	if err := c.Create(ctx, volume); err != nil && !apierrors.IsAlreadyExists(err) {
 		return ctrl.Result{}, err
 	}
-	c.note(&claim, "ProvisioningSucceeded", "it gets the folder %s of Dataset %s", folder.Path, folder.Dataset)
+	c.events.note(&claim, "ProvisioningSucceeded", "it gets the folder %s of Dataset %s", folder.Path, folder.Dataset)
 	return ctrl.Result{}, nil
 }
 
@@ -73,10 +77,14 @@ func (s *session) makeFolder(ctx context.Context, f plan.Folder) error {
 }
 
 // volumes removes the folders of claims that are gone.
-type volumes struct{ *Operator }
+type volumes struct {
+	*api
+	events   *events
+	clusters *clusters
+}
 
 // Reconcile removes the folder of a volume that was released, and then the volume.
-func (v volumes) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
+func (v *volumes) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	var volume corev1.PersistentVolume
 	if err := v.Get(ctx, r.NamespacedName, &volume); err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
@@ -95,14 +103,14 @@ func (v volumes) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, er
 		return ctrl.Result{}, err
 	}
 	if err == nil && dataset.GetDeletionTimestamp().IsZero() {
-		s, _, why := v.session(ctx, at)
+		s, _, why := v.clusters.session(ctx, at)
 		if s == nil {
-			v.note(&volume, "Waiting", "%s", why)
+			v.events.note(&volume, "Waiting", "%s", why)
 			return ctrl.Result{RequeueAfter: 2 * soon}, nil
 		}
 		err := s.fs.Remove(ctx, folder.Path, goosefs.RemoveOptions{Recursive: true})
 		if err != nil && !errors.Is(err, syscall.ENOENT) {
-			v.warn(&volume, "VolumeFailedDelete", "cannot remove the folder %s of Dataset %s: %s", folder.Path, folder.Dataset, err.Error())
+			v.events.warn(&volume, "VolumeFailedDelete", "cannot remove the folder %s of Dataset %s: %s", folder.Path, folder.Dataset, err.Error())
 			return ctrl.Result{RequeueAfter: later}, nil
 		}
 	}
@@ -115,7 +123,7 @@ func asksForMore(claim *corev1.PersistentVolumeClaim) bool {
 }
 
 // expand raises the quota of a claim's folder, then the capacity of its volume, and last that of the claim. Each step can be done again.
-func (c claims) expand(ctx context.Context, claim *corev1.PersistentVolumeClaim) (ctrl.Result, error) {
+func (c *claims) expand(ctx context.Context, claim *corev1.PersistentVolumeClaim) (ctrl.Result, error) {
 	var volume corev1.PersistentVolume
 	if err := c.Get(ctx, client.ObjectKey{Name: claim.Spec.VolumeName}, &volume); err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
@@ -130,15 +138,15 @@ func (c claims) expand(ctx context.Context, claim *corev1.PersistentVolumeClaim)
 	}
 	// The capacity of a volume that was written by hand has no meaning, and its folder has no quota.
 	if folder := volume.Spec.CSI.VolumeAttributes["path"]; volume.Annotations["pv.kubernetes.io/provisioned-by"] == plan.Provisioner && folder != "" {
-		s, _, why := c.session(ctx, dataset)
+		s, _, why := c.clusters.session(ctx, dataset)
 		if s == nil {
-			c.note(claim, "Waiting", "%s", why)
+			c.events.note(claim, "Waiting", "%s", why)
 			return ctrl.Result{RequeueAfter: 2 * soon}, nil
 		}
 		within, cancel := context.WithTimeout(ctx, 4*answerWithin)
 		defer cancel()
 		if err := s.fs.ChangeSettings(within, folder, goosefs.SettingsChange{Quota: new(size.Value())}); err != nil {
-			c.warn(claim, "VolumeResizeFailed", "cannot raise the quota of the folder %s in Dataset %s: %s", folder, dataset.Name, err)
+			c.events.warn(claim, "VolumeResizeFailed", "cannot raise the quota of the folder %s in Dataset %s: %s", folder, dataset.Name, err)
 			return ctrl.Result{RequeueAfter: later}, nil
 		}
 	}
@@ -150,6 +158,6 @@ func (c claims) expand(ctx context.Context, claim *corev1.PersistentVolumeClaim)
 	if err := c.Status().Patch(ctx, claim, client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{})); err != nil {
 		return ctrl.Result{}, err
 	}
-	c.note(claim, "VolumeResizeSuccessful", "it has %s now", &size)
+	c.events.note(claim, "VolumeResizeSuccessful", "it has %s now", &size)
 	return ctrl.Result{}, nil
 }

@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"goosefs/kubernetes/internal/defaults"
@@ -17,10 +18,14 @@ import (
 
 // mountsOnDemand labels the nodes that need the mount of a dataset: see package demand. It has rounds of its own, so that masters that do
 // not answer hold up no pod.
-type mountsOnDemand struct{ *Operator }
+type mountsOnDemand struct {
+	*api
+	nodes *nodeLabels
+	idle  sync.Map // the demand.Idle of a runtime's mounts, by its key
+}
 
 // Reconcile labels the nodes for one runtime.
-func (m mountsOnDemand) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
+func (m *mountsOnDemand) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	runtime, err := m.findObject(ctx, "GooseFSRuntime", r.NamespacedName)
 	if err != nil {
 		return ctrl.Result{}, err
@@ -34,12 +39,12 @@ func (m mountsOnDemand) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Res
 	policy := defaults.PolicyOf(set.Annotations)
 	if policy == demand.Everywhere {
 		m.idle.Delete(r.NamespacedName)
-		if runtime != nil && writtenPolicy(runtime) != "" { // see [Operator.labelUsers]
+		if runtime != nil && writtenPolicy(runtime) != "" { // see [runtimes.labelUsers]
 			return ctrl.Result{}, nil
 		}
-		return ctrl.Result{}, m.setLabel(ctx, nodelabel.Mount(r.NamespacedName), nil)
+		return ctrl.Result{}, m.nodes.setLabel(ctx, nodelabel.Mount(r.NamespacedName), nil)
 	}
-	nodes, err := m.mountNodes(ctx, runtime)
+	nodes, err := m.nodes.mountNodes(ctx, runtime)
 	if err == nil && policy == demand.OnFuseChanged {
 		nodes.Outdated, err = m.outdatedMounts(ctx, runtime, &set)
 	}
@@ -58,7 +63,7 @@ func (m mountsOnDemand) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Res
 	if notes := runtime.GetAnnotations(); m.bucketOf(runtime) != "" && (notes[acceptedNote] != notes[wantedNote] || !m.hasSource(ctx, r.NamespacedName)) {
 		add = nil
 	}
-	return ctrl.Result{RequeueAfter: next}, m.labelMounts(ctx, r.NamespacedName, add, remove)
+	return ctrl.Result{RequeueAfter: next}, m.nodes.labelMounts(ctx, r.NamespacedName, add, remove)
 }
 
 func writtenPolicy(runtime *unstructured.Unstructured) string {
@@ -67,8 +72,8 @@ func writtenPolicy(runtime *unstructured.Unstructured) string {
 }
 
 // hasSource reports whether the masters have mounted the source of a dataset.
-func (o *Operator) hasSource(ctx context.Context, key client.ObjectKey) bool {
-	dataset, _ := o.findObject(ctx, "Dataset", key)
+func (a *api) hasSource(ctx context.Context, key client.ObjectKey) bool {
+	dataset, _ := a.findObject(ctx, "Dataset", key)
 	if dataset == nil {
 		return false
 	}
@@ -78,16 +83,16 @@ func (o *Operator) hasSource(ctx context.Context, key client.ObjectKey) bool {
 
 // labelUsers comes before the mounts of a running cluster change to on demand, so that the DaemonSet keeps those that are in use. It reports
 // whether Kubernetes has new labels to take note of first.
-func (o *Operator) labelUsers(ctx context.Context, runtime client.Object) (added bool, err error) {
-	nodes, err := o.mountNodes(ctx, runtime)
+func (rs *runtimes) labelUsers(ctx context.Context, runtime client.Object) (added bool, err error) {
+	nodes, err := rs.nodes.mountNodes(ctx, runtime)
 	if err != nil {
 		return false, err
 	}
 	add, _, _ := demand.OnRuntimeDeleted.Next(nodes, nil, time.Now())
-	return len(add) > 0, o.labelMounts(ctx, client.ObjectKeyFromObject(runtime), add, nil)
+	return len(add) > 0, rs.nodes.labelMounts(ctx, client.ObjectKeyFromObject(runtime), add, nil)
 }
 
-func (o *Operator) labelMounts(ctx context.Context, dataset client.ObjectKey, add, remove []string) error {
+func (nl *nodeLabels) labelMounts(ctx context.Context, dataset client.ObjectKey, add, remove []string) error {
 	changes := nodelabel.Changes{}
 	for _, node := range add {
 		changes.Set(node, nodelabel.Mount(dataset), "true")
@@ -95,15 +100,15 @@ func (o *Operator) labelMounts(ctx context.Context, dataset client.ObjectKey, ad
 	for _, node := range remove {
 		changes.Set(node, nodelabel.Mount(dataset), "")
 	}
-	return o.changeLabels(ctx, changes)
+	return nl.changeLabels(ctx, changes)
 }
 
 // mountNodes finds the nodes that have the label of a runtime's mounts, and those that need it.
-func (o *Operator) mountNodes(ctx context.Context, runtime client.Object) (nodes demand.Nodes, err error) {
-	if nodes.Labeled, err = o.nodesWith(ctx, nodelabel.Mount(client.ObjectKeyFromObject(runtime))); err != nil {
+func (nl *nodeLabels) mountNodes(ctx context.Context, runtime client.Object) (nodes demand.Nodes, err error) {
+	if nodes.Labeled, err = nl.nodesWith(ctx, nodelabel.Mount(client.ObjectKeyFromObject(runtime))); err != nil {
 		return nodes, err
 	}
-	all, err := o.usersOf(ctx, runtime)
+	all, err := nl.usersOf(ctx, runtime)
 	nodes.Used = map[string]bool{}
 	for _, u := range all.pods {
 		if u.needsDriver() {
@@ -113,8 +118,8 @@ func (o *Operator) mountNodes(ctx context.Context, runtime client.Object) (nodes
 	return nodes, err
 }
 
-func (o *Operator) outdatedMounts(ctx context.Context, runtime client.Object, set *appsv1.DaemonSet) (map[string]bool, error) {
-	pods, err := o.podsOf(ctx, runtime)
+func (m *mountsOnDemand) outdatedMounts(ctx context.Context, runtime client.Object, set *appsv1.DaemonSet) (map[string]bool, error) {
+	pods, err := m.podsOf(ctx, runtime)
 	nodes := map[string]bool{}
 	for _, p := range pods["fuse"] {
 		nodes[p.Spec.NodeName] = p.Labels["pod-template-generation"] != set.Annotations[appsv1.DeprecatedTemplateGeneration]
@@ -123,9 +128,9 @@ func (o *Operator) outdatedMounts(ctx context.Context, runtime client.Object, se
 }
 
 // demandedBy maps a pod to those of its datasets whose mounts are on demand.
-func (o *Operator) demandedBy(ctx context.Context, pod client.Object) []ctrl.Request {
-	return slices.DeleteFunc(o.datasetsOf(ctx, pod), func(r ctrl.Request) bool {
+func (m *mountsOnDemand) demandedBy(ctx context.Context, pod client.Object) []ctrl.Request {
+	return slices.DeleteFunc(m.datasetsOf(ctx, pod), func(r ctrl.Request) bool {
 		var set appsv1.DaemonSet
-		return o.Get(ctx, client.ObjectKey{Namespace: r.Namespace, Name: r.Name + "-fuse"}, &set) != nil || defaults.PolicyOf(set.Annotations) == demand.Everywhere
+		return m.Get(ctx, client.ObjectKey{Namespace: r.Namespace, Name: r.Name + "-fuse"}, &set) != nil || defaults.PolicyOf(set.Annotations) == demand.Everywhere
 	})
 }

@@ -1,5 +1,10 @@
 // Package operator keeps clusters as their Datasets and GooseFSRuntimes say. Package plan decides; this one asks and does.
 //
+// # Reconcilers and parts
+//
+// [Operator.Start] registers a reconciler for each job, and runtimes is the main one. Each has the api (objects.go), its own state, and
+// those of these parts that it needs: events, sessions, clusters, applier, operations, nodeLabels and pendingChanges.
+//
 // # Pending changes
 //
 //   - delete a worker's pod: the worker hands over to another one, or stays until its data is stored.

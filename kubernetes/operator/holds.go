@@ -31,35 +31,35 @@ func holdsOf(runtime client.Object) (h plan.Holds, guarded bool) {
 	return h, json.Unmarshal([]byte(runtime.GetAnnotations()[holdsNote]), &h) == nil
 }
 
-func (o *Operator) annotate(ctx context.Context, runtime client.Object, name, value string) error {
+func (a *api) annotate(ctx context.Context, runtime client.Object, name, value string) error {
 	if runtime.GetAnnotations()[name] == value {
 		return nil
 	}
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"annotations":{%q:%q}}}`, runtime.GetUID(), name, value)
-	return o.Patch(ctx, runtime, client.RawPatch("application/merge-patch+json", patch))
+	return a.Patch(ctx, runtime, client.RawPatch("application/merge-patch+json", patch))
 }
 
-func (o *Operator) noteHolds(ctx context.Context, runtime client.Object, h plan.Holds) error {
+func (pc *pendingChanges) noteHolds(ctx context.Context, runtime client.Object, h plan.Holds) error {
 	text, _ := json.Marshal(h) // booleans cannot fail
-	return o.annotate(ctx, runtime, holdsNote, string(text))
+	return pc.annotate(ctx, runtime, holdsNote, string(text))
 }
 
 // protect gives a cluster what keeps its acknowledged files: its record, its isolation, its holds, and what is durable.
-func (o *Operator) protect(ctx context.Context, runtime *unstructured.Unstructured, c *plan.Cluster) error {
-	record, runs, err := o.recall(ctx, runtime)
+func (rs *runtimes) protect(ctx context.Context, runtime *unstructured.Unstructured, c *plan.Cluster) error {
+	record, runs, err := rs.recall(ctx, runtime)
 	if err != nil {
 		return err
 	}
-	c.BetaBudgets, c.Record, c.Durable = o.betaBudgets(), record, record.Durable
-	if err := o.isolate(ctx, runtime, c, runs); err != nil {
+	c.BetaBudgets, c.Record, c.Durable = rs.betaBudgets(), record, record.Durable
+	if err := rs.isolate(ctx, runtime, c, runs); err != nil {
 		return err
 	}
 	switch {
 	case !runs && c.Writable():
-		c.Durable, err = o.chooseDurable(ctx)
+		c.Durable, err = rs.chooseDurable(ctx)
 	case runs && c.Durable == nil: // the record may have gone with an earlier installation
 		var masters client.Object
-		if masters, err = o.findIfOwn(ctx, runtime, setOf(runtime, "-master")); masters != nil {
+		if masters, err = rs.findIfOwn(ctx, runtime, setOf(runtime, "-master")); masters != nil {
 			c.Durable = plan.DurableOf(masters.(*appsv1.StatefulSet))
 		}
 	}
@@ -68,24 +68,24 @@ func (o *Operator) protect(ctx context.Context, runtime *unstructured.Unstructur
 		return err
 	}
 	c.Holds = plan.Holds{MasterUpdate: runs, WorkerUpdate: runs} // no pod of an earlier operator goes before its masters were asked
-	return o.noteHolds(ctx, runtime, c.Holds)
+	return rs.pending.noteHolds(ctx, runtime, c.Holds)
 }
 
 // holdsChanged says whether the guard has set other holds than those with which a round has begun. Such a round must not write a budget:
 // it would open one that the guard has just closed.
-func (o *Operator) holdsChanged(ctx context.Context, runtime client.Object) (bool, error) {
+func (ap *applier) holdsChanged(ctx context.Context, runtime client.Object) (bool, error) {
 	now := object("GooseFSRuntime")
-	err := o.Fresh.Get(ctx, client.ObjectKeyFromObject(runtime), now)
+	err := ap.Fresh.Get(ctx, client.ObjectKeyFromObject(runtime), now)
 	return now.GetAnnotations()[holdsNote] != runtime.GetAnnotations()[holdsNote], err
 }
 
 // betaBudgets says whether Kubernetes is older than 1.21.
-func (o *Operator) betaBudgets() bool {
+func (a *api) betaBudgets() bool {
 	budgets := schema.GroupKind{Group: "policy", Kind: "PodDisruptionBudget"}
-	if _, err := o.RESTMapper().RESTMapping(budgets, "v1"); !meta.IsNoMatchError(err) {
+	if _, err := a.RESTMapper().RESTMapping(budgets, "v1"); !meta.IsNoMatchError(err) {
 		return false
 	}
-	_, err := o.RESTMapper().RESTMapping(budgets, "v1beta1")
+	_, err := a.RESTMapper().RESTMapping(budgets, "v1beta1")
 	return err == nil
 }
 
@@ -95,12 +95,15 @@ func setOf(runtime client.Object, suffix string) *appsv1.StatefulSet {
 
 // guard follows the pending changes of writable clusters. It has rounds of its own: they are short, and go on while an edit is refused.
 type guard struct {
-	*Operator
-	release func(ctx context.Context, address, uid string) error // see [prestop.Release]
+	*api
+	events   *events
+	sessions *sessions
+	pending  *pendingChanges
+	release  func(ctx context.Context, address, uid string) error // see [prestop.Release]
 }
 
 // Reconcile sets the holds of one cluster, and lets deleted masters go that are not needed.
-func (g guard) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
+func (g *guard) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	runtime := object("GooseFSRuntime")
 	if err := g.Get(ctx, r.NamespacedName, runtime); err != nil {
 		if client.IgnoreNotFound(err) == nil {
@@ -117,14 +120,14 @@ func (g guard) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, erro
 	return ctrl.Result{RequeueAfter: soon}, nil
 }
 
-func (g guard) round(ctx context.Context, runtime *unstructured.Unstructured) error {
-	e, left, err := g.exposure(ctx, runtime)
+func (g *guard) round(ctx context.Context, runtime *unstructured.Unstructured) error {
+	e, left, err := g.pending.exposure(ctx, runtime)
 	if err != nil {
 		return err
 	}
 	last, _ := holdsOf(runtime)
 	holds := plan.NextHolds(last, e)
-	if err := g.noteHolds(ctx, runtime, holds); err != nil { // before the last master goes: it is all that a removal can know then
+	if err := g.pending.noteHolds(ctx, runtime, holds); err != nil { // before the last master goes: it is all that a removal can know then
 		return err
 	}
 	err = g.releaseMasters(ctx, e)
@@ -132,12 +135,12 @@ func (g guard) round(ctx context.Context, runtime *unstructured.Unstructured) er
 	case e.Deleted:
 		return err
 	case e.Ending && holds.Pending && !e.Discard: // Kubernetes may delete the runtime only when the pods are gone
-		return errors.Join(err, g.tellWait(ctx, runtime, left))
+		return errors.Join(err, g.pending.tellWait(ctx, runtime, left))
 	case e.Ending:
 		return err
 	}
 	if holds.Pending && (holds.MasterEviction || holds.WorkerEviction || holds.MasterUpdate || holds.WorkerUpdate) && (left == nil || e.Backlog.Stuck) {
-		g.warn(runtime, "Held", "pods with the only copy of pending changes are not evicted or updated: %s; %s", stuckBy(left), discardHint(runtime))
+		g.events.warn(runtime, "Held", "pods with the only copy of pending changes are not evicted or updated: %s; %s", stuckBy(left), discardHint(runtime))
 	}
 	if holds != last {
 		err = errors.Join(err, g.putBudgets(ctx, runtime, holds))
@@ -146,7 +149,7 @@ func (g guard) round(ctx context.Context, runtime *unstructured.Unstructured) er
 }
 
 // putBudgets changes the budgets that are there.
-func (g guard) putBudgets(ctx context.Context, runtime *unstructured.Unstructured, holds plan.Holds) error {
+func (g *guard) putBudgets(ctx context.Context, runtime *unstructured.Unstructured, holds plan.Holds) error {
 	c := plan.Cluster{Holds: holds, BetaBudgets: g.betaBudgets(), Owner: *metav1.NewControllerRef(runtime, runtime.GroupVersionKind())}
 	c.Runtime.Name, c.Runtime.Namespace = runtime.GetName(), runtime.GetNamespace()
 	for _, budget := range c.Budgets() {
@@ -162,7 +165,7 @@ func (g guard) putBudgets(ctx context.Context, runtime *unstructured.Unstructure
 }
 
 // releaseMasters ends the wait of deleted masters that may stop.
-func (g guard) releaseMasters(ctx context.Context, e plan.Exposure) error {
+func (g *guard) releaseMasters(ctx context.Context, e plan.Exposure) error {
 	for _, pod := range e.Masters {
 		if pod.DeletionTimestamp.IsZero() || pod.Status.PodIP == "" {
 			continue
@@ -180,28 +183,35 @@ func (g guard) releaseMasters(ctx context.Context, e plan.Exposure) error {
 	return nil
 }
 
+// pendingChanges asks masters for the changes that are not stored yet, and tells people what waits for them.
+type pendingChanges struct {
+	*api
+	events   *events
+	sessions *sessions
+}
+
 // exposure looks at the pods of a runtime, and asks its masters what is pending: nil if they do not answer.
-func (o *Operator) exposure(ctx context.Context, runtime client.Object) (e plan.Exposure, left *goosefs.MountBacklog, err error) {
+func (pc *pendingChanges) exposure(ctx context.Context, runtime client.Object) (e plan.Exposure, left *goosefs.MountBacklog, err error) {
 	e.Deleted, e.Discard = !runtime.GetDeletionTimestamp().IsZero(), runtime.GetAnnotations()[discardPending] == "true"
-	pods, err := o.podsOf(ctx, runtime)
+	pods, err := pc.podsOf(ctx, runtime)
 	if err != nil {
 		return e, nil, err
 	}
 	e.Masters, e.Workers = pods["master"], pods["worker"]
 	var set appsv1.StatefulSet
-	if err := o.Get(ctx, client.ObjectKeyFromObject(setOf(runtime, "-master")), &set); client.IgnoreNotFound(err) != nil {
+	if err := pc.Get(ctx, client.ObjectKeyFromObject(setOf(runtime, "-master")), &set); client.IgnoreNotFound(err) != nil {
 		return e, nil, err
 	}
 	if e.Size = len(e.Masters); set.Spec.Replicas != nil {
 		e.Size = int(*set.Spec.Replicas)
 	}
 	var namespace corev1.Namespace // after the pods: if they go with it, that shows
-	if err := o.Fresh.Get(ctx, client.ObjectKey{Name: runtime.GetNamespace()}, &namespace); client.IgnoreNotFound(err) != nil {
+	if err := pc.Fresh.Get(ctx, client.ObjectKey{Name: runtime.GetNamespace()}, &namespace); client.IgnoreNotFound(err) != nil {
 		return e, nil, err
 	}
 	e.Ending = !namespace.DeletionTimestamp.IsZero()
 
-	s, err := o.sessionAt(runtime, e.Masters)
+	s, err := pc.sessions.at(runtime, e.Masters)
 	if s == nil {
 		return e, nil, err
 	}
@@ -244,9 +254,9 @@ func backlog(ctx context.Context, masters *goosefs.FS, hurry bool) *goosefs.Moun
 }
 
 // podsOf lists the pods that the runtime's StatefulSets and its DaemonSet have made, by master, worker and fuse.
-func (o *Operator) podsOf(ctx context.Context, runtime client.Object) (map[string][]corev1.Pod, error) {
+func (a *api) podsOf(ctx context.Context, runtime client.Object) (map[string][]corev1.Pod, error) {
 	var all corev1.PodList
-	err := o.Fresh.List(ctx, &all, client.InNamespace(runtime.GetNamespace()), client.MatchingLabels{"app": "goosefs", "release": runtime.GetName(), plan.ManagedBy: owner})
+	err := a.Fresh.List(ctx, &all, client.InNamespace(runtime.GetNamespace()), client.MatchingLabels{"app": "goosefs", "release": runtime.GetName(), plan.ManagedBy: owner})
 	pods := map[string][]corev1.Pod{}
 	for _, role := range []string{"master", "worker", "fuse"} {
 		for _, p := range all.Items {
@@ -260,9 +270,9 @@ func (o *Operator) podsOf(ctx context.Context, runtime client.Object) (map[strin
 
 func podsKey(namespace, name string) string { return namespace + "/" + name + "/pods" }
 
-// sessionAt is a client of the masters that run, or nil if none does. It needs neither their services, which go early when a namespace is
+// at is a client of the masters that run, or nil if none does. It needs neither their services, which go early when a namespace is
 // deleted, nor a valid spec.
-func (o *Operator) sessionAt(runtime client.Object, masters []corev1.Pod) (*session, error) {
+func (s *sessions) at(runtime client.Object, masters []corev1.Pod) (*session, error) {
 	var addresses []string
 	for _, p := range masters {
 		for _, c := range p.Spec.Containers {
@@ -277,5 +287,5 @@ func (o *Operator) sessionAt(runtime client.Object, masters []corev1.Pod) (*sess
 		return nil, nil
 	}
 	slices.Sort(addresses)
-	return o.sessions.of(podsKey(runtime.GetNamespace(), runtime.GetName()), o.networkOf(runtime), addresses)
+	return s.of(podsKey(runtime.GetNamespace(), runtime.GetName()), s.networkOf(runtime), addresses)
 }

@@ -23,8 +23,8 @@ const mostCleaners = 16
 
 // followWorkers labels the nodes to which the workers are to return, and removes the folders that they have left for good. It reports whether
 // a cleaner is at work.
-func (o *Operator) followWorkers(ctx context.Context, runtime client.Object, c plan.Cluster, template *corev1.PodTemplateSpec, pods map[string][]corev1.Pod) (busy bool, err error) {
-	homes, err := o.homesOf(ctx, client.ObjectKeyFromObject(runtime))
+func (rs *runtimes) followWorkers(ctx context.Context, runtime client.Object, c plan.Cluster, template *corev1.PodTemplateSpec, pods map[string][]corev1.Pod) (busy bool, err error) {
+	homes, err := rs.nodes.homesOf(ctx, client.ObjectKeyFromObject(runtime))
 	if _, _, onNodes := nodelabel.OwnHome(&template.Spec, 0); err != nil || !onNodes {
 		return false, err
 	}
@@ -35,24 +35,24 @@ func (o *Operator) followWorkers(ctx context.Context, runtime client.Object, c p
 		}
 	}
 	abandoned := homes.Follow(workers, max(c.Now.Workers, c.Runtime.Replicas))
-	busy, cleanErr := o.cleanAbandoned(ctx, runtime, c, homes, abandoned[:min(len(abandoned), mostCleaners)], pods)
+	busy, cleanErr := rs.cleanAbandoned(ctx, runtime, c, homes, abandoned[:min(len(abandoned), mostCleaners)], pods)
 	if cleanErr != nil {
-		o.warn(runtime, "NotCleaned", "cannot remove the cache that a worker has left: %s", cleanErr)
+		rs.events.warn(runtime, "NotCleaned", "cannot remove the cache that a worker has left: %s", cleanErr)
 	}
-	return busy, o.changeLabels(ctx, homes.Changes())
+	return busy, rs.nodes.changeLabels(ctx, homes.Changes())
 }
 
-func (o *Operator) homesOf(ctx context.Context, dataset client.ObjectKey) (nodelabel.Homes, error) {
+func (nl *nodeLabels) homesOf(ctx context.Context, dataset client.ObjectKey) (nodelabel.Homes, error) {
 	var nodes corev1.NodeList
-	err := o.Fresh.List(ctx, &nodes, client.HasLabels{nodelabel.Workers(dataset)})
+	err := nl.Fresh.List(ctx, &nodes, client.HasLabels{nodelabel.Workers(dataset)})
 	return nodelabel.HomesOf(dataset, nodes.Items), err
 }
 
 // cleanAbandoned runs a cleaner for each of the folders, and no other. homes forget the folders that are gone.
-func (o *Operator) cleanAbandoned(ctx context.Context, runtime client.Object, c plan.Cluster, homes nodelabel.Homes, abandoned []nodelabel.Folders,
+func (rs *runtimes) cleanAbandoned(ctx context.Context, runtime client.Object, c plan.Cluster, homes nodelabel.Homes, abandoned []nodelabel.Folders,
 	pods map[string][]corev1.Pod) (busy bool, err error) {
 	var cleaners corev1.PodList
-	if err := o.Fresh.List(ctx, &cleaners, client.InNamespace(o.namespace()), client.MatchingLabels(c.WorkerCleaner("", 0).Labels)); err != nil {
+	if err := rs.Fresh.List(ctx, &cleaners, client.InNamespace(rs.namespace()), client.MatchingLabels(c.WorkerCleaner("", 0).Labels)); err != nil {
 		return false, err
 	}
 	obsolete := cleaners.Items
@@ -69,22 +69,22 @@ func (o *Operator) cleanAbandoned(ctx context.Context, runtime client.Object, c 
 		}
 	}
 	for _, p := range obsolete {
-		err = errors.Join(err, o.deleteExactly(ctx, &p))
+		err = errors.Join(err, rs.deleteExactly(ctx, &p))
 	}
-	if err != nil || len(missing) == 0 || !o.nothingLost(ctx, runtime, pods) {
+	if err != nil || len(missing) == 0 || !rs.nothingLost(ctx, runtime, pods) {
 		return busy, err
 	}
-	record, _, err := o.findRecord(ctx, runtime)
+	record, _, err := rs.findRecord(ctx, runtime)
 	if record == nil {
 		return busy, err
 	}
-	if c.Environment, err = o.environment(ctx, o.namespace()); err != nil {
+	if c.Environment, err = rs.environment(ctx, rs.namespace()); err != nil {
 		return busy, err
 	}
 	for _, folders := range missing {
 		cleaner := c.WorkerCleaner(folders.Node, folders.Worker)
 		cleaner.OwnerReferences = ownedBy(record)
-		err = errors.Join(err, client.IgnoreAlreadyExists(o.Create(ctx, cleaner)))
+		err = errors.Join(err, client.IgnoreAlreadyExists(rs.Create(ctx, cleaner)))
 	}
 	return err == nil, err
 }
@@ -98,8 +98,8 @@ func ownedBy(record *corev1.ConfigMap) []metav1.OwnerReference {
 
 // nothingLost reports whether the masters confirm that the running workers have all data that no source has. A worker that has died without
 // handing over may have left the only copy of a file in its folders.
-func (o *Operator) nothingLost(ctx context.Context, runtime client.Object, pods map[string][]corev1.Pod) bool {
-	s, _ := o.sessionAt(runtime, pods["master"])
+func (rs *runtimes) nothingLost(ctx context.Context, runtime client.Object, pods map[string][]corev1.Pod) bool {
+	s, _ := rs.sessions.at(runtime, pods["master"])
 	if s == nil {
 		return false
 	}
@@ -126,10 +126,15 @@ func holdsAll(ctx context.Context, masters workerLister, pods []corev1.Pod) bool
 	return err == nil && lost == 0
 }
 
+// nodeLabels keeps the labels that say which nodes have the cache, the workers and the mounts of a runtime.
+type nodeLabels struct {
+	*api
+}
+
 // labelNodes marks the nodes whose workers have cached something of a dataset, and no others.
-func (o *Operator) labelNodes(ctx context.Context, namespace, name string, workers []goosefs.Worker) error {
+func (nl *nodeLabels) labelNodes(ctx context.Context, namespace, name string, workers []goosefs.Worker) error {
 	var pods corev1.PodList
-	if err := o.Fresh.List(ctx, &pods, client.InNamespace(namespace), client.MatchingLabels{"release": name, "role": "goosefs-worker"}); err != nil {
+	if err := nl.Fresh.List(ctx, &pods, client.InNamespace(namespace), client.MatchingLabels{"release": name, "role": "goosefs-worker"}); err != nil {
 		return err
 	}
 	cached := map[string]bool{} // by the worker's host
@@ -144,20 +149,20 @@ func (o *Operator) labelNodes(ctx context.Context, namespace, name string, worke
 			wanted[p.Spec.NodeName] = true
 		}
 	}
-	return o.setLabel(ctx, plan.CacheLabel(namespace, name), wanted)
+	return nl.setLabel(ctx, plan.CacheLabel(namespace, name), wanted)
 }
 
 // unlabelNodes removes all labels of a dataset.
-func (o *Operator) unlabelNodes(ctx context.Context, dataset client.ObjectKey) error {
-	homes, err := o.homesOf(ctx, dataset)
+func (nl *nodeLabels) unlabelNodes(ctx context.Context, dataset client.ObjectKey) error {
+	homes, err := nl.homesOf(ctx, dataset)
 	homes.ForgetAll()
-	return errors.Join(err, o.changeLabels(ctx, homes.Changes()), o.setLabel(ctx, nodelabel.Cache(dataset), nil), o.setLabel(ctx, nodelabel.Mount(dataset), nil))
+	return errors.Join(err, nl.changeLabels(ctx, homes.Changes()), nl.setLabel(ctx, nodelabel.Cache(dataset), nil), nl.setLabel(ctx, nodelabel.Mount(dataset), nil))
 }
 
 // nodesWith returns the names of the nodes that have a label.
-func (o *Operator) nodesWith(ctx context.Context, label string) (map[string]bool, error) {
+func (nl *nodeLabels) nodesWith(ctx context.Context, label string) (map[string]bool, error) {
 	var nodes corev1.NodeList
-	err := o.Fresh.List(ctx, &nodes, client.HasLabels{label})
+	err := nl.Fresh.List(ctx, &nodes, client.HasLabels{label})
 	names := map[string]bool{}
 	for _, n := range nodes.Items {
 		names[n.Name] = true
@@ -166,8 +171,8 @@ func (o *Operator) nodesWith(ctx context.Context, label string) (map[string]bool
 }
 
 // setLabel gives a label to the wanted nodes, and takes it from all others.
-func (o *Operator) setLabel(ctx context.Context, label string, wanted map[string]bool) error {
-	labeled, err := o.nodesWith(ctx, label)
+func (nl *nodeLabels) setLabel(ctx context.Context, label string, wanted map[string]bool) error {
+	labeled, err := nl.nodesWith(ctx, label)
 	if err != nil {
 		return err
 	}
@@ -182,10 +187,10 @@ func (o *Operator) setLabel(ctx context.Context, label string, wanted map[string
 			changes.Set(node, label, "true")
 		}
 	}
-	return o.changeLabels(ctx, changes)
+	return nl.changeLabels(ctx, changes)
 }
 
-func (o *Operator) changeLabels(ctx context.Context, changes nodelabel.Changes) (err error) {
+func (nl *nodeLabels) changeLabels(ctx context.Context, changes nodelabel.Changes) (err error) {
 	for name, labels := range changes {
 		values := map[string]any{}
 		for label, value := range labels {
@@ -196,46 +201,46 @@ func (o *Operator) changeLabels(ctx context.Context, changes nodelabel.Changes) 
 		patch, _ := json.Marshal(map[string]any{"metadata": map[string]any{"labels": values}}) // strings cannot fail
 		node := &corev1.Node{}
 		node.Name = name
-		err = errors.Join(err, client.IgnoreNotFound(o.Patch(ctx, node, client.RawPatch(types.MergePatchType, patch))))
+		err = errors.Join(err, client.IgnoreNotFound(nl.Patch(ctx, node, client.RawPatch(types.MergePatchType, patch))))
 	}
 	return err
 }
 
 // clean removes the cache from the nodes, and says what is left. Its pods run in the operator's namespace: the runtime's own may be
 // on its way out, and take no new ones.
-func (o *Operator) clean(ctx context.Context, runtime *unstructured.Unstructured) (left string, err error) {
-	stored, record, err := o.findRecord(ctx, runtime)
+func (rs *runtimes) clean(ctx context.Context, runtime *unstructured.Unstructured) (left string, err error) {
+	stored, record, err := rs.findRecord(ctx, runtime)
 	if err != nil {
 		return "", err
 	}
-	cluster, err := o.read(ctx, runtime, standIn(runtime))
+	cluster, err := rs.clusters.read(ctx, runtime, standIn(runtime))
 	if err != nil && stored == nil {
 		return "", nil // such a runtime never ran
 	}
 	if err != nil { // its last edit was refused
-		cluster = plan.Cluster{Options: o.Options, Owner: *metav1.NewControllerRef(runtime, runtime.GroupVersionKind())}
+		cluster = plan.Cluster{Options: rs.Options, Owner: *metav1.NewControllerRef(runtime, runtime.GroupVersionKind())}
 		cluster.Runtime.Name, cluster.Runtime.Namespace = runtime.GetName(), runtime.GetNamespace()
 	}
 	if cluster.Record = record; stored == nil {
-		if stored, err = o.keepRecord(ctx, runtime, record); err != nil {
+		if stored, err = rs.keepRecord(ctx, runtime, record); err != nil {
 			return "", err
 		}
 	}
-	if cluster.Environment, err = o.environment(ctx, o.namespace()); err != nil {
+	if cluster.Environment, err = rs.environment(ctx, rs.namespace()); err != nil {
 		return "", err
 	}
 	cleaner := cluster.Cleaner()
 	cleaner.OwnerReferences = ownedBy(stored)
-	running, err := o.findOwn(ctx, stored, cleaner)
+	running, err := rs.findOwn(ctx, stored, cleaner)
 	if err != nil {
 		return "", err
 	}
 	if running == nil {
-		return cacheOn + "the nodes", o.apply(ctx, nil, cleaner)
+		return cacheOn + "the nodes", rs.apply(ctx, nil, cleaner)
 	}
 	s := running.(*appsv1.DaemonSet).Status
 	if s.ObservedGeneration == 0 || s.NumberReady < s.DesiredNumberScheduled {
 		return cacheOn + "some nodes", nil
 	}
-	return "", o.deleteExactly(ctx, running, client.PropagationPolicy(metav1.DeletePropagationBackground))
+	return "", rs.deleteExactly(ctx, running, client.PropagationPolicy(metav1.DeletePropagationBackground))
 }

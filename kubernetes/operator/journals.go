@@ -21,29 +21,29 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-func (o *Operator) chooseDurable(ctx context.Context) (*plan.Durable, error) {
+func (rs *runtimes) chooseDurable(ctx context.Context) (*plan.Durable, error) {
 	var classes storagev1.StorageClassList
-	err := o.Fresh.List(ctx, &classes)
+	err := rs.Fresh.List(ctx, &classes)
 	return plan.DurableAmong(classes.Items), err
 }
 
 // provideJournal makes the volume for a claim of [plan.JournalClass] on a node. Only the masters of runtimes get such folders.
-func (o *Operator) provideJournal(ctx context.Context, claim *corev1.PersistentVolumeClaim, nodeName string) error {
+func (c *claims) provideJournal(ctx context.Context, claim *corev1.PersistentVolumeClaim, nodeName string) error {
 	runtime := object("GooseFSRuntime")
 	if name := claim.Labels["release"]; name != "" {
-		if err := o.Fresh.Get(ctx, client.ObjectKey{Namespace: claim.Namespace, Name: name}, runtime); client.IgnoreNotFound(err) != nil {
+		if err := c.Fresh.Get(ctx, client.ObjectKey{Namespace: claim.Namespace, Name: name}, runtime); client.IgnoreNotFound(err) != nil {
 			return err
 		}
 	}
 	if _, ours := plan.JournalNumber(claim, runtime); !ours {
-		o.warn(claim, "ProvisioningFailed", "the StorageClass %s is only for the journals that the operator of goosefs asks for: choose another", plan.JournalClass)
+		c.events.warn(claim, "ProvisioningFailed", "the StorageClass %s is only for the journals that the operator of goosefs asks for: choose another", plan.JournalClass)
 		return nil
 	}
 	var node corev1.Node
-	if err := o.Fresh.Get(ctx, client.ObjectKey{Name: nodeName}, &node); err != nil {
+	if err := c.Fresh.Get(ctx, client.ObjectKey{Name: nodeName}, &node); err != nil {
 		return err
 	}
-	return client.IgnoreAlreadyExists(o.Create(ctx, plan.JournalVolume(claim, runtime.GetName(), &node)))
+	return client.IgnoreAlreadyExists(c.Create(ctx, plan.JournalVolume(claim, runtime.GetName(), &node)))
 }
 
 // journalClaims are the claims that the operator has chosen for the journals of a runtime, by the number of the master.
@@ -60,33 +60,33 @@ func journalClaims(ctx context.Context, from client.Reader, runtime client.Objec
 }
 
 // dropJournals deletes these claims from a number on. Kubernetes before 1.27 keeps the claims of pods that are gone for good.
-func (o *Operator) dropJournals(ctx context.Context, runtime client.Object, from int) error {
-	claims, err := journalClaims(ctx, o.Client, runtime)
+func (a *api) dropJournals(ctx context.Context, runtime client.Object, from int) error {
+	claims, err := journalClaims(ctx, a.Client, runtime)
 	for n, claim := range claims {
 		if err == nil && n >= from && claim.DeletionTimestamp.IsZero() {
-			err = o.deleteExactly(ctx, claim)
+			err = a.deleteExactly(ctx, claim)
 		}
 	}
 	return err
 }
 
 // tendJournals drops the journals of former masters, and frees a master that its journal ties to a drained node.
-func (o *Operator) tendJournals(ctx context.Context, runtime client.Object, e plan.Exposure) error {
+func (g *guard) tendJournals(ctx context.Context, runtime client.Object, e plan.Exposure) error {
 	i := slices.IndexFunc(e.Masters, unschedulable)
 	if i >= 0 {
-		return o.moveMaster(ctx, runtime, e, &e.Masters[i])
+		return g.moveMaster(ctx, runtime, e, &e.Masters[i])
 	}
 	if e.Backlog == nil || e.Voters > e.Size || plan.Serving(e.Masters) != e.Size || len(e.Masters) != e.Size {
 		return nil
 	}
-	if claims, err := journalClaims(ctx, o.Client, runtime); err != nil || len(claims) <= e.Size {
+	if claims, err := journalClaims(ctx, g.Client, runtime); err != nil || len(claims) <= e.Size {
 		return err
 	}
-	set, err := o.findIfOwn(ctx, runtime, setOf(runtime, "-master")) // it may just have grown
+	set, err := g.findIfOwn(ctx, runtime, setOf(runtime, "-master")) // it may just have grown
 	if set == nil {
 		return err
 	}
-	return o.dropJournals(ctx, runtime, int(*set.(*appsv1.StatefulSet).Spec.Replicas))
+	return g.dropJournals(ctx, runtime, int(*set.(*appsv1.StatefulSet).Spec.Replicas))
 }
 
 func unschedulable(pod corev1.Pod) bool {
@@ -97,29 +97,29 @@ func unschedulable(pod corev1.Pod) bool {
 
 // moveMaster deletes the claim of a master that waits for a drained node, if the others have the journal. The next round deletes the pod,
 // and the StatefulSet makes both anew.
-func (o *Operator) moveMaster(ctx context.Context, runtime client.Object, e plan.Exposure, pod *corev1.Pod) error {
-	there, err := o.findIfOwn(ctx, runtime, setOf(runtime, "-master"))
+func (g *guard) moveMaster(ctx context.Context, runtime client.Object, e plan.Exposure, pod *corev1.Pod) error {
+	there, err := g.findIfOwn(ctx, runtime, setOf(runtime, "-master"))
 	set, _ := there.(*appsv1.StatefulSet)
 	if set == nil || plan.DurableOf(set) == nil || !metav1.IsControlledBy(pod, set) {
 		return err
 	}
 	n, _ := numberOf(pod.Name)
-	claim, err := o.claimOf(ctx, set, set.Spec.VolumeClaimTemplates[0].Name, n)
+	claim, err := g.claimOf(ctx, set, set.Spec.VolumeClaimTemplates[0].Name, n)
 	if err != nil {
 		return err
 	}
 	if claim == nil {
-		return o.deleteExactly(ctx, pod)
+		return g.deleteExactly(ctx, pod)
 	}
 	if _, ours := plan.JournalNumber(claim, runtime); !ours || claim.Spec.VolumeName == "" || !claim.DeletionTimestamp.IsZero() {
 		return nil
 	}
 	var volume corev1.PersistentVolume
-	if err := o.Fresh.Get(ctx, client.ObjectKey{Name: claim.Spec.VolumeName}, &volume); err != nil || plan.HostOf(&volume) == "" {
+	if err := g.Fresh.Get(ctx, client.ObjectKey{Name: claim.Spec.VolumeName}, &volume); err != nil || plan.HostOf(&volume) == "" {
 		return client.IgnoreNotFound(err)
 	}
 	var nodes corev1.NodeList
-	if err := o.Fresh.List(ctx, &nodes); err != nil {
+	if err := g.Fresh.List(ctx, &nodes); err != nil {
 		return err
 	}
 	host, open := plan.HostOf(&volume), slices.DeleteFunc(nodes.Items, func(n corev1.Node) bool { return n.Spec.Unschedulable })
@@ -127,12 +127,12 @@ func (o *Operator) moveMaster(ctx context.Context, runtime client.Object, e plan
 	case slices.ContainsFunc(open, func(n corev1.Node) bool { return n.Labels[corev1.LabelHostname] == host }):
 		return nil
 	case !e.MayMove() || len(open) == 0:
-		o.warn(runtime, "JournalOnNode", "%s waits for the node %s, which has its journal: uncordon the node; if it is gone for good, delete the claim %s, which loses that journal",
+		g.events.warn(runtime, "JournalOnNode", "%s waits for the node %s, which has its journal: uncordon the node; if it is gone for good, delete the claim %s, which loses that journal",
 			pod.Name, host, claim.Name)
 		return nil
 	}
-	o.note(runtime, "MasterMoves", "%s leaves the node %s, and gets its journal from the other masters", pod.Name, host)
-	return o.deleteExactly(ctx, claim)
+	g.events.note(runtime, "MasterMoves", "%s leaves the node %s, and gets its journal from the other masters", pod.Name, host)
+	return g.deleteExactly(ctx, claim)
 }
 
 const (
@@ -151,25 +151,25 @@ type survivors interface {
 
 // heal says why the masters have no quorum; empty if they have one, or are only starting. If the journals of a majority are gone for
 // good, it has the cluster recovered from a survivor.
-func (o *Operator) heal(ctx context.Context, runtime *unstructured.Unstructured) (noQuorum string, err error) {
-	c, err := o.read(ctx, runtime, standIn(runtime)) // a Dataset that is refused holds up no recovery
+func (rs *runtimes) heal(ctx context.Context, runtime *unstructured.Unstructured) (noQuorum string, err error) {
+	c, err := rs.clusters.read(ctx, runtime, standIn(runtime)) // a Dataset that is refused holds up no recovery
 	var s *session
 	if err == nil {
-		s, err = o.sessionOf(c)
+		s, err = rs.sessions.ofCluster(c)
 	}
 	if err != nil {
 		return "", nil // whoever makes the objects says what is wrong
 	}
-	return o.healWith(ctx, s.fs, c, runtime)
+	return rs.healWith(ctx, s.fs, c, runtime)
 }
 
-func (o *Operator) healWith(ctx context.Context, masters survivors, c plan.Cluster, runtime *unstructured.Unstructured) (noQuorum string, err error) {
-	seen, err := o.look(ctx, runtime)
+func (rs *runtimes) healWith(ctx context.Context, masters survivors, c plan.Cluster, runtime *unstructured.Unstructured) (noQuorum string, err error) {
+	seen, err := rs.look(ctx, runtime)
 	if err != nil || seen.Masters.Ready >= seen.Masters.Desired {
 		return "", err
 	}
 	var pods corev1.PodList
-	if err := o.Fresh.List(ctx, &pods, client.InNamespace(runtime.GetNamespace()), client.MatchingLabels{"release": runtime.GetName(), "role": "goosefs-master"}); err != nil {
+	if err := rs.Fresh.List(ctx, &pods, client.InNamespace(runtime.GetNamespace()), client.MatchingLabels{"release": runtime.GetName(), "role": "goosefs-master"}); err != nil {
 		return "", err
 	}
 	var recovery goosefs.Recovery
@@ -188,29 +188,29 @@ func (o *Operator) healWith(ctx context.Context, masters survivors, c plan.Clust
 	case err != nil:
 		return "no master leads: " + err.Error(), nil
 	}
-	journals, err := o.journals(ctx, c, recovery, pods.Items)
+	journals, err := rs.journals(ctx, c, recovery, pods.Items)
 	if err != nil {
 		return "", err
 	}
 	now, why := plan.NextRecovery(journals)
 	if !now {
-		o.warn(runtime, "NoQuorum", "%s", why)
+		rs.events.warn(runtime, "NoQuorum", "%s", why)
 		return why, nil
 	}
 	// Never by force: the survivor asks the others again, and refuses if one has fallen silent.
 	if _, err := masters.Recover(ctx, recovery.Survivor, false); err != nil {
 		return "no master leads, and the recovery has not begun: " + err.Error(), nil
 	}
-	o.Events.Event(runtime, corev1.EventTypeWarning, "Recovering", why)
+	rs.events.recorder.Event(runtime, corev1.EventTypeWarning, "Recovering", why)
 	return why, nil
 }
 
 // journals joins what the survivor has found out to what Kubernetes knows of volumes.
-func (o *Operator) journals(ctx context.Context, c plan.Cluster, r goosefs.Recovery, pods []corev1.Pod) (journals []plan.Journal, err error) {
+func (rs *runtimes) journals(ctx context.Context, c plan.Cluster, r goosefs.Recovery, pods []corev1.Pod) (journals []plan.Journal, err error) {
 	var volumes corev1.PersistentVolumeList
 	var nodes corev1.NodeList
 	if slices.ContainsFunc(r.Journals, func(j goosefs.MasterJournal) bool { return j.State == goosefs.JournalGone }) {
-		if err := errors.Join(o.Fresh.List(ctx, &volumes), o.Fresh.List(ctx, &nodes, client.Limit(2))); err != nil {
+		if err := errors.Join(rs.Fresh.List(ctx, &volumes), rs.Fresh.List(ctx, &nodes, client.Limit(2))); err != nil {
 			return nil, err
 		}
 	}
@@ -226,7 +226,7 @@ func (o *Operator) journals(ctx context.Context, c plan.Cluster, r goosefs.Recov
 }
 
 // noteHistory remembers which journal the masters work on, and tells if another one has taken its place.
-func (o *Operator) noteHistory(ctx context.Context, masters survivors, c plan.Cluster, runtime *unstructured.Unstructured) error {
+func (rs *runtimes) noteHistory(ctx context.Context, masters survivors, c plan.Cluster, runtime *unstructured.Unstructured) error {
 	state, err := masters.Cluster(ctx)
 	if err != nil || state.Leader == "" {
 		return err
@@ -245,7 +245,7 @@ func (o *Operator) noteHistory(ctx context.Context, masters survivors, c plan.Cl
 	}
 	notes := map[string]string{history: string(text)}
 	if lost := now.LossSince(earlier); lost != "" {
-		o.Events.Event(runtime, corev1.EventTypeWarning, "JournalsLost", lost)
+		rs.events.recorder.Event(runtime, corev1.EventTypeWarning, "JournalsLost", lost)
 		if !c.Dataset.ReadOnly() {
 			notes[loss] = lost
 		}
@@ -254,7 +254,7 @@ func (o *Operator) noteHistory(ctx context.Context, masters survivors, c plan.Cl
 	if err != nil {
 		return err
 	}
-	return o.Patch(ctx, runtime, client.RawPatch("application/merge-patch+json", patch))
+	return rs.Patch(ctx, runtime, client.RawPatch("application/merge-patch+json", patch))
 }
 
 // lossOf is what the status says of lost journals.

@@ -23,16 +23,21 @@ import (
 )
 
 // loads has the masters do what DataLoads describe.
-type loads struct{ *Operator }
+type loads struct {
+	*api
+	events     *events
+	clusters   *clusters
+	operations *operations
+}
 
 // Reconcile starts the jobs of a DataLoad, or sees how far they are.
-func (l loads) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
+func (l *loads) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	load := object("DataLoad")
 	if err := l.Get(ctx, r.NamespacedName, load); err != nil || !load.GetDeletionTimestamp().IsZero() {
 		return ctrl.Result{}, k8s.IgnoreNotFound(err)
 	}
 	when, wanted, wrong := readLoad(load)
-	if due, result, err := l.isDue(ctx, load, when, wrong); !due {
+	if due, result, err := l.operations.isDue(ctx, load, when, wrong); !due {
 		return result, err
 	}
 	at := k8s.ObjectKey{Namespace: wanted.DatasetNamespace, Name: wanted.Dataset}
@@ -41,17 +46,17 @@ func (l loads) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, erro
 		return ctrl.Result{}, err
 	}
 	if dataset != nil && plan.ReferenceURI(dataset) != "" {
-		if err := l.beginRun(ctx, load); err != nil {
+		if err := l.operations.beginRun(ctx, load); err != nil {
 			return ctrl.Result{}, err
 		}
-		return ctrl.Result{}, l.endRun(ctx, load, "Failed", "the Dataset "+at.Name+" mounts "+plan.ReferenceURI(dataset)+", whose cache only its owner can fill: create the DataLoad for that Dataset")
+		return ctrl.Result{}, l.operations.endRun(ctx, load, "Failed", "the Dataset "+at.Name+" mounts "+plan.ReferenceURI(dataset)+", whose cache only its owner can fill: create the DataLoad for that Dataset")
 	}
-	s, cluster, why := l.session(ctx, at)
+	s, cluster, why := l.clusters.session(ctx, at)
 	if s != nil && cluster.Runtime.Replicas == 0 {
 		s, why = nil, "waits for workers: the GooseFSRuntime "+at.Name+" is scaled to 0"
 	}
 	if s == nil {
-		return ctrl.Result{RequeueAfter: 2 * soon}, l.postpone(ctx, load, why)
+		return ctrl.Result{RequeueAfter: 2 * soon}, l.operations.postpone(ctx, load, why)
 	}
 	return l.run(ctx, s.fs, cluster, load, wanted)
 }
@@ -74,12 +79,12 @@ func readLoad(load *unstructured.Unstructured) (when plan.When, wanted manifest.
 }
 
 // run takes the current run of a DataLoad a step further, and writes how far it is.
-func (l loads) run(ctx context.Context, masters loader, c plan.Cluster, load *unstructured.Unstructured, wanted manifest.DataLoad) (ctrl.Result, error) {
-	if err := l.beginRun(ctx, load); err != nil {
+func (l *loads) run(ctx context.Context, masters loader, c plan.Cluster, load *unstructured.Unstructured, wanted manifest.DataLoad) (ctrl.Result, error) {
+	if err := l.operations.beginRun(ctx, load); err != nil {
 		return ctrl.Result{}, err
 	}
 	run := loadRun{masters: masters, cluster: c, load: wanted, jobs: map[string]string{}}
-	run.say = func(format string, args ...any) { l.note(load, "Started", format, args...) }
+	run.say = func(format string, args ...any) { l.events.note(load, "Started", format, args...) }
 	stored, _, _ := unstructured.NestedStringMap(load.Object, "status", "infos")
 	maps.Copy(run.jobs, stored)
 	limited, cancel := context.WithTimeout(ctx, time.Minute) // the first look at a target may have to list its source
@@ -90,10 +95,10 @@ func (l loads) run(ctx context.Context, masters loader, c plan.Cluster, load *un
 	status := map[string]any{"infos": run.jobs, "conditions": nil}
 	switch {
 	case run.waitsFor != "":
-		l.note(load, "Waiting", "%s", run.waitsFor)
+		l.events.note(load, "Waiting", "%s", run.waitsFor)
 		status["conditions"] = runConditions(load, "Complete", "False", "Waiting", strings.Join(append(run.failures, run.waitsFor), "; "))
 	case run.running && failures != "":
-		l.warn(load, "TargetFailed", "%s", failures)
+		l.events.warn(load, "TargetFailed", "%s", failures)
 		status["conditions"] = runConditions(load, "Complete", "False", "TargetFailed", failures)
 	}
 	if err := l.writeStatus(ctx, load, status); err != nil {
@@ -103,9 +108,9 @@ func (l loads) run(ctx context.Context, masters loader, c plan.Cluster, load *un
 	case run.running || run.waitsFor != "":
 		return ctrl.Result{RequeueAfter: soon}, nil
 	case failures != "":
-		return ctrl.Result{}, l.endRun(ctx, load, "Failed", failures)
+		return ctrl.Result{}, l.operations.endRun(ctx, load, "Failed", failures)
 	}
-	return ctrl.Result{}, l.endRun(ctx, load, "Complete", "all is cached")
+	return ctrl.Result{}, l.operations.endRun(ctx, load, "Complete", "all is cached")
 }
 
 // loader is what a DataLoad needs of a cluster's masters.

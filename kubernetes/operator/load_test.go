@@ -80,7 +80,7 @@ func (l dataLoad) advance(masters *fakeLoader, jobs int) {
 		}
 		_, wanted, err := readLoad(l.object)
 		l.must(err)
-		_, err = loads{l.Operator}.run(l.t.Context(), masters, l.cluster(), l.object, wanted)
+		_, err = l.loads.run(l.t.Context(), masters, l.cluster(), l.object, wanted)
 		l.must(err)
 	}
 	if len(masters.jobs) != jobs {
@@ -141,7 +141,7 @@ func loadWithWrongDataset(t *testing.T, i *installation) {
 		l := n.dataLoad(c[0])
 		var versions [2]string
 		for round := range versions {
-			_, err := loads{n.Operator}.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(l.object)})
+			_, err := n.loads.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(l.object)})
 			n.must(err)
 			l.expect(c[1], c[2])
 			versions[round] = l.object.GetResourceVersion()

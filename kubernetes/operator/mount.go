@@ -45,11 +45,11 @@ func mountRecords(runtime *unstructured.Unstructured) (records []apply.Record, e
 }
 
 // mountTable asks the masters for their mounts.
-func (o *Operator) mountTable(ctx context.Context, masters apply.Cluster, runtime *unstructured.Unstructured) (t plan.MountTable, err error) {
+func (rs *runtimes) mountTable(ctx context.Context, masters apply.Cluster, runtime *unstructured.Unstructured) (t plan.MountTable, err error) {
 	if t.Records, err = mountRecords(runtime); err != nil {
 		return t, err
 	}
-	pods, err := o.podsOf(ctx, runtime)
+	pods, err := rs.podsOf(ctx, runtime)
 	if err != nil {
 		return t, err
 	}
@@ -60,14 +60,14 @@ func (o *Operator) mountTable(ctx context.Context, masters apply.Cluster, runtim
 
 // prepareMounts is the first step of an edit of the mounts, before any pod is replaced: see [plan.MountTable]. If the masters do not
 // answer, the edit goes on, because it may be what they need. The mount table then follows when they are back.
-func (o *Operator) prepareMounts(ctx context.Context, masters mounter, c plan.Cluster, runtime *unstructured.Unstructured) error {
+func (rs *runtimes) prepareMounts(ctx context.Context, masters mounter, c plan.Cluster, runtime *unstructured.Unstructured) error {
 	records, _ := mountRecords(runtime) // syncMounts reports a damaged annotation
 	if !c.MountsDependOnPods(records) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 4*answerWithin)
 	defer cancel()
-	table, err := o.mountTable(ctx, masters, runtime)
+	table, err := rs.mountTable(ctx, masters, runtime)
 	if err != nil {
 		return nil
 	}
@@ -82,20 +82,20 @@ func (o *Operator) prepareMounts(ctx context.Context, masters mounter, c plan.Cl
 		return refusal("the edit waits: it takes the volume of a mount from the pods: " + err.Error())
 	}
 	for _, m := range obsolete {
-		o.note(runtime, "Unmounted", "%s is unmounted before the pods get other volumes", m.Path)
+		rs.events.note(runtime, "Unmounted", "%s is unmounted before the pods get other volumes", m.Path)
 	}
 	return nil
 }
 
 // mount has the masters mount the dataset, and asks them for numbers. They tell those also if a mount fails.
-func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *unstructured.Unstructured, seen *plan.Seen) error {
-	s, err := o.sessionOf(c)
+func (rs *runtimes) mount(ctx context.Context, c plan.Cluster, runtime, dataset *unstructured.Unstructured, seen *plan.Seen) error {
+	s, err := rs.sessions.ofCluster(c)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 4*answerWithin)
 	defer cancel()
-	if err := o.noteHistory(ctx, s.fs, c, runtime); err != nil {
+	if err := rs.noteHistory(ctx, s.fs, c, runtime); err != nil {
 		return err
 	}
 	workers, err := s.fs.Workers(ctx)
@@ -103,7 +103,7 @@ func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *
 		return err
 	}
 	defer func() { seen.Facts = s.facts(workers) }()
-	err = o.syncMounts(ctx, s.fs, &s.told, c, runtime, dataset)
+	err = rs.syncMounts(ctx, s.fs, &s.told, c, runtime, dataset)
 	if c.Writable() {
 		checking, cancel := context.WithTimeout(ctx, 2*answerWithin) // the rest needs time, too
 		seen.NotStored = checkStored(checking, s.fs, &s.retries, s.told)
@@ -114,18 +114,18 @@ func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *
 	}
 	seen.Mounted = true
 	s.count(c.Dataset.Mounts)
-	return o.labelNodes(ctx, runtime.GetNamespace(), runtime.GetName(), workers)
+	return rs.nodes.labelNodes(ctx, runtime.GetNamespace(), runtime.GetName(), workers)
 }
 
 // syncMounts makes the mount table into what the Dataset says, as far as the pods have the volumes. told is the hash of the mounts that
 // the masters were given last, secrets included.
-func (o *Operator) syncMounts(ctx context.Context, masters apply.Cluster, told *[sha256.Size]byte, c plan.Cluster, runtime, dataset *unstructured.Unstructured) error {
-	table, err := o.mountTable(ctx, masters, runtime)
+func (rs *runtimes) syncMounts(ctx context.Context, masters apply.Cluster, told *[sha256.Size]byte, c plan.Cluster, runtime, dataset *unstructured.Unstructured) error {
+	table, err := rs.mountTable(ctx, masters, runtime)
 	if err != nil {
 		return err
 	}
 	wanted := apply.Records(c.Dataset.Mounts)
-	if err := o.remember(ctx, runtime, apply.Union(table.Records, wanted)); err != nil { // until all is done, both may be there
+	if err := rs.remember(ctx, runtime, apply.Union(table.Records, wanted)); err != nil { // until all is done, both may be there
 		return err
 	}
 	mounts, waiting := c.Mountable(table)
@@ -136,7 +136,7 @@ func (o *Operator) syncMounts(ctx context.Context, masters apply.Cluster, told *
 		return slices.ContainsFunc(c.Dataset.Mounts, isAt(r.Path)) && !slices.ContainsFunc(mounts, isAt(r.Path))
 	})
 	steps, sum := apply.Decide(table.Mounts, mounts, records), sumOfMounts(mounts)
-	say := func(format string, args ...any) { o.note(dataset, "Mounted", format, args...) }
+	say := func(format string, args ...any) { rs.events.note(dataset, "Mounted", format, args...) }
 	unchanged := apply.Unchanged(steps, records, apply.Records(mounts))
 	if unchanged {
 		say = func(string, ...any) {}
@@ -150,7 +150,7 @@ func (o *Operator) syncMounts(ctx context.Context, masters apply.Cluster, told *
 	if waiting != nil {
 		return waiting
 	}
-	return o.remember(ctx, runtime, wanted)
+	return rs.remember(ctx, runtime, wanted)
 }
 
 func sumOfMounts(mounts []manifest.Mount) [sha256.Size]byte {
@@ -158,12 +158,12 @@ func sumOfMounts(mounts []manifest.Mount) [sha256.Size]byte {
 }
 
 // remember writes down which mounts are the operator's.
-func (o *Operator) remember(ctx context.Context, runtime *unstructured.Unstructured, mounts []apply.Record) error {
+func (rs *runtimes) remember(ctx context.Context, runtime *unstructured.Unstructured, mounts []apply.Record) error {
 	text, err := json.Marshal(mounts)
 	if err != nil {
 		return err
 	}
-	return o.annotate(ctx, runtime, mountedBy, string(text))
+	return rs.annotate(ctx, runtime, mountedBy, string(text))
 }
 
 // storer is what tells whether the sources of a cluster take its writes.
@@ -225,31 +225,31 @@ func checkStored(ctx context.Context, masters storer, r *retries, keys [sha256.S
 
 // renewKeys passes corrected keys on to a cluster with pending changes that follows its Dataset no more, because it is being deleted or an
 // edit is refused. It mounts and unmounts nothing.
-func (o *Operator) renewKeys(ctx context.Context, runtime, dataset *unstructured.Unstructured) (notStored string) {
+func (rs *runtimes) renewKeys(ctx context.Context, runtime, dataset *unstructured.Unstructured) (notStored string) {
 	if holds, _ := holdsOf(runtime); !holds.Pending {
 		return ""
 	}
-	c, err := o.read(ctx, runtime, dataset)
+	c, err := rs.clusters.read(ctx, runtime, dataset)
 	if err != nil {
 		return "" // whoever makes the objects says what is wrong
 	}
-	known, _ := o.sessionOf(c) // which remembers what the masters were told
-	pods, _ := o.podsOf(ctx, runtime)
-	s, _ := o.sessionAt(runtime, pods["master"]) // a refused edit may name other ports or masters
+	known, _ := rs.sessions.ofCluster(c) // which remembers what the masters were told
+	pods, _ := rs.podsOf(ctx, runtime)
+	s, _ := rs.sessions.at(runtime, pods["master"]) // a refused edit may name other ports or masters
 	if known == nil || s == nil {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, 4*answerWithin)
 	defer cancel()
-	if err := o.updateMounts(ctx, s.fs, &known.told, c, runtime); err != nil {
-		o.warn(runtime, "KeysKept", "the masters keep their earlier keys: %v", err)
+	if err := rs.updateMounts(ctx, s.fs, &known.told, c, runtime); err != nil {
+		rs.events.warn(runtime, "KeysKept", "the masters keep their earlier keys: %v", err)
 	}
 	return checkStored(ctx, s.fs, &known.retries, known.told)
 }
 
 // updateMounts gives those mounts their settings that have the source which the Dataset names.
-func (o *Operator) updateMounts(ctx context.Context, masters apply.Cluster, told *[sha256.Size]byte, c plan.Cluster, runtime *unstructured.Unstructured) error {
-	table, err := o.mountTable(ctx, masters, runtime)
+func (rs *runtimes) updateMounts(ctx context.Context, masters apply.Cluster, told *[sha256.Size]byte, c plan.Cluster, runtime *unstructured.Unstructured) error {
+	table, err := rs.mountTable(ctx, masters, runtime)
 	if err != nil {
 		return err
 	}

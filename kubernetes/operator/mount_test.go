@@ -123,7 +123,7 @@ func (e *editor) edit(mounts string) string {
 	e.must(yaml.Unmarshal([]byte("["+mounts+"]"), &list))
 	e.dataset.Object["spec"].(map[string]any)["mounts"] = list
 	var err error
-	e.cluster, err = e.read(e.t.Context(), e.runtime, e.dataset)
+	e.cluster, err = e.clusters.read(e.t.Context(), e.runtime, e.dataset)
 	e.must(err)
 	return e.report(e.prepareMounts(e.t.Context(), &e.masters, e.cluster, e.runtime))
 }

@@ -26,7 +26,7 @@ import (
 
 // bench is an operator on a fake API server that has the Dataset and the GooseFSRuntime ns/d.
 type bench struct {
-	*Operator
+	*reconcilers
 	t                *testing.T
 	runtime, dataset *unstructured.Unstructured
 	invalid          string   // "Kind name" of what the API server refuses
@@ -89,7 +89,7 @@ func newBench(t *testing.T, there ...client.Object) *bench {
 			return c.Delete(ctx, o, options...)
 		},
 	}).Build()
-	b.Operator = &Operator{Client: c, Fresh: c, Events: &record.FakeRecorder{}, Options: plan.Options{Image: "goosefs", NodeFolder: "/run/goosefs"}}
+	b.reconcilers = (&Operator{Client: c, Fresh: c, Events: &record.FakeRecorder{}, Options: plan.Options{Image: "goosefs", NodeFolder: "/run/goosefs"}}).connect()
 	return b
 }
 
@@ -108,14 +108,14 @@ func (b *bench) round() string {
 }
 
 func (b *bench) show() (replaced bool, err error) {
-	c, err := b.read(b.t.Context(), b.runtime, b.dataset)
+	c, err := b.clusters.read(b.t.Context(), b.runtime, b.dataset)
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	if c.Record, _, err = b.recall(b.t.Context(), b.runtime); err != nil {
 		b.t.Fatal(err)
 	}
-	return b.Operator.show(b.t.Context(), b.runtime, c)
+	return b.runtimes.show(b.t.Context(), b.runtime, c)
 }
 
 func at(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: "ns", Name: name} }
@@ -156,13 +156,13 @@ func TestInvalidEditDeletesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, b.invalid = range []string{"StatefulSet d-master", "StatefulSet d-worker", "DaemonSet d-fuse", "Service d-master-0"} {
-		b.written = written{} // as after an edit of all objects
+		b.applier.written = written{} // as after an edit of all objects
 		if said := b.round(); !strings.Contains(said, "Kubernetes refuses "+b.invalid) || !strings.Contains(said, "it is fixed") {
 			t.Errorf("%s: the status is %s", b.invalid, said)
 		}
 	}
 	for _, b.invalid = range []string{"PersistentVolume ns.d", "PersistentVolumeClaim d"} {
-		b.written = written{}
+		b.applier.written = written{}
 		if _, err := b.show(); err == nil || !strings.Contains(err.Error(), "it is fixed") {
 			t.Errorf("%s: %v", b.invalid, err)
 		}

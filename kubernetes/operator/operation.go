@@ -3,7 +3,6 @@ package operator
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"goosefs/kubernetes/plan"
@@ -14,10 +13,16 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
+// operations keeps the schedule and the status of DataLoads and DataBackups.
+type operations struct {
+	*api
+	events *events
+}
+
 // An operation is a DataLoad or a DataBackup. Both have Fluid's status: Pending, Executing, and then Complete or Failed.
 
 // isDue reports whether an operation has something to do now. Otherwise it returns the result of the round. wrong is the error of its spec.
-func (o *Operator) isDue(ctx context.Context, operation *unstructured.Unstructured, when plan.When, wrong error) (due bool, result ctrl.Result, err error) {
+func (o *operations) isDue(ctx context.Context, operation *unstructured.Unstructured, when plan.When, wrong error) (due bool, result ctrl.Result, err error) {
 	ended := phaseOf(operation) == "Complete" || phaseOf(operation) == "Failed"
 	if wrong != nil && (!ended || when.Policy == "Cron") {
 		if phaseOf(operation) == "Failed" && conditionOf(operation)["message"] == wrong.Error() {
@@ -30,7 +35,7 @@ func (o *Operator) isDue(ctx context.Context, operation *unstructured.Unstructur
 }
 
 // beginRun starts a run, unless one is under way. The jobs of an earlier run are forgotten.
-func (o *Operator) beginRun(ctx context.Context, operation *unstructured.Unstructured) error {
+func (o *operations) beginRun(ctx context.Context, operation *unstructured.Unstructured) error {
 	if phaseOf(operation) == "Executing" {
 		return nil
 	}
@@ -42,8 +47,8 @@ func (o *Operator) beginRun(ctx context.Context, operation *unstructured.Unstruc
 }
 
 // postpone says what an operation waits for. A run that has begun keeps its jobs.
-func (o *Operator) postpone(ctx context.Context, operation *unstructured.Unstructured, why string) error {
-	o.note(operation, "Waiting", "%s", why)
+func (o *operations) postpone(ctx context.Context, operation *unstructured.Unstructured, why string) error {
+	o.events.note(operation, "Waiting", "%s", why)
 	status := map[string]any{"conditions": runConditions(operation, "Complete", "False", "Waiting", why)}
 	if phaseOf(operation) != "Executing" {
 		status["phase"] = "Pending"
@@ -76,7 +81,7 @@ func phaseOf(u *unstructured.Unstructured) string {
 }
 
 // untilRun says how long it is until an operation has something to do, or that all is done.
-func (o *Operator) untilRun(ctx context.Context, operation *unstructured.Unstructured, when plan.When, ended bool) (until time.Duration, over bool, err error) {
+func (o *operations) untilRun(ctx context.Context, operation *unstructured.Unstructured, when plan.When, ended bool) (until time.Duration, over bool, err error) {
 	switch {
 	case when.Policy == "Cron" && (ended || phaseOf(operation) == ""):
 		until = when.Next(timeIn(operation, "lastScheduleTime"), time.Now())
@@ -110,31 +115,12 @@ func timeIn(operation *unstructured.Unstructured, field string) time.Time {
 	return operation.GetCreationTimestamp().Time
 }
 
-// session is a client of the cluster that has the dataset; nil if there is none yet, and why.
-func (o *Operator) session(ctx context.Context, at client.ObjectKey) (s *session, cluster plan.Cluster, why string) {
-	runtime, dataset := object("GooseFSRuntime"), object("Dataset")
-	if o.Get(ctx, at, dataset) != nil || o.Get(ctx, at, runtime) != nil {
-		return nil, cluster, fmt.Sprintf("waits for the Dataset and the GooseFSRuntime %s in namespace %s", at.Name, at.Namespace)
-	}
-	if phaseOf(dataset) != "Bound" {
-		return nil, cluster, "waits until the Dataset " + at.Name + " is bound"
-	}
-	cluster, err := o.read(ctx, runtime, dataset)
-	if err == nil {
-		s, err = o.sessionOf(cluster)
-	}
-	if err != nil {
-		return nil, cluster, err.Error()
-	}
-	return s, cluster, ""
-}
-
-func (o *Operator) endRun(ctx context.Context, operation *unstructured.Unstructured, phase, message string) error {
+func (o *operations) endRun(ctx context.Context, operation *unstructured.Unstructured, phase, message string) error {
 	event := corev1.EventTypeNormal
 	if phase == "Failed" {
 		event = corev1.EventTypeWarning
 	}
-	o.event(operation, event, phase, message)
+	o.events.event(operation, event, phase, message)
 	now := time.Now()
 	status := map[string]any{
 		"phase": phase, "duration": now.Sub(timeIn(operation, "lastScheduleTime")).Round(time.Second).String(), "endTime": now.UTC().Format(time.RFC3339),

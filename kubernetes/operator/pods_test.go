@@ -42,12 +42,12 @@ func changeToOnDemand(t *testing.T, i *installation) {
 	want := map[string]bool{}
 	labeled := func() {
 		t.Helper()
-		if got, err := n.nodesWith(t.Context(), nodelabel.Mount(key)); fmt.Sprint(got) != fmt.Sprint(want) || err != nil {
+		if got, err := n.nodes.nodesWith(t.Context(), nodelabel.Mount(key)); fmt.Sprint(got) != fmt.Sprint(want) || err != nil {
 			t.Fatalf("the label is on %v, want %v; %v", got, want, err)
 		}
 	}
 	round := func() {
-		_, err := mountsOnDemand{n.Operator}.Reconcile(t.Context(), ctrl.Request{NamespacedName: key})
+		_, err := n.mountsOnDemand.Reconcile(t.Context(), ctrl.Request{NamespacedName: key})
 		n.must(err)
 	}
 	n.runtime("replicas: 1")
@@ -129,7 +129,7 @@ func bucketVolume(t *testing.T, i *installation) {
 	}
 	round := func(volume, event string) (made []unstructured.Unstructured) {
 		t.Helper()
-		_, err := buckets{n.Operator}.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKey{Name: volume}})
+		_, err := n.buckets.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKey{Name: volume}})
 		for n.must(err); len(n.events.Events) > 0; {
 			n.heard += <-n.events.Events
 		}
@@ -154,12 +154,12 @@ func bucketVolume(t *testing.T, i *installation) {
 	for _, key := range []string{"first", "rotated"} {
 		n.write(`{apiVersion: v1, kind: Secret, metadata: {name: keys}, stringData: {key_id: id, access_key: "` + key + `\n"}}`)
 		first = round("lake", "no effect: debug")
-		c, err := n.read(t.Context(), &first[1], &first[0])
+		c, err := n.clusters.read(t.Context(), &first[1], &first[0])
 		if n.must(errors.Join(err, c.CheckHostPaths())); c.Writable() || c.Dataset.Mounts[0].Options["aws.secretKey"] != key || c.Pods.Fuse.CleanPolicy != "OnDemand" {
 			t.Fatalf("%+v", c)
 		}
 		objects, err := c.Processes()
-		n.must(errors.Join(err, n.tryAll(t.Context(), &first[1], objects...)))
+		n.must(errors.Join(err, n.applier.tryAll(t.Context(), &first[1], objects...)))
 	}
 	write("copy", "")
 	round("copy", "give the volume another volumeHandle")
@@ -184,7 +184,7 @@ func TestWebhookSendsWorkerToItsOwnHome(t *testing.T) {
 	home.Labels, tainted.Spec.Taints = map[string]string{"worker.goosefs.io/ns.d": "home"}, []corev1.Taint{{Key: "control", Effect: corev1.TaintEffectNoSchedule}}
 	for other, patches := range map[*corev1.Node]int{free: 1, tainted: 2} { // the second one ends the spreading
 		b := newBench(t, home.DeepCopy(), other)
-		c, err := b.read(t.Context(), b.runtime, b.dataset)
+		c, err := b.clusters.read(t.Context(), b.runtime, b.dataset)
 		objects, planErr := c.Processes()
 		if err != nil || planErr != nil {
 			t.Fatal(err, planErr)
@@ -193,7 +193,7 @@ func TestWebhookSendsWorkerToItsOwnHome(t *testing.T) {
 		template.Name = "d-worker-2"
 		var r admission.Request
 		r.Object.Raw, _ = json.Marshal(template)
-		if got := (prefers{b.Operator}).Handle(t.Context(), r).Patches; len(got) != patches || got[0].Value != "worker-2.goosefs.io/ns.d" {
+		if got := b.prefers.Handle(t.Context(), r).Patches; len(got) != patches || got[0].Value != "worker-2.goosefs.io/ns.d" {
 			t.Errorf("with the node %s: %v", other.Name, got)
 		}
 	}

@@ -32,10 +32,13 @@ import (
 
 // prefers has new pods prefer the nodes that cache the datasets which they use, and marks their volumes of references as
 // read-only, as the driver requires. A worker prefers its own last node. Pods are made without it when it does not answer.
-type prefers struct{ *Operator }
+type prefers struct {
+	*api
+	events *events
+}
 
 // Handle implements [admission.Handler].
-func (p prefers) Handle(ctx context.Context, r admission.Request) admission.Response {
+func (p *prefers) Handle(ctx context.Context, r admission.Request) admission.Response {
 	var pod corev1.Pod
 	if err := json.Unmarshal(r.Object.Raw, &pod); err != nil {
 		return admission.Errored(http.StatusBadRequest, err)
@@ -70,7 +73,7 @@ func (p prefers) Handle(ctx context.Context, r admission.Request) admission.Resp
 
 // homePatch has a worker prefer its own home. Its preference for a node without other workers would outweigh that while they restart too, so
 // it is dropped where every node is a home already.
-func (p prefers) homePatch(ctx context.Context, pod *corev1.Pod) (patch []webhook.JSONPatchOp) {
+func (p *prefers) homePatch(ctx context.Context, pod *corev1.Pod) (patch []webhook.JSONPatchOp) {
 	const preferred = "/preferredDuringSchedulingIgnoredDuringExecution/"
 	n, numbered := numberOf(pod.Name)
 	i, label, found := nodelabel.OwnHome(&pod.Spec, n)
@@ -93,7 +96,7 @@ func (p prefers) homePatch(ctx context.Context, pod *corev1.Pod) (patch []webhoo
 
 // warnWriter tells why a pod may be unable to write to a dataset: all that it would hear itself is "Permission denied". kubectl prints
 // the warnings. The event is for pods that controllers make.
-func (p prefers) warnWriter(ctx context.Context, r admission.Request, pod *corev1.Pod, v corev1.Volume, claim *corev1.PersistentVolumeClaim, key client.ObjectKey) []string {
+func (p *prefers) warnWriter(ctx context.Context, r admission.Request, pod *corev1.Pod, v corev1.Volume, claim *corev1.PersistentVolumeClaim, key client.ObjectKey) []string {
 	users := plan.WritersWithoutGroup(pod, v, claim)
 	dataset := object("Dataset")
 	if len(users) == 0 || p.Get(ctx, key, dataset) != nil {
@@ -110,7 +113,7 @@ func (p prefers) warnWriter(ctx context.Context, r admission.Request, pod *corev
 		if key.Namespace != claim.Namespace {
 			about = claim
 		}
-		p.warn(about, "NoFSGroup", "%s", text)
+		p.events.warn(about, "NoFSGroup", "%s", text)
 	}
 	return []string{text}
 }
@@ -148,6 +151,7 @@ const (
 )
 
 // ServePreferences answers the API server on one address of the host. The server trusts a certificate that is made anew with each start.
+// It is called after [Operator.Start].
 func (o *Operator) ServePreferences(m ctrl.Manager, namespace, host string, port int) error {
 	certificate, public, err := newCertificate(hookName + "." + namespace + ".svc")
 	if err != nil {
@@ -156,8 +160,8 @@ func (o *Operator) ServePreferences(m ctrl.Manager, namespace, host string, port
 	server := webhook.NewServer(webhook.Options{Host: host, Port: port, TLSOpts: []func(*tls.Config){func(c *tls.Config) {
 		c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate, nil }
 	}}})
-	server.Register(hookPath, &webhook.Admission{Handler: prefers{o}})
-	server.Register("/sidecar", &webhook.Admission{Handler: injects{o}})
+	server.Register(hookPath, &webhook.Admission{Handler: o.all.prefers})
+	server.Register("/sidecar", &webhook.Admission{Handler: o.all.injects})
 	if err := m.Add(server); err != nil {
 		return err
 	}
@@ -179,7 +183,7 @@ func (o *Operator) ServePreferences(m ctrl.Manager, namespace, host string, port
 					"object.spec.containers.exists(c, c.name == 'goosefs-worker')"},
 			}
 		}
-		return o.Patch(ctx, &hook, client.MergeFrom(before))
+		return o.Client.Patch(ctx, &hook, client.MergeFrom(before))
 	}))
 }
 

@@ -18,7 +18,7 @@ func TestWebhookPatchesItsOwnField(t *testing.T) {
 	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "ns.d"}}
 	volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: "csi.goosefs.io", VolumeAttributes: map[string]string{"namespace": "ns", "dataset": "d"}}
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: at("d"), Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "ns.d"}}
-	hook := prefers{&Operator{Client: fake.NewClientBuilder().WithObjects(volume, claim).Build()}}
+	hook := (&Operator{Client: fake.NewClientBuilder().WithObjects(volume, claim).Build()}).connect().prefers
 	const preferred = "preferredDuringSchedulingIgnoredDuringExecution"
 	const term = `{"weight":50,"preference":{"matchExpressions":[{"key":"cache.goosefs.io/ns.d","operator":"Exists"}]}}`
 	for affinity, want := range map[string]string{
@@ -76,12 +76,12 @@ func TestWebhookWarnsWritersWithoutGroup(t *testing.T) {
 			}
 		}
 		events := record.NewFakeRecorder(1)
-		b.Events = events
+		b.events.recorder = events
 		var r admission.Request
 		r.Namespace, r.DryRun = "ns", &c.dryRun
 		r.Object.Raw = []byte(`{"metadata": {"name": "p"}, "spec": {` + c.pod + `"containers": [{` + c.container + `"volumeMounts": [{` + c.mount +
 			`"name": "v"}]}], "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "d"}}]}}`)
-		answer := prefers{b.Operator}.Handle(t.Context(), r)
+		answer := b.prefers.Handle(t.Context(), r)
 		warned := strings.Contains(strings.Join(answer.Warnings, ""), "set spec.securityContext.fsGroup")
 		if !answer.Allowed || warned != c.warned || (len(events.Events) > 0) != (c.warned && !c.dryRun) {
 			t.Errorf("%s: allowed: %t, with %q and %d events", name, answer.Allowed, answer.Warnings, len(events.Events))

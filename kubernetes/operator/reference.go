@@ -18,17 +18,17 @@ import (
 )
 
 // serveReference gives a Dataset that mounts dataset:// its claim, or takes the claim away and says why. See [plan.Reference].
-func (o *Operator) serveReference(ctx context.Context, dataset *unstructured.Unstructured) (ctrl.Result, error) {
+func (rs *runtimes) serveReference(ctx context.Context, dataset *unstructured.Unstructured) (ctrl.Result, error) {
 	before, _ := dataset.Object["status"].(map[string]any)
-	reference, owner, err := o.resolveReference(ctx, dataset)
+	reference, owner, err := rs.resolveReference(ctx, dataset)
 	denial, denied := errors.AsType[plan.Denial](err)
 	if denied {
-		inUse, err := o.withdrawReference(ctx, client.ObjectKeyFromObject(dataset))
+		inUse, err := rs.withdrawReference(ctx, client.ObjectKeyFromObject(dataset))
 		if err != nil {
 			return ctrl.Result{}, err
 		}
 		if owner != nil && servedByOthers(owner) { // Fluid serves the references to its own runtimes
-			if fluid, err := o.deployed(ctx, "dataset-controller"); fluid || err != nil {
+			if fluid, err := rs.deployed(ctx, "dataset-controller"); fluid || err != nil {
 				return ctrl.Result{RequeueAfter: later}, err
 			}
 		}
@@ -36,22 +36,22 @@ func (o *Operator) serveReference(ctx context.Context, dataset *unstructured.Uns
 			denial.Message += "; pods that already use the claim keep it until they end"
 		}
 	} else if err == nil {
-		err = o.showReference(ctx, reference, dataset)
+		err = rs.showReference(ctx, reference, dataset)
 		denial, denied = errors.AsType[plan.Denial](err)
 	}
 	if denied {
-		o.warn(dataset, denial.Reason, "%s", denial.Message)
-		return ctrl.Result{RequeueAfter: retry}, o.writeStatus(ctx, dataset, denial.Status(before, time.Now()))
+		rs.events.warn(dataset, denial.Reason, "%s", denial.Message)
+		return ctrl.Result{RequeueAfter: retry}, rs.writeStatus(ctx, dataset, denial.Status(before, time.Now()))
 	}
 	if err != nil {
 		return ctrl.Result{}, err
 	}
 	ofOwner, _ := owner.Object["status"].(map[string]any)
-	return ctrl.Result{RequeueAfter: later}, o.writeStatus(ctx, dataset, reference.Status(before, ofOwner, time.Now()))
+	return ctrl.Result{RequeueAfter: later}, rs.writeStatus(ctx, dataset, reference.Status(before, ofOwner, time.Now()))
 }
 
 // resolveReference finds the owner's Dataset. The error is a [plan.Denial] if the reference must not be served.
-func (o *Operator) resolveReference(ctx context.Context, dataset *unstructured.Unstructured) (r plan.Reference, owner *unstructured.Unstructured, err error) {
+func (rs *runtimes) resolveReference(ctx context.Context, dataset *unstructured.Unstructured) (r plan.Reference, owner *unstructured.Unstructured, err error) {
 	doc, _, err := parse(dataset, dataset.Object["spec"])
 	if err == nil {
 		r, err = plan.ReferenceOf(*doc.Dataset)
@@ -59,8 +59,8 @@ func (o *Operator) resolveReference(ctx context.Context, dataset *unstructured.U
 	if err != nil {
 		return r, nil, plan.Denial{Reason: "Refused", Message: err.Error()}
 	}
-	owner, ownerErr := o.findObject(ctx, "Dataset", r.Owner)
-	runtime, runtimeErr := o.findObject(ctx, "GooseFSRuntime", r.Owner)
+	owner, ownerErr := rs.findObject(ctx, "Dataset", r.Owner)
+	runtime, runtimeErr := rs.findObject(ctx, "GooseFSRuntime", r.Owner)
 	if err := errors.Join(ownerErr, runtimeErr); err != nil {
 		return r, nil, err
 	}
@@ -71,21 +71,21 @@ func (o *Operator) resolveReference(ctx context.Context, dataset *unstructured.U
 }
 
 // findObject reads a Dataset or a GooseFSRuntime. It is nil if there is none.
-func (o *Operator) findObject(ctx context.Context, kind string, key client.ObjectKey) (*unstructured.Unstructured, error) {
+func (a *api) findObject(ctx context.Context, kind string, key client.ObjectKey) (*unstructured.Unstructured, error) {
 	u := object(kind)
-	if err := o.Get(ctx, key, u); err != nil {
+	if err := a.Get(ctx, key, u); err != nil {
 		return nil, client.IgnoreNotFound(err)
 	}
 	return u, nil
 }
 
 // showReference makes the volume and the claim of a reference. Neither can be edited, so those of an earlier target are removed first.
-func (o *Operator) showReference(ctx context.Context, r plan.Reference, dataset client.Object) error {
+func (rs *runtimes) showReference(ctx context.Context, r plan.Reference, dataset client.Object) error {
 	refuse := func(reason, format string, args ...any) error {
 		return plan.Denial{Reason: reason, Message: r.String() + ": " + fmt.Sprintf(format, args...)}
 	}
 	volume, claim := r.Volume(dataset.GetUID())
-	oldVolume, oldClaim, err := o.findReferencePair(ctx, r.Dataset)
+	oldVolume, oldClaim, err := rs.findReferencePair(ctx, r.Dataset)
 	switch {
 	case err != nil:
 		return err
@@ -95,7 +95,7 @@ func (o *Operator) showReference(ctx context.Context, r plan.Reference, dataset 
 		return refuse("Refused", "PersistentVolumeClaim %s exists and was not made for this Dataset, so it stays as it is: give the Dataset another name", claim.Name)
 	case oldVolume == nil && oldClaim != nil && !metav1.IsControlledBy(oldClaim, dataset): // it will be bound
 	case isOutdated(oldVolume, oldClaim, volume):
-		if err := o.deleteReferencePair(ctx, oldVolume, oldClaim); err != nil {
+		if err := rs.deleteReferencePair(ctx, oldVolume, oldClaim); err != nil {
 			return err
 		}
 		return refuse("Replacing", "waits until the earlier claim %s is gone: delete the pods that use it", claim.Name)
@@ -108,7 +108,7 @@ func (o *Operator) showReference(ctx context.Context, r plan.Reference, dataset 
 		missing = append(missing, claim)
 	}
 	for _, object := range missing {
-		err := refusedBy(object, o.Create(ctx, object))
+		err := refusedBy(object, rs.Create(ctx, object))
 		if refused, ok := errors.AsType[refusal](err); ok {
 			return refuse("Refused", "%s", refused)
 		}
@@ -134,22 +134,22 @@ func isReferenceVolume(volume *corev1.PersistentVolume) bool {
 }
 
 // findReferencePair reads the volume and the claim that have the names of those of a reference. Either is nil if there is none.
-func (o *Operator) findReferencePair(ctx context.Context, key client.ObjectKey) (*corev1.PersistentVolume, *corev1.PersistentVolumeClaim, error) {
-	foundVolume, volumeErr := o.find(ctx, volumeNamed(plan.ReferenceVolumeName(key)))
-	foundClaim, claimErr := o.find(ctx, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}})
+func (rs *runtimes) findReferencePair(ctx context.Context, key client.ObjectKey) (*corev1.PersistentVolume, *corev1.PersistentVolumeClaim, error) {
+	foundVolume, volumeErr := rs.find(ctx, volumeNamed(plan.ReferenceVolumeName(key)))
+	foundClaim, claimErr := rs.find(ctx, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}})
 	volume, _ := foundVolume.(*corev1.PersistentVolume)
 	claim, _ := foundClaim.(*corev1.PersistentVolumeClaim)
 	return volume, claim, errors.Join(volumeErr, claimErr)
 }
 
-func (o *Operator) deleteReferencePair(ctx context.Context, volume *corev1.PersistentVolume, claim *corev1.PersistentVolumeClaim) error {
+func (rs *runtimes) deleteReferencePair(ctx context.Context, volume *corev1.PersistentVolume, claim *corev1.PersistentVolumeClaim) error {
 	if claim != nil && claim.DeletionTimestamp.IsZero() {
-		if err := o.deleteExactly(ctx, claim); err != nil {
+		if err := rs.deleteExactly(ctx, claim); err != nil {
 			return err
 		}
 	}
 	if volume != nil && volume.DeletionTimestamp.IsZero() {
-		return o.deleteExactly(ctx, volume)
+		return rs.deleteExactly(ctx, volume)
 	}
 	return nil
 }
@@ -157,18 +157,18 @@ func (o *Operator) deleteReferencePair(ctx context.Context, volume *corev1.Persi
 // withdrawReference deletes the volume that a Dataset has had as a reference, and its claim. It reports whether that claim still
 // existed: Kubernetes keeps it for running pods, and starts no new one with it. The claim is recognized by its volume, which a tenant
 // cannot edit.
-func (o *Operator) withdrawReference(ctx context.Context, key client.ObjectKey) (inUse bool, err error) {
-	if err := o.Get(ctx, client.ObjectKey{Name: plan.ReferenceVolumeName(key)}, &corev1.PersistentVolume{}); err != nil {
+func (rs *runtimes) withdrawReference(ctx context.Context, key client.ObjectKey) (inUse bool, err error) {
+	if err := rs.Get(ctx, client.ObjectKey{Name: plan.ReferenceVolumeName(key)}, &corev1.PersistentVolume{}); err != nil {
 		return false, client.IgnoreNotFound(err) // from the cache, for most Datasets; a volume that arrives there starts another round
 	}
-	volume, claim, err := o.findReferencePair(ctx, key)
+	volume, claim, err := rs.findReferencePair(ctx, key)
 	if err != nil || volume == nil || !isReferenceVolume(volume) {
 		return false, err
 	}
 	if claim != nil && claim.Spec.VolumeName != volume.Name {
 		claim = nil
 	}
-	return claim != nil && !claim.DeletionTimestamp.IsZero(), o.deleteReferencePair(ctx, volume, claim)
+	return claim != nil && !claim.DeletionTimestamp.IsZero(), rs.deleteReferencePair(ctx, volume, claim)
 }
 
 // referrersOf maps a Dataset or a GooseFSRuntime to the Datasets that refer to it.
@@ -198,11 +198,11 @@ func referrerOfVolume(_ context.Context, volume client.Object) []ctrl.Request {
 }
 
 // isReferenceClaim reports whether a claim is that of a reference, or will be: a pod may be created before the operator has made it.
-func (o *Operator) isReferenceClaim(ctx context.Context, key client.ObjectKey) bool {
+func (p *prefers) isReferenceClaim(ctx context.Context, key client.ObjectKey) bool {
 	var claim corev1.PersistentVolumeClaim
-	if err := o.Get(ctx, key, &claim); err == nil {
+	if err := p.Get(ctx, key, &claim); err == nil {
 		return claim.Spec.VolumeName == plan.ReferenceVolumeName(key)
 	}
-	dataset, _ := o.findObject(ctx, "Dataset", key) // after an error, the driver tells the pod what to set
+	dataset, _ := p.findObject(ctx, "Dataset", key) // after an error, the driver tells the pod what to set
 	return dataset != nil && plan.ReferenceURI(dataset) != ""
 }

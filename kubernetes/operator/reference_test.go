@@ -179,7 +179,7 @@ func referenceIsMadeReadOnly(t *testing.T, i *installation) {
 		var r admission.Request
 		r.Namespace = n.namespace
 		r.Object.Raw = []byte(`{"spec": {"volumes": [{"name": "other"}, {"name": "v", "persistentVolumeClaim": {"claimName": "d"}}]}}`)
-		patches := fmt.Sprint(prefers{n.Operator}.Handle(t.Context(), r).Patches)
+		patches := fmt.Sprint(n.prefers.Handle(t.Context(), r).Patches)
 		if strings.Contains(patches, "add /spec/volumes/1/persistentVolumeClaim/readOnly true") != want {
 			t.Errorf("%s: the patches are %s", n.namespace, patches)
 		}

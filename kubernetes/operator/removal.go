@@ -33,41 +33,41 @@ const (
 
 // remove takes a cluster away: the volume, the processes once their pending changes are stored, what they cached on the nodes' disks,
 // and then the object itself.
-func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructured) (ctrl.Result, error) {
+func (rs *runtimes) remove(ctx context.Context, runtime *unstructured.Unstructured) (ctrl.Result, error) {
 	if !controllerutil.ContainsFinalizer(runtime, finalizer) && !controllerutil.ContainsFinalizer(runtime, fluidFinalizer) {
 		return ctrl.Result{}, nil
 	}
-	left, err := o.removeNext(ctx, runtime, time.Since(runtime.GetDeletionTimestamp().Time) > courtesy)
+	left, err := rs.removeNext(ctx, runtime, time.Since(runtime.GetDeletionTimestamp().Time) > courtesy)
 	if errors.Is(err, errUnstored) {
 		return ctrl.Result{RequeueAfter: soon}, nil
 	}
-	o.sessions.forget(runtime.GetNamespace() + "/" + runtime.GetName())
-	o.networks.Delete(runtime.GetUID())
-	o.waits.Delete(runtime.GetUID())
-	o.idle.Delete(runtime.GetUID())
-	took := min(time.Since(removalBegan(runtime)), time.Since(o.started)) // nothing was tried while no operator ran
+	rs.sessions.forget(runtime.GetNamespace() + "/" + runtime.GetName())
+	rs.sessions.networks.Delete(runtime.GetUID())
+	rs.waits.Delete(runtime.GetUID())
+	rs.idle.Delete(runtime.GetUID())
+	took := min(time.Since(removalBegan(runtime)), time.Since(rs.started)) // nothing was tried while no operator ran
 	limit := patienceFor(left)
 	late := took > limit
 	if !late && (left != "" || err != nil) {
 		return ctrl.Result{RequeueAfter: soon / 2}, err
 	}
-	if err != nil && o.awaitStored(ctx, runtime) != nil { // the error may have come before that, and the pods go with the runtime
+	if err != nil && rs.pending.awaitStored(ctx, runtime) != nil { // the error may have come before that, and the pods go with the runtime
 		return ctrl.Result{RequeueAfter: soon}, nil
 	}
-	err = errors.Join(err, o.unlabelNodes(ctx, client.ObjectKeyFromObject(runtime)))
+	err = errors.Join(err, rs.nodes.unlabelNodes(ctx, client.ObjectKeyFromObject(runtime)))
 	if left != "" || err != nil {
 		if err != nil {
 			left = strings.TrimSpace(left + " " + err.Error())
 		}
-		o.warn(runtime, "NotRemoved", "gave up after %s: %s", limit, left)
+		rs.events.warn(runtime, "NotRemoved", "gave up after %s: %s", limit, left)
 	}
-	if err := o.dropRecord(ctx, runtime); err != nil {
+	if err := rs.dropRecord(ctx, runtime); err != nil {
 		return ctrl.Result{}, err
 	}
-	o.forget(runtime)
+	rs.events.forget(runtime)
 	changed := controllerutil.RemoveFinalizer(runtime, finalizer)
 	if controllerutil.RemoveFinalizer(runtime, fluidFinalizer) || changed {
-		return ctrl.Result{}, client.IgnoreNotFound(o.Update(ctx, runtime))
+		return ctrl.Result{}, client.IgnoreNotFound(rs.Update(ctx, runtime))
 	}
 	return ctrl.Result{}, nil
 }
@@ -84,14 +84,14 @@ func patienceFor(left string) time.Duration {
 }
 
 // removeNext does what can be done now, and says what is left. Programs lose their files if it goes on at all costs.
-func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstructured, atAllCosts bool) (left string, err error) {
+func (rs *runtimes) removeNext(ctx context.Context, runtime *unstructured.Unstructured, atAllCosts bool) (left string, err error) {
 	name, namespace := runtime.GetName(), runtime.GetNamespace()
 	at := metav1.ObjectMeta{Name: name, Namespace: namespace}
 	for _, object := range []client.Object{
 		&corev1.PersistentVolumeClaim{ObjectMeta: at},
 		volumeNamed(plan.VolumeName(namespace, name)), volumeNamed(plan.UniqueVolumeName(namespace, name)),
 	} {
-		found, err := o.deleteOwn(ctx, runtime, object)
+		found, err := rs.deleteOwn(ctx, runtime, object)
 		if err != nil {
 			return "", err
 		}
@@ -100,18 +100,18 @@ func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstruc
 		}
 	}
 	if left != "" {
-		if o.claimIsUsed(ctx, runtime) {
-			o.warn(runtime, "InUse", "pods use the claim %s: delete them, or they lose it", name)
+		if rs.claimIsUsed(ctx, runtime) {
+			rs.events.warn(runtime, "InUse", "pods use the claim %s: delete them, or they lose it", name)
 		}
 		if !atAllCosts {
 			return left, nil
 		}
 	}
-	if left, err := o.stopProcesses(ctx, runtime); left != "" || err != nil {
+	if left, err := rs.stopProcesses(ctx, runtime); left != "" || err != nil {
 		return left, err
 	}
 	var pods corev1.PodList
-	if err := o.Fresh.List(ctx, &pods, client.InNamespace(namespace), client.MatchingLabels{"app": "goosefs", "release": name}); err != nil {
+	if err := rs.Fresh.List(ctx, &pods, client.InNamespace(namespace), client.MatchingLabels{"app": "goosefs", "release": name}); err != nil {
 		return "", err
 	}
 	for _, p := range pods.Items {
@@ -119,16 +119,16 @@ func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstruc
 			return "pod " + p.Name + stillRuns, nil
 		}
 	}
-	if err := o.dropJournals(ctx, runtime, 0); err != nil {
+	if err := rs.dropJournals(ctx, runtime, 0); err != nil {
 		return "", err
 	}
-	return o.clean(ctx, runtime)
+	return rs.clean(ctx, runtime)
 }
 
 // claimIsUsed says whether a pod that stays has the claim of a runtime, or may have it.
-func (o *Operator) claimIsUsed(ctx context.Context, runtime client.Object) bool {
+func (rs *runtimes) claimIsUsed(ctx context.Context, runtime client.Object) bool {
 	var pods corev1.PodList
-	err := o.Fresh.List(ctx, &pods, client.InNamespace(runtime.GetNamespace()))
+	err := rs.Fresh.List(ctx, &pods, client.InNamespace(runtime.GetNamespace()))
 	return err != nil || slices.ContainsFunc(pods.Items, func(p corev1.Pod) bool {
 		return p.DeletionTimestamp.IsZero() && slices.ContainsFunc(p.Spec.Volumes, func(v corev1.Volume) bool {
 			return v.PersistentVolumeClaim != nil && v.PersistentVolumeClaim.ClaimName == runtime.GetName()
@@ -137,16 +137,16 @@ func (o *Operator) claimIsUsed(ctx context.Context, runtime client.Object) bool 
 }
 
 // stopProcesses ends the mounts, and then workers and masters if the under file systems have all that was acknowledged.
-func (o *Operator) stopProcesses(ctx context.Context, runtime *unstructured.Unstructured) (left string, err error) {
-	pods, err := o.podsOf(ctx, runtime) // first: the masters' answer is final only if no mount ran by then
+func (rs *runtimes) stopProcesses(ctx context.Context, runtime *unstructured.Unstructured) (left string, err error) {
+	pods, err := rs.podsOf(ctx, runtime) // first: the masters' answer is final only if no mount ran by then
 	if err != nil {
 		return "", errors.Join(errUnstored, err)
 	}
-	if err := o.awaitStored(ctx, runtime); err != nil {
+	if err := rs.pending.awaitStored(ctx, runtime); err != nil {
 		return "", err
 	}
 	background := client.PropagationPolicy(metav1.DeletePropagationBackground)
-	if _, err := o.deleteOwn(ctx, runtime, &appsv1.DaemonSet{ObjectMeta: setOf(runtime, "-fuse").ObjectMeta}, background); err != nil {
+	if _, err := rs.deleteOwn(ctx, runtime, &appsv1.DaemonSet{ObjectMeta: setOf(runtime, "-fuse").ObjectMeta}, background); err != nil {
 		return "", err
 	}
 	for _, p := range pods["fuse"] {
@@ -154,15 +154,15 @@ func (o *Operator) stopProcesses(ctx context.Context, runtime *unstructured.Unst
 			return "pod " + p.Name + stillRuns, nil
 		}
 	}
-	workers, err := o.findIfOwn(ctx, runtime, setOf(runtime, "-worker"))
+	workers, err := rs.findIfOwn(ctx, runtime, setOf(runtime, "-worker"))
 	for _, p := range pods["worker"] { // they have nobody to hand over to
 		if workers != nil && err == nil && metav1.IsControlledBy(&p, workers) {
-			err = o.deleteExactly(ctx, &p, client.GracePeriodSeconds(5))
+			err = rs.deleteExactly(ctx, &p, client.GracePeriodSeconds(5))
 		}
 	}
 	for _, suffix := range []string{"-worker", "-master"} {
 		if err == nil {
-			_, err = o.deleteOwn(ctx, runtime, setOf(runtime, suffix), background)
+			_, err = rs.deleteOwn(ctx, runtime, setOf(runtime, suffix), background)
 		}
 	}
 	return "", err
@@ -181,22 +181,22 @@ func standIn(runtime *unstructured.Unstructured) *unstructured.Unstructured {
 const fluidDatasetFinalizer = "fluid-dataset-controller-finalizer"
 
 // releaseDataset lets a dataset go that Fluid has left: nobody else would.
-func (o *Operator) releaseDataset(ctx context.Context, dataset *unstructured.Unstructured) error {
+func (rs *runtimes) releaseDataset(ctx context.Context, dataset *unstructured.Unstructured) error {
 	if !controllerutil.ContainsFinalizer(dataset, fluidDatasetFinalizer) {
 		return nil
 	}
-	there, err := o.deployed(ctx, "dataset-controller")
+	there, err := rs.deployed(ctx, "dataset-controller")
 	if err != nil || there {
 		return err
 	}
 	controllerutil.RemoveFinalizer(dataset, fluidDatasetFinalizer)
-	return client.IgnoreNotFound(o.Update(ctx, dataset))
+	return client.IgnoreNotFound(rs.Update(ctx, dataset))
 }
 
 // deployed says whether a controller of Fluid runs.
-func (o *Operator) deployed(ctx context.Context, name string) (bool, error) {
+func (a *api) deployed(ctx context.Context, name string) (bool, error) {
 	var d appsv1.Deployment
-	err := o.Fresh.Get(ctx, client.ObjectKey{Namespace: "fluid-system", Name: name}, &d)
+	err := a.Fresh.Get(ctx, client.ObjectKey{Namespace: "fluid-system", Name: name}, &d)
 	return err == nil && d.Spec.Replicas != nil && *d.Spec.Replicas > 0, client.IgnoreNotFound(err)
 }
 
@@ -213,11 +213,11 @@ const (
 var errUnstored = errors.New("changes are pending")
 
 // awaitStored returns errUnstored unless the under file systems have all changes. If no master can tell, their last answer counts.
-func (o *Operator) awaitStored(ctx context.Context, runtime *unstructured.Unstructured) error {
+func (pc *pendingChanges) awaitStored(ctx context.Context, runtime *unstructured.Unstructured) error {
 	if runtime.GetAnnotations()[discardPending] == "true" {
 		return nil
 	}
-	e, left, err := o.exposure(ctx, runtime)
+	e, left, err := pc.exposure(ctx, runtime)
 	if err != nil {
 		return errors.Join(errUnstored, err)
 	}
@@ -225,7 +225,7 @@ func (o *Operator) awaitStored(ctx context.Context, runtime *unstructured.Unstru
 	switch {
 	case left != nil && left.Changes == 0 && holds.Pending:
 		holds.Pending = false
-		if err := o.noteHolds(ctx, runtime, holds); err != nil {
+		if err := pc.noteHolds(ctx, runtime, holds); err != nil {
 			return errors.Join(errUnstored, err)
 		}
 		return nil
@@ -239,13 +239,13 @@ func (o *Operator) awaitStored(ctx context.Context, runtime *unstructured.Unstru
 		}
 	case left != nil && !holds.Pending:
 		holds.Pending = true
-		err = o.noteHolds(ctx, runtime, holds)
+		err = pc.noteHolds(ctx, runtime, holds)
 	}
-	return errors.Join(errUnstored, err, o.tellWait(ctx, runtime, left))
+	return errors.Join(errUnstored, err, pc.tellWait(ctx, runtime, left))
 }
 
 // tellWait shows what a deletion waits for. A namespace that is being deleted takes no events, so the status has it, too.
-func (o *Operator) tellWait(ctx context.Context, runtime *unstructured.Unstructured, left *goosefs.MountBacklog) error {
+func (pc *pendingChanges) tellWait(ctx context.Context, runtime *unstructured.Unstructured, left *goosefs.MountBacklog) error {
 	what := "changes that may be pending"
 	if left != nil {
 		what = fmt.Sprintf("%d pending change(s) with %.1f MiB", left.Changes, float64(left.Bytes)/(1<<20))
@@ -254,12 +254,12 @@ func (o *Operator) tellWait(ctx context.Context, runtime *unstructured.Unstructu
 		what += ": " + why
 	}
 	text := fmt.Sprintf("the deletion waits for %s; %s", what, discardHint(runtime))
-	if left != nil && left.Parked > 0 && o.bucketOf(runtime) == "" {
+	if left != nil && left.Parked > 0 && pc.bucketOf(runtime) == "" {
 		text += "; corrected keys apply while its Dataset exists"
 	}
 	if held, _ := time.Parse(time.RFC3339, runtime.GetAnnotations()[heldUntil]); time.Now().After(held) {
-		o.warn(runtime, "NotStored", "%s", text)
-		if err := o.annotate(ctx, runtime, heldUntil, time.Now().Add(progressEvery).UTC().Format(time.RFC3339)); err != nil {
+		pc.events.warn(runtime, "NotStored", "%s", text)
+		if err := pc.annotate(ctx, runtime, heldUntil, time.Now().Add(progressEvery).UTC().Format(time.RFC3339)); err != nil {
 			return err
 		}
 	}
@@ -270,7 +270,7 @@ func (o *Operator) tellWait(ctx context.Context, runtime *unstructured.Unstructu
 			since = fmt.Sprint(c["lastTransitionTime"])
 		}
 	}
-	return o.writeStatus(ctx, runtime, map[string]any{"conditions": []any{
+	return pc.writeStatus(ctx, runtime, map[string]any{"conditions": []any{
 		map[string]any{"type": "Ready", "status": "False", "reason": "NotStored", "message": text, "lastTransitionTime": since},
 	}})
 }

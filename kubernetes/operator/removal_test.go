@@ -130,10 +130,11 @@ func withParked(t *testing.T) (w *writing, master *corev1.Pod) {
 func (w *writing) guardRound() plan.Holds {
 	w.t.Helper()
 	w.reread(w.runtime)
-	w.must(guard{w.Operator, func(_ context.Context, _, uid string) error {
+	w.guard.release = func(_ context.Context, _, uid string) error {
 		w.released = append(w.released, uid)
 		return nil
-	}}.round(w.t.Context(), w.runtime))
+	}
+	w.must(w.guard.round(w.t.Context(), w.runtime))
 	w.reread(w.runtime)
 	holds, _ := holdsOf(w.runtime)
 	return holds
@@ -174,7 +175,7 @@ func TestRemovalWaitsForPendingChanges(t *testing.T) {
 func TestFailedMountDoesNotBlameTheMasters(t *testing.T) {
 	w, _ := withParked(t)
 	w.reread(w.runtime)
-	c, err := w.read(t.Context(), w.runtime, w.dataset)
+	c, err := w.clusters.read(t.Context(), w.runtime, w.dataset)
 	w.must(err)
 	s := w.sessions.all[podsKey("ns", "d")]
 	s.masters, err = c.Masters()
@@ -327,7 +328,7 @@ func TestRefusedEditScalesNothing(t *testing.T) {
 	w.must(errors.Join(w.Status().Update(t.Context(), masters), w.Update(t.Context(), workers)))
 	for _, w.invalid = range []string{"StatefulSet d-worker", ""} {
 		events := record.NewFakeRecorder(100)
-		w.Events = events
+		w.events.recorder = events
 		w.round()
 		scaled := false
 		for len(events.Events) > 0 {
@@ -343,7 +344,7 @@ func TestOnlyNewRuntimesGetAJournalClaim(t *testing.T) {
 	standard := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: "disks", Annotations: map[string]string{"storageclass.kubernetes.io/is-default-class": "true"}}}
 	protected := func(w *writing) (c plan.Cluster) {
 		w.reread(w.runtime)
-		c, err := w.read(t.Context(), w.runtime, w.dataset)
+		c, err := w.clusters.read(t.Context(), w.runtime, w.dataset)
 		w.must(err)
 		w.must(w.protect(t.Context(), w.runtime, &c))
 		return c
@@ -394,7 +395,7 @@ func TestJournalOnANode(t *testing.T) {
 			claim.Annotations = nil
 		}
 		w.must(w.Create(t.Context(), claim))
-		w.must(w.provideJournal(t.Context(), claim, "a"))
+		w.must(w.claims.provideJournal(t.Context(), claim, "a"))
 		claim.Spec.VolumeName = "pvc-" + string(claim.UID)
 		if err := w.Get(t.Context(), types.NamespacedName{Name: claim.Spec.VolumeName}, &corev1.PersistentVolume{}); (err != nil) != test.foreign {
 			t.Errorf("%s: its volume: %v", name, err)
@@ -405,7 +406,7 @@ func TestJournalOnANode(t *testing.T) {
 		pod.Spec.NodeName, pod.Status.Conditions = "", []corev1.PodCondition{{Type: corev1.PodScheduled, Reason: corev1.PodReasonUnschedulable}}
 		e.Masters = append(e.Masters, *pod)
 		for range 2 {
-			w.must(w.tendJournals(t.Context(), w.runtime, e))
+			w.must(w.guard.tendJournals(t.Context(), w.runtime, e))
 		}
 		if !slices.Equal(w.deleted, test.want) {
 			t.Errorf("%s: %v went", name, w.deleted)

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"goosefs/kubernetes/internal/demand"
-	"goosefs/kubernetes/internal/diagnose"
 	"goosefs/kubernetes/internal/nodelabel"
 	"goosefs/kubernetes/internal/sidecar"
 
@@ -22,7 +22,11 @@ import (
 
 // reports tells the users of a dataset, by events of their pods and claims, what keeps a pod from starting or its writes from the source.
 // They may not be allowed to look at the runtime, its pods or the volume.
-type reports struct{ *Operator }
+type reports struct {
+	*api
+	events  *events
+	faulted *sync.Map // see [buckets]
+}
 
 // A notice is an event, and which pods it concerns. Claims and volumes get all.
 type notice struct {
@@ -62,7 +66,7 @@ func noticesOf(runtime *unstructured.Unstructured) (all []notice) {
 const startsWithin = 10 * time.Second
 
 // Reconcile reports on one runtime.
-func (r reports) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.Result, error) {
+func (r *reports) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.Result, error) {
 	runtime, err := r.findObject(ctx, "GooseFSRuntime", request.NamespacedName)
 	if runtime == nil {
 		return ctrl.Result{}, err
@@ -90,13 +94,13 @@ func (r reports) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.Resu
 		}
 		if n.text != "" {
 			own := users{pods: []user{u}, volumes: slices.DeleteFunc(slices.Clone(all.volumes), func(v *corev1.PersistentVolume) bool { return !isClaimed(v, u) })}
-			r.notify(ctx, own, n)
+			r.events.notify(ctx, own, n)
 			troubled = true
 		}
 	}
 	for _, n := range notices {
 		if n.reason != "Serving" || !troubled {
-			r.notify(ctx, all, n)
+			r.events.notify(ctx, all, n)
 		}
 	}
 	return ctrl.Result{RequeueAfter: next}, nil
@@ -108,7 +112,7 @@ func isClaimed(volume *corev1.PersistentVolume, by user) bool {
 }
 
 // examine finds what keeps a pod from its mount on its node. nodes has the results that hold for all pods of a node.
-func (r reports) examine(ctx context.Context, runtime *unstructured.Unstructured, u user, nodes map[string]notice) (notice, error) {
+func (r *reports) examine(ctx context.Context, runtime *unstructured.Unstructured, u user, nodes map[string]notice) (notice, error) {
 	warning := func(reason, text string) notice {
 		return notice{corev1.EventTypeWarning, reason, text, []corev1.PodPhase{u.Status.Phase}}
 	}
@@ -123,7 +127,7 @@ func (r reports) examine(ctx context.Context, runtime *unstructured.Unstructured
 	}
 	if sidecar.Serves(u.volume) {
 		if i := slices.IndexFunc(pod.Status.InitContainerStatuses, func(s corev1.ContainerStatus) bool { return s.Name == u.volume.Name }); i >= 0 {
-			if why := diagnose.Container(pod.Status.InitContainerStatuses[i]); why != "" {
+			if why := containerProblem(pod.Status.InitContainerStatuses[i]); why != "" {
 				return warning("NoMount", fmt.Sprintf("pod %s: %s", pod.Name, why)), nil
 			}
 		}
@@ -132,7 +136,7 @@ func (r reports) examine(ctx context.Context, runtime *unstructured.Unstructured
 	if err := r.Fresh.Get(ctx, client.ObjectKey{Name: u.Spec.NodeName}, &node); err != nil {
 		return notice{}, client.IgnoreNotFound(err)
 	}
-	if why := diagnose.UserNamespace(&pod, &node); why != "" || u.Status.Phase != corev1.PodPending {
+	if why := userNamespaceProblem(&pod, &node); why != "" || u.Status.Phase != corev1.PodPending {
 		return warning("NoIDMap", why), nil
 	}
 	why, err := r.whyNoMount(ctx, runtime, &node)
@@ -141,7 +145,7 @@ func (r reports) examine(ctx context.Context, runtime *unstructured.Unstructured
 }
 
 // whyNoMount says why a node has no driver, or no mount of a runtime. It is empty if both run, or are starting.
-func (r reports) whyNoMount(ctx context.Context, runtime *unstructured.Unstructured, node *corev1.Node) (string, error) {
+func (r *reports) whyNoMount(ctx context.Context, runtime *unstructured.Unstructured, node *corev1.Node) (string, error) {
 	const orSidecar = "or give the pod the label " + sidecar.Label + `: "true"`
 	var drivers corev1.PodList
 	err := r.Fresh.List(ctx, &drivers, client.InNamespace(r.namespace()), client.MatchingLabels{"app": demand.DriverApp}, client.MatchingFields{"spec.nodeName": node.Name})
@@ -150,8 +154,8 @@ func (r reports) whyNoMount(ctx context.Context, runtime *unstructured.Unstructu
 		return "", err
 	case len(drivers.Items) == 0:
 		return fmt.Sprintf("node %s has no driver of goosefs: choose another node, %s", node.Name, orSidecar), nil
-	case diagnose.Pod(&drivers.Items[0]) != "":
-		return fmt.Sprintf("the driver on node %s does not run: %s", node.Name, diagnose.Pod(&drivers.Items[0])), nil
+	case podProblem(&drivers.Items[0]) != "":
+		return fmt.Sprintf("the driver on node %s does not run: %s", node.Name, podProblem(&drivers.Items[0])), nil
 	}
 	var set appsv1.DaemonSet
 	if own, err := r.getOwn(ctx, runtime, "-fuse", &set); !own {
@@ -165,7 +169,7 @@ func (r reports) whyNoMount(ctx context.Context, runtime *unstructured.Unstructu
 	pods, err := r.podsOf(ctx, runtime)
 	if i := slices.IndexFunc(pods["fuse"], func(p corev1.Pod) bool { return nodeOf(&p) == node.Name }); i >= 0 {
 		mount := &pods["fuse"][i]
-		switch why := diagnose.Pod(mount); {
+		switch why := podProblem(mount); {
 		case why == "":
 			return "", nil
 		case mount.Spec.NodeName == "":
@@ -199,28 +203,28 @@ func nodeOf(pod *corev1.Pod) string {
 }
 
 // notify makes the events of a notice.
-func (o *Operator) notify(ctx context.Context, to users, n notice) {
+func (e *events) notify(ctx context.Context, to users, n notice) {
 	var objects []client.Object
 	for _, volume := range to.volumes {
 		objects = append(objects, volume)
 		var claim corev1.PersistentVolumeClaim
 		if ref := volume.Spec.ClaimRef; ref != nil && volume.Status.Phase != corev1.VolumeReleased &&
-			o.Get(ctx, client.ObjectKey{Namespace: ref.Namespace, Name: ref.Name}, &claim) == nil {
+			e.Get(ctx, client.ObjectKey{Namespace: ref.Namespace, Name: ref.Name}, &claim) == nil {
 			objects = append(objects, &claim)
 		}
 	}
 	for _, u := range to.pods {
 		// A pod hears that all is well only after a warning.
-		if slices.Contains(n.phases, u.Status.Phase) || n.reason == "Serving" && o.hasTrouble(u) {
+		if slices.Contains(n.phases, u.Status.Phase) || n.reason == "Serving" && e.hasTrouble(u) {
 			objects = append(objects, u.Pod)
 		}
 	}
 	for _, object := range objects {
 		if n.kind == corev1.EventTypeWarning {
-			o.noteTrouble(object)
-		} else if n.reason == "Serving" && o.hasTrouble(object) {
-			o.forget(object)
+			e.noteTrouble(object)
+		} else if n.reason == "Serving" && e.hasTrouble(object) {
+			e.forget(object)
 		}
-		o.event(object, n.kind, n.reason, n.text)
+		e.event(object, n.kind, n.reason, n.text)
 	}
 }

@@ -1,18 +1,15 @@
 package operator
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 
-	"goosefs/internal/manifest"
 	"goosefs/kubernetes/internal/defaults"
 	"goosefs/kubernetes/internal/demand"
 	"goosefs/kubernetes/plan"
@@ -29,32 +26,47 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 )
 
+// runtimes is the main reconciler. It runs the cluster of each GooseFSRuntime, and removes it in the end.
+type runtimes struct {
+	*api
+	events   *events
+	sessions *sessions
+	clusters *clusters
+	applier  *applier
+	nodes    *nodeLabels
+	pending  *pendingChanges
+
+	started time.Time
+	waits   sync.Map // the *rollout.Wait of a runtime's workers, by its UID
+	idle    sync.Map // the demand.Idle of a runtime's mounts without certificates, by its UID
+}
+
 // Reconcile brings one cluster a step nearer to what its objects say.
-func (o *Operator) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
+func (rs *runtimes) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	runtime, dataset := object("GooseFSRuntime"), object("Dataset")
-	runtimeErr, datasetErr := o.Get(ctx, r.NamespacedName, runtime), o.Get(ctx, r.NamespacedName, dataset)
+	runtimeErr, datasetErr := rs.Get(ctx, r.NamespacedName, runtime), rs.Get(ctx, r.NamespacedName, dataset)
 	if err := errors.Join(client.IgnoreNotFound(runtimeErr), client.IgnoreNotFound(datasetErr)); err != nil {
 		return ctrl.Result{}, err
 	}
 	if datasetErr == nil && !dataset.GetDeletionTimestamp().IsZero() {
-		if err := o.releaseDataset(ctx, dataset); err != nil {
+		if err := rs.releaseDataset(ctx, dataset); err != nil {
 			return ctrl.Result{}, err
 		}
 		datasetErr = apierrors.NewNotFound(schema.GroupResource{}, r.Name)
 	}
 	if runtimeErr != nil && datasetErr == nil && plan.ReferenceURI(dataset) != "" && !servedByOthers(dataset) {
-		return o.serveReference(ctx, dataset)
+		return rs.serveReference(ctx, dataset)
 	}
-	if _, err := o.withdrawReference(ctx, r.NamespacedName); err != nil {
+	if _, err := rs.withdrawReference(ctx, r.NamespacedName); err != nil {
 		return ctrl.Result{}, err
 	}
 	if runtimeErr == nil {
-		fluid, err := o.deployed(ctx, "goosefsruntime-controller")
+		fluid, err := rs.deployed(ctx, "goosefsruntime-controller")
 		if err != nil {
 			return ctrl.Result{}, err
 		}
 		if fluid {
-			o.warn(runtime, "ServedByFluid", "Fluid's goosefsruntime-controller runs: scale it to 0 for this operator to take over")
+			rs.events.warn(runtime, "ServedByFluid", "Fluid's goosefsruntime-controller runs: scale it to 0 for this operator to take over")
 			return ctrl.Result{RequeueAfter: later}, nil
 		}
 	}
@@ -63,145 +75,145 @@ func (o *Operator) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, 
 	case runtimeErr != nil && datasetErr != nil:
 		return ctrl.Result{}, nil
 	case runtimeErr != nil:
-		return ctrl.Result{}, o.unbound(ctx, dataset)
+		return ctrl.Result{}, rs.unbound(ctx, dataset)
 	case !runtime.GetDeletionTimestamp().IsZero():
 		if runtime.GetAnnotations()[heldUntil] != "" { // it waits for pending changes, and these need a leader
-			if _, err := o.heal(ctx, runtime); err != nil {
+			if _, err := rs.heal(ctx, runtime); err != nil {
 				return ctrl.Result{}, err
 			}
 			if datasetErr == nil {
-				o.renewKeys(ctx, runtime, dataset)
+				rs.renewKeys(ctx, runtime, dataset)
 			}
 		}
-		return o.remove(ctx, runtime)
+		return rs.remove(ctx, runtime)
 	case holds.Ending: // nothing can be made any more, and the guard writes the status
 		return ctrl.Result{}, nil
 	case datasetErr != nil:
-		o.note(runtime, "NoDataset", "waits for a Dataset %s in namespace %s: create one of this name", r.Name, r.Namespace)
+		rs.events.note(runtime, "NoDataset", "waits for a Dataset %s in namespace %s: create one of this name", r.Name, r.Namespace)
 		return ctrl.Result{}, nil
 	}
 	if servedByOthers(dataset) {
 		const why = "the Dataset is bound to another kind of runtime, so it stays as it is: delete that runtime, or use a Dataset of another name"
-		o.warn(runtime, "Refused", why)
-		seen, err := o.look(ctx, runtime)
+		rs.events.warn(runtime, "Refused", why)
+		seen, err := rs.look(ctx, runtime)
 		if err != nil {
 			return ctrl.Result{}, err
 		}
 		seen.Problem = why
 		before, _ := runtime.Object["status"].(map[string]any)
-		return ctrl.Result{}, o.writeStatus(ctx, runtime, plan.RuntimeStatus(r.Name, before, seen, time.Now()))
+		return ctrl.Result{}, rs.writeStatus(ctx, runtime, plan.RuntimeStatus(r.Name, before, seen, time.Now()))
 	}
-	return o.serve(ctx, runtime, dataset)
+	return rs.serve(ctx, runtime, dataset)
 }
 
 // serve runs the cluster, mounts the dataset there, and shows it to pods.
-func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Unstructured) (ctrl.Result, error) {
+func (rs *runtimes) serve(ctx context.Context, runtime, dataset *unstructured.Unstructured) (ctrl.Result, error) {
 	wanted := runtime.GetAnnotations()[wantedNote] // each patch below reads the runtime anew
 	if controllerutil.AddFinalizer(runtime, finalizer) {
-		if err := o.Update(ctx, runtime); err != nil {
+		if err := rs.Update(ctx, runtime); err != nil {
 			return ctrl.Result{}, err
 		}
 	}
-	noQuorum, err := o.heal(ctx, runtime)
+	noQuorum, err := rs.heal(ctx, runtime)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	cluster, err := o.read(ctx, runtime, dataset)
+	cluster, err := rs.clusters.read(ctx, runtime, dataset)
 	if err != nil {
-		return o.stopAt(ctx, runtime, dataset, cluster, refusal(err.Error()))
+		return rs.stopAt(ctx, runtime, dataset, cluster, refusal(err.Error()))
 	}
-	if err := o.protect(ctx, runtime, &cluster); err != nil {
-		return o.stopAt(ctx, runtime, dataset, cluster, err)
+	if err := rs.protect(ctx, runtime, &cluster); err != nil {
+		return rs.stopAt(ctx, runtime, dataset, cluster, err)
 	}
-	if err := o.chooseRestore(ctx, runtime, dataset, &cluster); err != nil {
-		return o.stopAt(ctx, runtime, dataset, cluster, err)
+	if err := rs.chooseRestore(ctx, runtime, dataset, &cluster); err != nil {
+		return rs.stopAt(ctx, runtime, dataset, cluster, err)
 	}
-	mounts, err := o.chooseDefaults(ctx, runtime, &cluster)
-	if err != nil {
-		return ctrl.Result{}, err
-	}
-	pods, err := o.podsOf(ctx, runtime)
+	mounts, err := rs.chooseDefaults(ctx, runtime, &cluster)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	uncertified, err := o.findUncertified(ctx, runtime, cluster, pods)
+	pods, err := rs.podsOf(ctx, runtime)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	uncertified, err := rs.findUncertified(ctx, runtime, cluster, pods)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
 	cluster.Uncertified, cluster.Kept.Masters = len(uncertified.pods) > 0, uncertified.keepsMaster
 	cluster.PlainMasters = len(withoutCertificate(pods["master"])) > 0
-	inPlace, err := o.keepPods(ctx, runtime, &cluster, pods)
+	inPlace, err := rs.keepPods(ctx, runtime, &cluster, pods)
 	if err != nil {
-		return o.stopAt(ctx, runtime, dataset, cluster, err)
+		return rs.stopAt(ctx, runtime, dataset, cluster, err)
 	}
-	objects, scaling, err := o.admitAndScale(ctx, runtime, &cluster)
+	objects, scaling, err := rs.admitAndScale(ctx, runtime, &cluster)
 	if err != nil {
-		return o.stopAt(ctx, runtime, dataset, cluster, err)
+		return rs.stopAt(ctx, runtime, dataset, cluster, err)
 	}
 	// The nodes get their labels before any pod is replaced.
-	cleaning, err := o.followWorkers(ctx, runtime, cluster, templateOf(objects, runtime, "worker"), pods)
+	cleaning, err := rs.followWorkers(ctx, runtime, cluster, templateOf(objects, runtime, "worker"), pods)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
 	if mounts != nil && defaults.PolicyOf(mounts.GetAnnotations()) == demand.Everywhere && cluster.Pods.Fuse.CleanPolicy != demand.Everywhere {
-		if added, err := o.labelUsers(ctx, runtime); added || err != nil {
+		if added, err := rs.labelUsers(ctx, runtime); added || err != nil {
 			return ctrl.Result{RequeueAfter: soon}, err
 		}
 	}
 	replaced := false
 	for _, object := range objects {
-		anew, err := o.put(ctx, runtime, object)
+		anew, err := rs.applier.put(ctx, runtime, object)
 		if err != nil {
-			return o.stopAt(ctx, runtime, dataset, cluster, err)
+			return rs.stopAt(ctx, runtime, dataset, cluster, err)
 		}
 		replaced = replaced || anew
 	}
 	if replaced { // until a set is back, what is seen of it means nothing
 		return ctrl.Result{RequeueAfter: soon}, nil
 	}
-	if err := errors.Join(o.updatePods(ctx, runtime, objects, pods, inPlace), o.dropServices(ctx, cluster, runtime), o.replaceUncertified(ctx, runtime, uncertified)); err != nil {
+	if err := errors.Join(rs.updatePods(ctx, runtime, objects, pods, inPlace), rs.dropServices(ctx, cluster, runtime), rs.replaceUncertified(ctx, runtime, uncertified)); err != nil {
 		return ctrl.Result{}, err
 	}
-	seen, err := o.look(ctx, runtime)
+	seen, err := rs.look(ctx, runtime)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
 	seen.NoQuorum, seen.Scaling = noQuorum, scaling
 	if noQuorum == "" && seen.Masters.Ready > 0 {
-		if err := o.mount(ctx, cluster, runtime, dataset, &seen); err != nil {
+		if err := rs.mount(ctx, cluster, runtime, dataset, &seen); err != nil {
 			_, seen.Updating = errors.AsType[plan.AwaitsPods](err)
 			seen.NotMounted = err.Error()
 			if seen.Updating {
-				o.note(dataset, "Updating", "%s", seen.NotMounted)
+				rs.events.note(dataset, "Updating", "%s", seen.NotMounted)
 			} else {
-				o.warn(dataset, "NotMounted", "%s", seen.NotMounted)
+				rs.events.warn(dataset, "NotMounted", "%s", seen.NotMounted)
 			}
 		}
 	}
-	noPods, err := o.explainPods(ctx, runtime, objects)
+	noPods, err := rs.explainPods(ctx, runtime, objects)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
 	if !seen.Bound() {
 		seen.Problem, seen.PendingPod = cmp.Or(seen.Problem, noPods), whyPending(cluster, slices.Concat(pods["master"], pods["worker"]))
-	} else if replaced, err = o.show(ctx, runtime, cluster); err != nil {
-		return o.stopAt(ctx, runtime, dataset, cluster, err)
+	} else if replaced, err = rs.show(ctx, runtime, cluster); err != nil {
+		return rs.stopAt(ctx, runtime, dataset, cluster, err)
 	}
 	next := later
 	if replaced || cleaning || cluster.Kept.Workers || !seen.Bound() || !seen.Facts.Counted || seen.Mounts.Ready < seen.Mounts.Desired || seen.Workers.Ready < seen.Workers.Desired ||
 		seen.Masters.Ready < seen.Masters.Desired || int(seen.Masters.Desired) != cluster.Runtime.Master.Replicas || int(seen.Workers.Desired) != cluster.Runtime.Replicas {
 		next = soon
 	}
-	if err := o.writeStatuses(ctx, runtime, dataset, cluster.Dataset, seen); err != nil || !seen.Mounted {
+	if err := rs.writeStatuses(ctx, runtime, dataset, cluster.Dataset, seen); err != nil || !seen.Mounted {
 		return ctrl.Result{RequeueAfter: next}, err
 	}
-	return ctrl.Result{RequeueAfter: next}, o.accept(ctx, runtime, wanted, seen.Bound())
+	return ctrl.Result{RequeueAfter: next}, rs.accept(ctx, runtime, wanted, seen.Bound())
 }
 
 // admitAndScale returns the objects that are to run the cluster now, and why workers stay that are to go. No master or worker is sent
 // away for an edit that is refused.
-func (o *Operator) admitAndScale(ctx context.Context, runtime *unstructured.Unstructured, c *plan.Cluster) (objects []plan.Object, scaling string, err error) {
-	now, serving, err := o.sets(ctx, runtime)
+func (rs *runtimes) admitAndScale(ctx context.Context, runtime *unstructured.Unstructured, c *plan.Cluster) (objects []plan.Object, scaling string, err error) {
+	now, serving, err := rs.sets(ctx, runtime)
 	if err != nil {
 		return nil, "", err
 	}
@@ -209,30 +221,30 @@ func (o *Operator) admitAndScale(ctx context.Context, runtime *unstructured.Unst
 	if objects, err = c.Processes(); err != nil {
 		return nil, "", refusal(err.Error())
 	}
-	if err := o.admit(ctx, runtime, c, objects); err != nil {
+	if err := rs.admit(ctx, runtime, c, objects); err != nil {
 		return nil, "", err
 	}
 	var s *session
 	if serving {
-		if s, err = o.sessionOf(*c); err == nil {
-			err = o.prepareMounts(ctx, s.fs, *c, runtime)
+		if s, err = rs.sessions.ofCluster(*c); err == nil {
+			err = rs.prepareMounts(ctx, s.fs, *c, runtime)
 		}
 		if err != nil {
 			return nil, "", err
 		}
 	}
 	c.Record = c.Recorded()
-	if _, err := o.keepRecord(ctx, runtime, c.Record); err != nil {
+	if _, err := rs.keepRecord(ctx, runtime, c.Record); err != nil {
 		return nil, "", err
 	}
-	if err := o.certify(ctx, runtime, *c, time.Now()); err != nil {
+	if err := rs.certify(ctx, runtime, *c, time.Now()); err != nil {
 		return nil, "", err
 	}
-	if err := o.keepKey(ctx, *c); err != nil {
+	if err := rs.keepKey(ctx, *c); err != nil {
 		return nil, "", err
 	}
 	if serving {
-		if c.Now, scaling, err = o.scale(ctx, s, *c, now, runtime); err != nil {
+		if c.Now, scaling, err = rs.scale(ctx, s, *c, now, runtime); err != nil {
 			return nil, "", err
 		}
 	}
@@ -241,110 +253,25 @@ func (o *Operator) admitAndScale(ctx context.Context, runtime *unstructured.Unst
 }
 
 // stopAt ends a round with an error. A refusal goes into an event and the status of both objects; what runs goes on running.
-func (o *Operator) stopAt(ctx context.Context, runtime, dataset *unstructured.Unstructured, c plan.Cluster, err error) (ctrl.Result, error) {
+func (rs *runtimes) stopAt(ctx context.Context, runtime, dataset *unstructured.Unstructured, c plan.Cluster, err error) (ctrl.Result, error) {
 	refused, ok := errors.AsType[refusal](err)
 	if !ok {
 		return ctrl.Result{}, err
 	}
-	o.warn(runtime, "Refused", "%s", refused)
-	o.warn(dataset, "Refused", "%s", refused)
-	seen, err := o.look(ctx, runtime)
+	rs.events.warn(runtime, "Refused", "%s", refused)
+	rs.events.warn(dataset, "Refused", "%s", refused)
+	seen, err := rs.look(ctx, runtime)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	seen.Problem, seen.NotStored = string(refused), o.renewKeys(ctx, runtime, dataset)
-	return ctrl.Result{RequeueAfter: retry}, o.writeStatuses(ctx, runtime, dataset, c.Dataset, seen)
-}
-
-// read understands the two objects, and the Secrets that the Dataset refers to.
-func (o *Operator) read(ctx context.Context, runtime, dataset *unstructured.Unstructured) (plan.Cluster, error) {
-	if uri := plan.ReferenceURI(dataset); uri != "" {
-		return plan.Cluster{}, fmt.Errorf("a Dataset that mounts %s uses the runtime of that Dataset: delete the GooseFSRuntime %s", uri, runtime.GetName())
-	}
-	datasetDoc, ignored, err := parse(dataset, dataset.Object["spec"])
-	if err != nil {
-		return plan.Cluster{}, err
-	}
-	spec, noWorkers := plan.WithoutZeroReplicas(runtime.Object["spec"])
-	runtimeDoc, ignoredOfRuntime, err := parse(runtime, spec)
-	if err != nil {
-		return plan.Cluster{}, err
-	}
-	if noWorkers {
-		runtimeDoc.Runtime.Replicas = 0
-	}
-	ignored = append(ignored, ignoredOfRuntime...)
-	secrets, err := o.secrets(ctx, dataset)
-	if err != nil {
-		return plan.Cluster{}, err
-	}
-	d, r, _, err := manifest.Bind(append(secrets, datasetDoc, runtimeDoc), "")
-	if err != nil {
-		return plan.Cluster{}, plainly(err)
-	}
-	pods, err := plan.PodsOf(runtime.Object["spec"], dataset.Object["spec"])
-	if len(ignored) > 0 {
-		o.note(runtime, "Ignored", "%s", plan.IgnoredText(ignored))
-	}
-	var native plan.Native
-	d.Mounts, native = plan.SourcesOf(d, r)
-	return plan.Cluster{
-		Dataset: d, Runtime: r, Pods: pods, Native: native, Options: o.Options,
-		Owner: *metav1.NewControllerRef(runtime, runtime.GroupVersionKind()),
-	}, err
-}
-
-// parse reads an object with the given spec as a manifest. ignored are its fields that have no effect.
-func parse(u *unstructured.Unstructured, spec any) (doc manifest.Document, ignored []string, err error) {
-	text, err := json.Marshal(map[string]any{
-		"apiVersion": u.GetAPIVersion(), "kind": u.GetKind(), "spec": spec,
-		"metadata": map[string]any{"name": u.GetName(), "namespace": u.GetNamespace()},
-	})
-	if err != nil {
-		return doc, nil, err
-	}
-	docs, warnings, err := manifest.Parse(u.GetKind()+" "+u.GetName(), bytes.NewReader(text))
-	if err != nil {
-		return doc, nil, plainly(err)
-	}
-	return docs[0], plan.Ignored(docs[0], warnings), nil
-}
-
-// plainly is an error of a manifest without lines and columns: the object has none.
-func plainly(err error) error {
-	var refused *manifest.Error
-	if !errors.As(err, &refused) {
-		return err
-	}
-	short := *refused
-	short.Line, short.Column = 0, 0
-	return &short
-}
-
-// secrets are those that the mounts' encryptOptions refer to. They go to the masters, and nowhere else.
-func (o *Operator) secrets(ctx context.Context, dataset *unstructured.Unstructured) (docs []manifest.Document, err error) {
-	for _, name := range plan.SecretsOf(dataset.Object["spec"]) {
-		var secret corev1.Secret
-		err := o.Fresh.Get(ctx, client.ObjectKey{Namespace: dataset.GetNamespace(), Name: name}, &secret)
-		if apierrors.IsNotFound(err) {
-			return nil, fmt.Errorf("waits for the Secret %s, which the Dataset refers to: create it in namespace %s", name, dataset.GetNamespace())
-		}
-		if err != nil {
-			return nil, fmt.Errorf("secret %s, which the Dataset refers to: %w", name, err)
-		}
-		data := map[string]string{}
-		for key, value := range secret.Data {
-			data[key] = strings.TrimRight(string(value), "\r\n")
-		}
-		docs = append(docs, manifest.Document{Secret: &manifest.Secret{Name: name, Namespace: dataset.GetNamespace(), Data: data}})
-	}
-	return docs, nil
+	seen.Problem, seen.NotStored = string(refused), rs.renewKeys(ctx, runtime, dataset)
+	return ctrl.Result{RequeueAfter: retry}, rs.writeStatuses(ctx, runtime, dataset, c.Dataset, seen)
 }
 
 // admit decides whether a cluster may be as its objects say, before anything changes.
-func (o *Operator) admit(ctx context.Context, runtime client.Object, c *plan.Cluster, objects []plan.Object) (err error) {
+func (rs *runtimes) admit(ctx context.Context, runtime client.Object, c *plan.Cluster, objects []plan.Object) (err error) {
 	var runs bool
-	if c.Record, runs, err = o.recall(ctx, runtime); err != nil {
+	if c.Record, runs, err = rs.recall(ctx, runtime); err != nil {
 		return err
 	}
 	var name error
@@ -354,20 +281,20 @@ func (o *Operator) admit(ctx context.Context, runtime client.Object, c *plan.Clu
 	if err := cmp.Or(name, c.CheckHostPaths(), c.CheckJournal()); err != nil {
 		return refusal(err.Error())
 	}
-	if err := o.checkSources(ctx, runtime, *c); err != nil {
+	if err := rs.checkSources(ctx, runtime, *c); err != nil {
 		return err
 	}
 	volume, claim := c.Volume()
-	return o.tryAll(ctx, runtime, append([]plan.Object{claim, volume}, objects...)...)
+	return rs.applier.tryAll(ctx, runtime, append([]plan.Object{claim, volume}, objects...)...)
 }
 
 // checkSources lets an edit pass while pods are missing: it may take back the volume that keeps them from starting.
-func (o *Operator) checkSources(ctx context.Context, runtime client.Object, c plan.Cluster) error {
+func (rs *runtimes) checkSources(ctx context.Context, runtime client.Object, c plan.Cluster) error {
 	why := c.CheckSources()
 	if why == nil || runtime.GetAnnotations()[discardPending] == "true" {
 		return nil
 	}
-	seen, err := o.look(ctx, runtime)
+	seen, err := rs.look(ctx, runtime)
 	if err != nil || seen.Masters.Ready < seen.Masters.Desired || seen.Workers.Ready < seen.Workers.Desired {
 		return err
 	}
@@ -376,8 +303,8 @@ func (o *Operator) checkSources(ctx context.Context, runtime client.Object, c pl
 
 // recall reads the record of a runtime. Without one it is made from what Fluid or an earlier operator has left. runs says whether the
 // runtime has been given pods.
-func (o *Operator) recall(ctx context.Context, runtime client.Object) (r plan.Record, runs bool, err error) {
-	stored, r, err := o.findRecord(ctx, runtime)
+func (a *api) recall(ctx context.Context, runtime client.Object) (r plan.Record, runs bool, err error) {
+	stored, r, err := a.findRecord(ctx, runtime)
 	if stored != nil || err != nil {
 		return r, true, err
 	}
@@ -390,7 +317,7 @@ func (o *Operator) recall(ctx context.Context, runtime client.Object) (r plan.Re
 		&appsv1.StatefulSet{ObjectMeta: at("-master")}, &appsv1.StatefulSet{ObjectMeta: at("-worker")}, &appsv1.DaemonSet{ObjectMeta: at("-fuse")},
 		volumeNamed(plan.VolumeName(namespace, name)), &corev1.PersistentVolumeClaim{ObjectMeta: at("")},
 	} {
-		there, err := o.findIfOwn(ctx, runtime, like)
+		there, err := a.findIfOwn(ctx, runtime, like)
 		if err != nil {
 			return r, false, err
 		}
@@ -410,8 +337,8 @@ func (o *Operator) recall(ctx context.Context, runtime client.Object) (r plan.Re
 }
 
 // findRecord reads the record of a runtime, and the ConfigMap that holds it: nil if there is none.
-func (o *Operator) findRecord(ctx context.Context, runtime client.Object) (*corev1.ConfigMap, plan.Record, error) {
-	there, err := o.find(ctx, o.Options.RecordMap(runtime, plan.Record{}))
+func (a *api) findRecord(ctx context.Context, runtime client.Object) (*corev1.ConfigMap, plan.Record, error) {
+	there, err := a.find(ctx, a.Options.RecordMap(runtime, plan.Record{}))
 	if there == nil {
 		return nil, plan.Record{}, err
 	}
@@ -423,16 +350,16 @@ func (o *Operator) findRecord(ctx context.Context, runtime client.Object) (*core
 }
 
 // keepRecord writes the record of a runtime, if it has changed.
-func (o *Operator) keepRecord(ctx context.Context, runtime client.Object, r plan.Record) (*corev1.ConfigMap, error) {
-	wanted := o.Options.RecordMap(runtime, r)
-	stored, _, err := o.findRecord(ctx, runtime)
+func (a *api) keepRecord(ctx context.Context, runtime client.Object, r plan.Record) (*corev1.ConfigMap, error) {
+	wanted := a.Options.RecordMap(runtime, r)
+	stored, _, err := a.findRecord(ctx, runtime)
 	switch {
 	case err != nil:
 		return nil, err
 	case stored == nil:
-		stored, err = wanted, o.Create(ctx, wanted)
+		stored, err = wanted, a.Create(ctx, wanted)
 	default:
-		err = o.patchExactly(ctx, stored, func() { stored.Data = wanted.Data })
+		err = a.patchExactly(ctx, stored, func() { stored.Data = wanted.Data })
 	}
 	if err != nil {
 		return nil, fmt.Errorf("write the record of the runtime to namespace %s: %w", wanted.Namespace, err)
@@ -441,26 +368,26 @@ func (o *Operator) keepRecord(ctx context.Context, runtime client.Object, r plan
 }
 
 // dropRecord is the last step of a removal. The cleaner goes with the record.
-func (o *Operator) dropRecord(ctx context.Context, runtime client.Object) error {
-	stored, _, err := o.findRecord(ctx, runtime)
+func (a *api) dropRecord(ctx context.Context, runtime client.Object) error {
+	stored, _, err := a.findRecord(ctx, runtime)
 	if _, others := err.(refusal); others {
 		return nil
 	}
 	if stored == nil {
 		return err
 	}
-	return o.deleteExactly(ctx, stored, client.PropagationPolicy(metav1.DeletePropagationBackground))
+	return a.deleteExactly(ctx, stored, client.PropagationPolicy(metav1.DeletePropagationBackground))
 }
 
 // isolateNote, with the value true, isolates a runtime that began without.
 const isolateNote = "goosefs.io/isolate"
 
 // isolate decides [plan.Cluster.Isolated]. Once a runtime is isolated, it stays so. runs says whether it has been given pods.
-func (o *Operator) isolate(ctx context.Context, runtime client.Object, c *plan.Cluster, runs bool) error {
+func (rs *runtimes) isolate(ctx context.Context, runtime client.Object, c *plan.Cluster, runs bool) error {
 	c.Isolated = c.Record.Isolated || !runs || runtime.GetAnnotations()[isolateNote] == "true"
 	if !c.Isolated { // the record may have gone with an earlier installation
 		at := metav1.ObjectMeta{Namespace: runtime.GetNamespace(), Name: plan.NetworkPolicyName(runtime.GetName())}
-		policy, err := o.findIfOwn(ctx, runtime, &networkingv1.NetworkPolicy{ObjectMeta: at})
+		policy, err := rs.findIfOwn(ctx, runtime, &networkingv1.NetworkPolicy{ObjectMeta: at})
 		if apierrors.IsForbidden(err) { // the rights of an earlier operator do for its runtimes
 			return nil
 		}
@@ -469,8 +396,20 @@ func (o *Operator) isolate(ctx context.Context, runtime client.Object, c *plan.C
 		}
 	}
 	var own corev1.Namespace
-	name := o.Options.RecordMap(runtime, c.Record).Namespace
-	err := o.Fresh.Get(ctx, client.ObjectKey{Name: name}, &own)
+	name := rs.Options.RecordMap(runtime, c.Record).Namespace
+	err := rs.Fresh.Get(ctx, client.ObjectKey{Name: name}, &own)
 	c.UnlabelledOperator = own.Labels[corev1.LabelMetadataName] != name
 	return client.IgnoreNotFound(err)
+}
+
+// chooseDefaults gives a cluster its environment. It returns the DaemonSet of the mounts, or nil if no operator has made one.
+func (rs *runtimes) chooseDefaults(ctx context.Context, runtime client.Object, c *plan.Cluster) (mounts client.Object, err error) {
+	if c.Environment, err = rs.environment(ctx, runtime.GetNamespace()); err != nil {
+		return nil, err
+	}
+	mounts, err = rs.findIfOwn(ctx, runtime, &appsv1.DaemonSet{ObjectMeta: setOf(runtime, "-fuse").ObjectMeta})
+	if mounts == nil || plan.MakerOf(mounts, runtime) != plan.ByOperator {
+		return nil, err
+	}
+	return mounts, nil
 }

@@ -214,12 +214,12 @@ func lateRound(t *testing.T, i *installation) {
 		n.dataset(`accessModes: [ReadWriteMany], mounts: [{name: data, mountPoint: "s3://bucket/"}]`)
 		n.runtime("replicas: 1")
 		n.runs()
-		g := guard{Operator: &Operator{Client: i.operator, Fresh: i.operator}}
+		g := (&Operator{Client: i.operator, Fresh: i.operator}).connect().guard
 		closed := false
 		closeAt := func(now string, o client.Object) {
 			if now == moment && plan.IsBudget(o) && !closed {
 				holds, runtime := plan.Holds{Pending: true, MasterEviction: true, WorkerEviction: true}, n.get("GooseFSRuntime")
-				n.must(errors.Join(g.noteHolds(t.Context(), runtime, holds), g.putBudgets(t.Context(), runtime, holds)))
+				n.must(errors.Join(g.pending.noteHolds(t.Context(), runtime, holds), g.putBudgets(t.Context(), runtime, holds)))
 				closed = true
 			}
 		}
@@ -235,7 +235,7 @@ func lateRound(t *testing.T, i *installation) {
 				return c.Patch(ctx, o, p, options...)
 			},
 		})
-		n.Operator = &Operator{Client: c, Fresh: c, Events: n.events, Options: n.Options}
+		n.reconcilers = (&Operator{Client: c, Fresh: c, Events: n.events, Options: n.Options}).connect()
 		_, err := n.reconcile()
 		n.must(err)
 		for _, name := range []string{"d-master", "d-worker"} {
@@ -306,7 +306,7 @@ func sourceWithPendingChanges(t *testing.T, i *installation) {
 	mounts(folder, claim, `{name: c, mountPoint: "pvc://c", readOnly: true}`)
 	n.runtime("replicas: 1")
 	n.runs()
-	n.must(n.noteHolds(t.Context(), n.get("GooseFSRuntime"), plan.Holds{Pending: true}))
+	n.must(n.pending.noteHolds(t.Context(), n.get("GooseFSRuntime"), plan.Holds{Pending: true}))
 	ready := func(role string, count int32) *appsv1.StatefulSet {
 		set := n.set(role)
 		set.Status.Replicas, set.Status.ReadyReplicas = 1, count
@@ -330,7 +330,7 @@ func sourceWithPendingChanges(t *testing.T, i *installation) {
 	n.runs()
 	ready("worker", 1)
 	mounts(folder)
-	n.must(n.noteHolds(t.Context(), n.get("GooseFSRuntime"), plan.Holds{}))
+	n.must(n.pending.noteHolds(t.Context(), n.get("GooseFSRuntime"), plan.Holds{}))
 	n.runs()
 }
 

@@ -26,19 +26,19 @@ import (
 
 // scale brings the numbers of masters and workers a step nearer to what the runtime says. It returns how many of each run now, and why
 // workers stay that are to go.
-func (o *Operator) scale(ctx context.Context, s *session, c plan.Cluster, now plan.Sets, runtime *unstructured.Unstructured) (next plan.Sets, waits string, err error) {
+func (rs *runtimes) scale(ctx context.Context, s *session, c plan.Cluster, now plan.Sets, runtime *unstructured.Unstructured) (next plan.Sets, waits string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 4*answerWithin)
 	defer cancel()
-	next.Masters = o.scaleMasters(ctx, s, c.Runtime.Master.Replicas, now.Masters, runtime)
-	next.Workers, waits, err = o.scaleWorkers(ctx, s, c.Runtime.Replicas, now.Workers, runtime)
+	next.Masters = rs.scaleMasters(ctx, s, c.Runtime.Master.Replicas, now.Masters, runtime)
+	next.Workers, waits, err = rs.scaleWorkers(ctx, s, c.Runtime.Replicas, now.Workers, runtime)
 	return next, waits, err
 }
 
 // sets are the sizes of the sets that are there, and whether any master is ready. Those of Fluid are made anew, so they do not count.
-func (o *Operator) sets(ctx context.Context, runtime *unstructured.Unstructured) (now plan.Sets, serve bool, err error) {
+func (rs *runtimes) sets(ctx context.Context, runtime *unstructured.Unstructured) (now plan.Sets, serve bool, err error) {
 	for suffix, into := range map[string]*int{"-master": &now.Masters, "-worker": &now.Workers} {
 		var set appsv1.StatefulSet
-		own, err := o.getOwn(ctx, runtime, suffix, &set)
+		own, err := rs.getOwn(ctx, runtime, suffix, &set)
 		if err != nil {
 			return now, false, err
 		}
@@ -50,7 +50,7 @@ func (o *Operator) sets(ctx context.Context, runtime *unstructured.Unstructured)
 	return now, serve, nil
 }
 
-func (o *Operator) scaleMasters(ctx context.Context, s *session, wanted, running int, runtime *unstructured.Unstructured) int {
+func (rs *runtimes) scaleMasters(ctx context.Context, s *session, wanted, running int, runtime *unstructured.Unstructured) int {
 	state, err := s.fs.Cluster(ctx)
 	var members []plan.Member
 	addresses := map[int]string{}
@@ -69,14 +69,14 @@ func (o *Operator) scaleMasters(ctx context.Context, s *session, wanted, running
 		_, err = s.fs.Elect(ctx, addresses[first.Number])
 	case step.Remove >= 0:
 		if err = s.fs.RemoveMaster(ctx, addresses[step.Remove]); err == nil {
-			o.note(runtime, "MasterRemoved", "%s has left the masters", plan.MasterName(runtime.GetName(), step.Remove))
+			rs.events.note(runtime, "MasterRemoved", "%s has left the masters", plan.MasterName(runtime.GetName(), step.Remove))
 		}
 	case step.Add >= 0:
 		_, port, _ := net.SplitHostPort(state.Masters[0].JournalAddress)
 		err = s.fs.AddMaster(ctx, net.JoinHostPort(plan.MasterName(runtime.GetName(), step.Add), port))
 		switch {
 		case err == nil:
-			o.note(runtime, "MasterAdded", "%s has joined the masters", plan.MasterName(runtime.GetName(), step.Add))
+			rs.events.note(runtime, "MasterAdded", "%s has joined the masters", plan.MasterName(runtime.GetName(), step.Add))
 		case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.EEXIST):
 			err = nil // it starts, or has joined by itself
 		}
@@ -84,7 +84,7 @@ func (o *Operator) scaleMasters(ctx context.Context, s *session, wanted, running
 		err = nil // if nobody leads, the status says so
 	}
 	if err != nil {
-		o.warn(runtime, "MastersNotScaled", "%s", err.Error())
+		rs.events.warn(runtime, "MastersNotScaled", "%s", err.Error())
 	}
 	return step.Size
 }
@@ -109,7 +109,7 @@ func whyLastWorkerStays(ctx context.Context, s *session, runtime client.Object) 
 }
 
 // scaleWorkers returns how many workers run now, and why some stay that are to go.
-func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running int, runtime *unstructured.Unstructured) (size int, waits string, err error) {
+func (rs *runtimes) scaleWorkers(ctx context.Context, s *session, wanted, running int, runtime *unstructured.Unstructured) (size int, waits string, err error) {
 	discard := runtime.GetAnnotations()[discardPending] == "true"
 	if wanted == 0 && running > 0 && !discard {
 		waits = whyLastWorkerStays(ctx, s, runtime)
@@ -126,11 +126,11 @@ func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running
 		return running, waits, nil // the masters are asked again
 	}
 	var pods corev1.PodList
-	if err := o.Fresh.List(ctx, &pods, client.InNamespace(runtime.GetNamespace()), client.MatchingLabels{"release": runtime.GetName(), "role": "goosefs-worker"}); err != nil {
+	if err := rs.Fresh.List(ctx, &pods, client.InNamespace(runtime.GetNamespace()), client.MatchingLabels{"release": runtime.GetName(), "role": "goosefs-worker"}); err != nil {
 		return running, "", err
 	}
 	cannotLeave := func(format string, args ...any) {
-		o.warn(runtime, "WorkerCannotLeave", format, args...)
+		rs.events.warn(runtime, "WorkerCannotLeave", format, args...)
 		waits = cmp.Or(waits, fmt.Sprintf(format, args...))
 	}
 	known, at := map[int]plan.Leaver{}, map[int]string{}
@@ -171,7 +171,7 @@ func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running
 	step := plan.NextWorkers(wanted, running, known)
 	for _, n := range step.Dismiss {
 		err = errors.Join(err, s.fs.Decommission(ctx, at[n], false))
-		o.note(runtime, "WorkerLeaves", "%s-worker-%d hands on what only it has", runtime.GetName(), n)
+		rs.events.note(runtime, "WorkerLeaves", "%s-worker-%d hands on what only it has", runtime.GetName(), n)
 	}
 	for _, n := range step.Keep {
 		if at[n] != "" {
@@ -179,7 +179,7 @@ func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running
 		}
 	}
 	if err != nil {
-		o.warn(runtime, "WorkersNotScaled", "%s", err.Error())
+		rs.events.warn(runtime, "WorkersNotScaled", "%s", err.Error())
 	}
 	return step.Size, waits, nil
 }
@@ -201,9 +201,9 @@ func readySince(p corev1.Pod) time.Time {
 }
 
 // dropServices removes those of masters that are gone for good, and that of proxies which are turned off.
-func (o *Operator) dropServices(ctx context.Context, c plan.Cluster, runtime *unstructured.Unstructured) error {
+func (rs *runtimes) dropServices(ctx context.Context, c plan.Cluster, runtime *unstructured.Unstructured) error {
 	drop := func(name string) (found bool, err error) {
-		return o.deleteOwn(ctx, runtime, &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: runtime.GetNamespace()}})
+		return rs.deleteOwn(ctx, runtime, &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: runtime.GetNamespace()}})
 	}
 	if !c.Runtime.Proxy.Enabled {
 		if _, err := drop(plan.ProxyName(runtime.GetName())); err != nil {
@@ -218,13 +218,13 @@ func (o *Operator) dropServices(ctx context.Context, c plan.Cluster, runtime *un
 }
 
 // membersAreFree refuses a StatefulSet that would take a pod or a claim of others. old is the one that runs, or nil.
-func (o *Operator) membersAreFree(ctx context.Context, old, set *appsv1.StatefulSet) error {
+func (ap *applier) membersAreFree(ctx context.Context, old, set *appsv1.StatefulSet) error {
 	from := 0
 	if old != nil && slices.EqualFunc(old.Spec.VolumeClaimTemplates, set.Spec.VolumeClaimTemplates, func(a, b corev1.PersistentVolumeClaim) bool { return a.Name == b.Name }) {
 		from = int(*old.Spec.Replicas)
 	}
 	for i := from; i < int(*set.Spec.Replicas); i++ {
-		pod, err := o.find(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: set.Namespace, Name: plan.PodName(set, i)}})
+		pod, err := ap.find(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: set.Namespace, Name: plan.PodName(set, i)}})
 		switch {
 		case err != nil:
 			return err
@@ -232,7 +232,7 @@ func (o *Operator) membersAreFree(ctx context.Context, old, set *appsv1.Stateful
 			return taken(pod)
 		}
 		for _, template := range set.Spec.VolumeClaimTemplates {
-			claim, err := o.claimOf(ctx, set, template.Name, i)
+			claim, err := ap.claimOf(ctx, set, template.Name, i)
 			if err != nil {
 				return err
 			}
@@ -252,16 +252,16 @@ func uses(object client.Object, claim *corev1.PersistentVolumeClaim) bool {
 }
 
 // claimOf is the claim with the name that a StatefulSet uses for a pod, or nil.
-func (o *Operator) claimOf(ctx context.Context, set *appsv1.StatefulSet, template string, i int) (*corev1.PersistentVolumeClaim, error) {
-	there, err := o.find(ctx, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: set.Namespace, Name: plan.ClaimName(set, template, i)}})
+func (a *api) claimOf(ctx context.Context, set *appsv1.StatefulSet, template string, i int) (*corev1.PersistentVolumeClaim, error) {
+	there, err := a.find(ctx, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: set.Namespace, Name: plan.ClaimName(set, template, i)}})
 	claim, _ := there.(*corev1.PersistentVolumeClaim)
 	return claim, err
 }
 
 // createSet makes a StatefulSet with room for all pods that its predecessor has left: only scaling may end one.
-func (o *Operator) createSet(ctx context.Context, set *appsv1.StatefulSet) error {
+func (ap *applier) createSet(ctx context.Context, set *appsv1.StatefulSet) error {
 	var pods corev1.PodList
-	if err := o.Fresh.List(ctx, &pods, client.InNamespace(set.Namespace), client.MatchingLabels(set.Spec.Selector.MatchLabels)); err != nil {
+	if err := ap.Fresh.List(ctx, &pods, client.InNamespace(set.Namespace), client.MatchingLabels(set.Spec.Selector.MatchLabels)); err != nil {
 		return err
 	}
 	for _, pod := range pods.Items {
@@ -269,7 +269,7 @@ func (o *Operator) createSet(ctx context.Context, set *appsv1.StatefulSet) error
 			set.Spec.Replicas = new(int32(i + 1))
 		}
 	}
-	return refusedBy(set, o.apply(ctx, nil, set))
+	return refusedBy(set, ap.apply(ctx, nil, set))
 }
 
 // resized says whether two objects are a StatefulSet of the operator and its successor with claims of another size.
@@ -284,18 +284,18 @@ const orphanWithin = 10 * time.Second
 
 // resize expands the claims of a StatefulSet, and replaces it by one with the new templates. Pods and claims stay. Each step can be
 // done again.
-func (o *Operator) resize(ctx context.Context, old, set *appsv1.StatefulSet) error {
-	if err := o.resizeClaims(ctx, old, set); err != nil {
+func (ap *applier) resize(ctx context.Context, old, set *appsv1.StatefulSet) error {
+	if err := ap.resizeClaims(ctx, old, set); err != nil {
 		return err
 	}
-	if err := o.releaseClaims(ctx, old); err != nil {
+	if err := ap.releaseClaims(ctx, old); err != nil {
 		return err
 	}
-	if err := o.deleteExactly(ctx, old, client.PropagationPolicy(metav1.DeletePropagationOrphan)); err != nil {
+	if err := ap.deleteExactly(ctx, old, client.PropagationPolicy(metav1.DeletePropagationOrphan)); err != nil {
 		return err
 	}
 	err := wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, orphanWithin, true, func(ctx context.Context) (bool, error) {
-		there, err := o.find(ctx, old)
+		there, err := ap.find(ctx, old)
 		return there == nil, err
 	})
 	switch {
@@ -304,15 +304,15 @@ func (o *Operator) resize(ctx context.Context, old, set *appsv1.StatefulSet) err
 	case err != nil:
 		return err
 	}
-	return refusedBy(set, o.apply(ctx, nil, set))
+	return refusedBy(set, ap.apply(ctx, nil, set))
 }
 
 // resizeClaims asks for the new sizes. Whether a claim can grow, or shrink, is for the API server to say.
-func (o *Operator) resizeClaims(ctx context.Context, old, set *appsv1.StatefulSet, options ...client.PatchOption) error {
+func (ap *applier) resizeClaims(ctx context.Context, old, set *appsv1.StatefulSet, options ...client.PatchOption) error {
 	for t, template := range set.Spec.VolumeClaimTemplates {
 		size, was := *template.Spec.Resources.Requests.Storage(), *old.Spec.VolumeClaimTemplates[t].Spec.Resources.Requests.Storage()
 		for i := range int(*old.Spec.Replicas) {
-			claim, err := o.claimOf(ctx, old, template.Name, i)
+			claim, err := ap.claimOf(ctx, old, template.Name, i)
 			if err != nil {
 				return err
 			}
@@ -322,7 +322,7 @@ func (o *Operator) resizeClaims(ctx context.Context, old, set *appsv1.StatefulSe
 			if !plan.MadeBySet(claim, old) {
 				return refusal(fmt.Sprintf("PersistentVolumeClaim %s was not made for this runtime, so it stays as it is: set its size to %s yourself", claim.Name, &size))
 			}
-			if err := o.patchExactly(ctx, claim, func() { claim.Spec.Resources.Requests[corev1.ResourceStorage] = size }, options...); err != nil {
+			if err := ap.patchExactly(ctx, claim, func() { claim.Spec.Resources.Requests[corev1.ResourceStorage] = size }, options...); err != nil {
 				return refusedBy(claim, err)
 			}
 		}
@@ -332,9 +332,9 @@ func (o *Operator) resizeClaims(ctx context.Context, old, set *appsv1.StatefulSe
 
 // releaseClaims makes sure that no claim goes with a StatefulSet. Orphaning alone would miss a claim that the garbage collector has not
 // seen yet.
-func (o *Operator) releaseClaims(ctx context.Context, set *appsv1.StatefulSet) error {
+func (ap *applier) releaseClaims(ctx context.Context, set *appsv1.StatefulSet) error {
 	if plan.TakesClaimsAlong(set) {
-		err := o.patchExactly(ctx, set, func() {
+		err := ap.patchExactly(ctx, set, func() {
 			set.Spec.PersistentVolumeClaimRetentionPolicy.WhenDeleted = appsv1.RetainPersistentVolumeClaimRetentionPolicyType
 		})
 		if err != nil {
@@ -342,11 +342,11 @@ func (o *Operator) releaseClaims(ctx context.Context, set *appsv1.StatefulSet) e
 		}
 	}
 	var claims corev1.PersistentVolumeClaimList
-	if err := o.Fresh.List(ctx, &claims, client.InNamespace(set.Namespace)); err != nil {
+	if err := ap.Fresh.List(ctx, &claims, client.InNamespace(set.Namespace)); err != nil {
 		return err
 	}
 	for _, claim := range claims.Items {
-		err := o.patchExactly(ctx, &claim, func() {
+		err := ap.patchExactly(ctx, &claim, func() {
 			claim.OwnerReferences = slices.DeleteFunc(claim.OwnerReferences, func(r metav1.OwnerReference) bool { return r.UID == set.UID })
 		})
 		if client.IgnoreNotFound(err) != nil {

@@ -19,7 +19,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	kube "sigs.k8s.io/controller-runtime/pkg/client"
+	k8s "sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 const (
@@ -29,6 +29,9 @@ const (
 
 // sessions are clients of the clusters' masters.
 type sessions struct {
+	*api
+	networks sync.Map // the wire.Network to a runtime's masters, by its UID
+
 	mu  sync.Mutex
 	all map[string]*session // by namespace/name
 }
@@ -53,13 +56,13 @@ type session struct {
 	retries retries
 }
 
-// sessionOf is the client of a cluster.
-func (o *Operator) sessionOf(c plan.Cluster) (*session, error) {
+// ofCluster is the client of a cluster.
+func (s *sessions) ofCluster(c plan.Cluster) (*session, error) {
 	masters, err := c.Masters()
 	if err != nil {
 		return nil, err
 	}
-	return o.sessions.of(c.Runtime.Namespace+"/"+c.Runtime.Name, o.networkOf(&metav1.ObjectMeta{Namespace: c.Runtime.Namespace, UID: c.Owner.UID}), masters)
+	return s.of(c.Runtime.Namespace+"/"+c.Runtime.Name, s.networkOf(&metav1.ObjectMeta{Namespace: c.Runtime.Namespace, UID: c.Owner.UID}), masters)
 }
 
 // of is the client of a cluster, whose masters have moved if their list has changed.
@@ -198,7 +201,7 @@ func (s *session) add(ctx context.Context, folder string, total *plan.Facts) err
 }
 
 // isOldMaster reports whether a master's pod has the journal, and that hash of the spec as it is now. One of release 0.5 has no hash.
-func isOldMaster(pod *corev1.Pod, runtime kube.Object, c plan.Cluster) bool {
+func isOldMaster(pod *corev1.Pod, runtime k8s.Object, c plan.Cluster) bool {
 	c.OldMaster = true
 	objects, err := c.Processes() // the caller reports the error
 	if err != nil || c.Durable != nil {

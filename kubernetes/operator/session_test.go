@@ -45,10 +45,10 @@ func TestDefaultsKeepTheOnlyJournal(t *testing.T) {
 				w.makeWritable()
 				w.round()
 				w.reread(w.runtime)
-				w.must(w.noteHolds(t.Context(), w.runtime, plan.Holds{}))
+				w.must(w.pending.noteHolds(t.Context(), w.runtime, plan.Holds{}))
 			}
 			w.reread(w.runtime)
-			cluster, err := w.read(t.Context(), w.runtime, w.dataset)
+			cluster, err := w.clusters.read(t.Context(), w.runtime, w.dataset)
 			w.must(err)
 			cluster.OldMaster = true
 			objects, err := cluster.Processes()

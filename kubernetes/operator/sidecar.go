@@ -32,10 +32,10 @@ import (
 )
 
 // injects is the webhook that adds sidecars to the pods that ask for them: see package sidecar.
-type injects struct{ *Operator }
+type injects struct{ *api }
 
 // Handle implements [admission.Handler].
-func (in injects) Handle(ctx context.Context, r admission.Request) admission.Response {
+func (in *injects) Handle(ctx context.Context, r admission.Request) admission.Response {
 	var pod corev1.Pod
 	if err := json.Unmarshal(r.Object.Raw, &pod); err != nil {
 		return admission.Errored(http.StatusBadRequest, err)
@@ -74,9 +74,9 @@ func (in injects) Handle(ctx context.Context, r admission.Request) admission.Res
 }
 
 // whyNoSidecar returns why a pod cannot have a sidecar for a target, or "".
-func (o *Operator) whyNoSidecar(pod *corev1.Pod, t *target) string {
+func (a *api) whyNoSidecar(pod *corev1.Pod, t *target) string {
 	// This version came with Kubernetes 1.29. Earlier ones would take the sidecar for an init container that never ends.
-	_, err := o.RESTMapper().RESTMapping(schema.GroupKind{Group: "flowcontrol.apiserver.k8s.io", Kind: "FlowSchema"}, "v1")
+	_, err := a.RESTMapper().RESTMapping(schema.GroupKind{Group: "flowcontrol.apiserver.k8s.io", Kind: "FlowSchema"}, "v1")
 	switch {
 	case meta.IsNoMatchError(err):
 		return "native sidecars need Kubernetes 1.29"
@@ -89,12 +89,12 @@ func (o *Operator) whyNoSidecar(pod *corev1.Pod, t *target) string {
 }
 
 // sidecarResources are those of the runtime's mounts, fitted into the pod's namespace.
-func (o *Operator) sidecarResources(ctx context.Context, namespace string, dataset client.ObjectKey) (corev1.ResourceRequirements, error) {
+func (i *injects) sidecarResources(ctx context.Context, namespace string, dataset client.ObjectKey) (corev1.ResourceRequirements, error) {
 	var pods plan.Pods
-	if runtime, _ := o.findObject(ctx, "GooseFSRuntime", dataset); runtime != nil {
+	if runtime, _ := i.findObject(ctx, "GooseFSRuntime", dataset); runtime != nil {
 		pods, _ = plan.PodsOf(runtime.Object["spec"], nil) // its status says what is wrong
 	}
-	e, err := o.environment(ctx, namespace)
+	e, err := i.environment(ctx, namespace)
 	resources, _ := e.Resources(defaults.Mount, pods.Fuse.Resources, 0)
 	return resources, err
 }
@@ -109,7 +109,7 @@ type target struct {
 }
 
 // targetOf returns nil for a volume that is not of goosefs. It refuses one of which that cannot be told yet.
-func (o *Operator) targetOf(ctx context.Context, pod *corev1.Pod, v corev1.Volume) (*target, error) {
+func (a *api) targetOf(ctx context.Context, pod *corev1.Pod, v corev1.Volume) (*target, error) {
 	if key := inlineDataset(pod, v); key.Name != "" {
 		return withAttributes(&target{dataset: key, readOnly: v.CSI.ReadOnly != nil && *v.CSI.ReadOnly, bound: true}, v.CSI.VolumeAttributes)
 	}
@@ -119,8 +119,8 @@ func (o *Operator) targetOf(ctx context.Context, pod *corev1.Pod, v corev1.Volum
 	key := client.ObjectKey{Namespace: pod.Namespace, Name: v.PersistentVolumeClaim.ClaimName}
 	early := refusal(fmt.Sprintf("the claim %s has no volume yet, so it is not known whether the pod needs a sidecar for it: create the pod when it has", key.Name))
 	var claim corev1.PersistentVolumeClaim
-	if err := o.Fresh.Get(ctx, key, &claim); apierrors.IsNotFound(err) { // that of a Dataset comes when it is bound
-		dataset, err := o.findObject(ctx, "Dataset", key)
+	if err := a.Fresh.Get(ctx, key, &claim); apierrors.IsNotFound(err) { // that of a Dataset comes when it is bound
+		dataset, err := a.findObject(ctx, "Dataset", key)
 		switch {
 		case err != nil:
 			return nil, err
@@ -131,7 +131,7 @@ func (o *Operator) targetOf(ctx context.Context, pod *corev1.Pod, v corev1.Volum
 	} else if err != nil {
 		return nil, err
 	}
-	volume, err := o.volumeFor(ctx, &claim)
+	volume, err := a.volumeFor(ctx, &claim)
 	switch {
 	case err != nil:
 		return nil, err
@@ -141,7 +141,7 @@ func (o *Operator) targetOf(ctx context.Context, pod *corev1.Pod, v corev1.Volum
 		return nil, nil
 	}
 	t := &target{
-		dataset: o.datasetOf(volume), bound: volume.Spec.ClaimRef != nil && volume.Spec.ClaimRef.UID == claim.UID,
+		dataset: a.datasetOf(volume), bound: volume.Spec.ClaimRef != nil && volume.Spec.ClaimRef.UID == claim.UID,
 		readOnly: v.PersistentVolumeClaim.ReadOnly || volume.Spec.CSI.ReadOnly || slices.Contains(volume.Spec.MountOptions, "ro") || volume.Spec.CSI.VolumeAttributes["reference"] != "",
 	}
 	if namesBucket(volume) {
@@ -152,16 +152,16 @@ func (o *Operator) targetOf(ctx context.Context, pod *corev1.Pod, v corev1.Volum
 }
 
 // volumeFor returns the volume that a claim names, or that is reserved for it; nil if there is none.
-func (o *Operator) volumeFor(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*corev1.PersistentVolume, error) {
+func (a *api) volumeFor(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*corev1.PersistentVolume, error) {
 	if claim.Spec.VolumeName != "" {
 		volume := volumeNamed(claim.Spec.VolumeName)
-		if err := o.Fresh.Get(ctx, client.ObjectKeyFromObject(volume), volume); err != nil {
+		if err := a.Fresh.Get(ctx, client.ObjectKeyFromObject(volume), volume); err != nil {
 			return nil, client.IgnoreNotFound(err)
 		}
 		return volume, nil
 	}
 	var all corev1.PersistentVolumeList
-	err := o.List(ctx, &all, client.UnsafeDisableDeepCopy)
+	err := a.List(ctx, &all, client.UnsafeDisableDeepCopy)
 	for _, volume := range all.Items {
 		if ref := volume.Spec.ClaimRef; ref != nil && ref.Namespace == claim.Namespace && ref.Name == claim.Name && (ref.UID == "" || ref.UID == claim.UID) {
 			return volume.DeepCopy(), nil
@@ -184,7 +184,13 @@ func withAttributes(t *target, attributes map[string]string) (*target, error) {
 }
 
 // sidecars writes the Secrets that the sidecars of a pod wait for, and renews the certificates in them. They go with the pod.
-type sidecars struct{ *Operator }
+type sidecars struct {
+	*api
+	events   *events
+	clusters *clusters
+	applier  *applier
+	buckets  *buckets
+}
 
 const (
 	// runtimeOfSecret, of such a Secret, has the name of the runtime that it was made for.
@@ -197,7 +203,7 @@ func hasSidecars(object client.Object) bool {
 }
 
 // Reconcile supplies the sidecars of one pod.
-func (s sidecars) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
+func (s *sidecars) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	var pod corev1.Pod
 	if err := s.Fresh.Get(ctx, r.NamespacedName, &pod); err != nil || pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
@@ -214,7 +220,7 @@ func (s sidecars) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, e
 			return ctrl.Result{}, err
 		}
 		if ok && pod.Spec.NodeName != "" { // until then it waits for its claim
-			s.warn(&pod, "NoMount", "%s", refused)
+			s.events.warn(&pod, "NoMount", "%s", refused)
 		}
 		if !supplied {
 			next = soon
@@ -224,7 +230,7 @@ func (s sidecars) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, e
 }
 
 // supply writes the Secret of one sidecar, and reports whether it is there. The reports of its dataset say what it waits for otherwise.
-func (s sidecars) supply(ctx context.Context, pod *corev1.Pod, v corev1.Volume, name string) (bool, error) {
+func (s *sidecars) supply(ctx context.Context, pod *corev1.Pod, v corev1.Volume, name string) (bool, error) {
 	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: pod.Namespace, Name: name}}
 	if err := s.Fresh.Get(ctx, client.ObjectKeyFromObject(secret), secret); client.IgnoreNotFound(err) != nil {
 		return false, err
@@ -232,7 +238,7 @@ func (s sidecars) supply(ctx context.Context, pod *corev1.Pod, v corev1.Volume, 
 	if secret.UID != "" && !metav1.IsControlledBy(secret, pod) {
 		return false, refusal("the Secret " + name + " is another pod's: create this pod from its template, not as a copy of one that has a sidecar")
 	}
-	if lacksCertificate(secret) { // its sidecar would not use one, and [Operator.findUncertified] has to know
+	if lacksCertificate(secret) { // its sidecar would not use one, and [runtimes.findUncertified] has to know
 		return true, nil
 	}
 	t, err := s.targetOf(ctx, pod, v)
@@ -250,7 +256,7 @@ func (s sidecars) supply(ctx context.Context, pod *corev1.Pod, v corev1.Volume, 
 	if dataset == nil {
 		return false, err
 	}
-	c, err := s.read(ctx, runtime, dataset)
+	c, err := s.clusters.read(ctx, runtime, dataset)
 	if err != nil {
 		return false, refusal(err.Error())
 	}
@@ -258,7 +264,7 @@ func (s sidecars) supply(ctx context.Context, pod *corev1.Pod, v corev1.Volume, 
 		return false, err
 	}
 	if c.Uncertified = c.Record.TLS == plan.TLSOptional; c.Record.Isolated && runtime.GetNamespace() != pod.Namespace {
-		if _, err := s.put(ctx, runtime, c.SidecarPolicy(pod.Namespace)); err != nil {
+		if _, err := s.applier.put(ctx, runtime, c.SidecarPolicy(pod.Namespace)); err != nil {
 			return false, err
 		}
 	}
@@ -275,7 +281,7 @@ func (s sidecars) supply(ctx context.Context, pod *corev1.Pod, v corev1.Volume, 
 }
 
 // runtimeFor returns the runtime of a sidecar, or nil while there is none that it may use. It keeps the one that it was given.
-func (s sidecars) runtimeFor(ctx context.Context, t *target, secret *corev1.Secret) (*unstructured.Unstructured, error) {
+func (s *sidecars) runtimeFor(ctx context.Context, t *target, secret *corev1.Secret) (*unstructured.Unstructured, error) {
 	if t.bucket == nil {
 		if secret.UID == "" && !s.hasSource(ctx, t.dataset) {
 			return nil, nil
@@ -284,7 +290,7 @@ func (s sidecars) runtimeFor(ctx context.Context, t *target, secret *corev1.Secr
 	}
 	name, version := secret.Annotations[runtimeOfSecret], ""
 	if name == "" {
-		r, err := buckets(s).request(ctx, t.bucket)
+		r, err := s.buckets.request(ctx, t.bucket)
 		if _, refused := err.(refusal); refused {
 			return nil, nil // the volume's round reports it
 		} else if err != nil {
@@ -312,7 +318,7 @@ func settingsOf(c plan.Cluster, path string) sidecar.Settings {
 }
 
 // filesFor returns the contents of a sidecar's Secret, or nil while the runtime lacks its configuration.
-func (s sidecars) filesFor(ctx context.Context, runtime client.Object, c plan.Cluster, settings sidecar.Settings) (map[string][]byte, error) {
+func (s *sidecars) filesFor(ctx context.Context, runtime client.Object, c plan.Cluster, settings sidecar.Settings) (map[string][]byte, error) {
 	config, err := s.findOwn(ctx, runtime, c.ConfigMapName())
 	if config == nil {
 		return nil, err

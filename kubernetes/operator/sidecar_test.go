@@ -23,7 +23,7 @@ func (n *tenant) inject(name, spec, volume string) (*corev1.Pod, admission.Respo
 	r.Object.Raw, err = yaml.YAMLToJSON(fmt.Appendf(nil, `{metadata: {name: %s, namespace: %s, labels: {serverless.fluid.io/inject: "true"}}, spec: {%s nodeName: node,
   initContainers: [{name: first, image: c}], containers: [{name: c, image: c, volumeMounts: [{name: v, mountPath: /data}]}], volumes: [{name: other, emptyDir: {}}, {name: v, %s}]}}`, name, n.namespace, spec, volume))
 	n.must(err)
-	answer := injects{n.Operator}.Handle(n.t.Context(), r)
+	answer := n.injects.Handle(n.t.Context(), r)
 	text, err := json.Marshal(answer.Patches)
 	n.must(err)
 	patch, err := jsonpatch.DecodePatch(text)
@@ -38,7 +38,7 @@ func (n *tenant) inject(name, spec, volume string) (*corev1.Pod, admission.Respo
 // supplied runs a round for a pod, and returns the Secret of its sidecar, or nil.
 func (n *tenant) supplied(pod *corev1.Pod) *corev1.Secret {
 	n.t.Helper()
-	_, err := sidecars{n.Operator}.Reconcile(n.t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(pod)})
+	_, err := n.sidecars.Reconcile(n.t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(pod)})
 	n.must(err)
 	for _, v := range pod.Spec.Volumes {
 		if v.Secret != nil {
@@ -91,7 +91,7 @@ func sidecarOfAJob(t *testing.T, i *installation) {
 	}
 	n.supplied(copied)
 	n.hears(1, "is another pod's")
-	if all, err := n.mountNodes(t.Context(), n.get("GooseFSRuntime")); err != nil || len(all.Used) > 0 {
+	if all, err := n.nodes.mountNodes(t.Context(), n.get("GooseFSRuntime")); err != nil || len(all.Used) > 0 {
 		t.Errorf("sidecars ask for mounts on %v: %v", all.Used, err)
 	}
 }

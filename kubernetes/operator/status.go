@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"goosefs/internal/manifest"
-	"goosefs/kubernetes/internal/diagnose"
 	"goosefs/kubernetes/plan"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -23,12 +22,12 @@ import (
 )
 
 // look counts the pods that do their job. A set that is missing, or that only has the name of the runtime's, counts as one missing pod.
-func (o *Operator) look(ctx context.Context, runtime client.Object) (seen plan.Seen, err error) {
+func (rs *runtimes) look(ctx context.Context, runtime client.Object) (seen plan.Seen, err error) {
 	missing := plan.Count{Desired: 1}
 	seen.Masters, seen.Workers, seen.Mounts = missing, missing, missing
 	for suffix, into := range map[string]*plan.Count{"-master": &seen.Masters, "-worker": &seen.Workers} {
 		var set appsv1.StatefulSet
-		own, err := o.getOwn(ctx, runtime, suffix, &set)
+		own, err := rs.getOwn(ctx, runtime, suffix, &set)
 		if err != nil {
 			return seen, err
 		}
@@ -37,7 +36,7 @@ func (o *Operator) look(ctx context.Context, runtime client.Object) (seen plan.S
 		}
 	}
 	var mounts appsv1.DaemonSet
-	own, err := o.getOwn(ctx, runtime, "-fuse", &mounts)
+	own, err := rs.getOwn(ctx, runtime, "-fuse", &mounts)
 	if own && mounts.Status.ObservedGeneration > 0 {
 		seen.Mounts = plan.Count{Desired: int64(mounts.Status.DesiredNumberScheduled), Ready: int64(mounts.Status.NumberReady)}
 	}
@@ -45,24 +44,24 @@ func (o *Operator) look(ctx context.Context, runtime client.Object) (seen plan.S
 }
 
 // writeStatuses writes the status of both objects, if it has changed.
-func (o *Operator) writeStatuses(ctx context.Context, runtime, dataset *unstructured.Unstructured, d manifest.Dataset, seen plan.Seen) error {
+func (rs *runtimes) writeStatuses(ctx context.Context, runtime, dataset *unstructured.Unstructured, d manifest.Dataset, seen plan.Seen) error {
 	seen.Loss = lossOf(runtime)
 	before, _ := runtime.Object["status"].(map[string]any)
-	err := o.writeStatus(ctx, runtime, plan.RuntimeStatus(runtime.GetName(), before, seen, time.Now()))
+	err := rs.writeStatus(ctx, runtime, plan.RuntimeStatus(runtime.GetName(), before, seen, time.Now()))
 	d.Name, d.Namespace = dataset.GetName(), dataset.GetNamespace()
 	before, _ = dataset.Object["status"].(map[string]any)
-	return errors.Join(err, o.writeStatus(ctx, dataset, plan.DatasetStatus(d, before, seen, time.Now())))
+	return errors.Join(err, rs.writeStatus(ctx, dataset, plan.DatasetStatus(d, before, seen, time.Now())))
 }
 
 // unbound records that a dataset has no runtime.
-func (o *Operator) unbound(ctx context.Context, dataset *unstructured.Unstructured) error {
+func (rs *runtimes) unbound(ctx context.Context, dataset *unstructured.Unstructured) error {
 	if phase, _, _ := unstructured.NestedString(dataset.Object, "status", "phase"); phase == "NotBound" && !hasOwnCondition(dataset) {
 		return nil
 	}
 	if servedByOthers(dataset) {
 		return nil
 	}
-	return o.writeStatus(ctx, dataset, map[string]any{"phase": "NotBound", "runtimes": nil, "cacheStates": nil, "ufsTotal": nil, "conditions": nil})
+	return rs.writeStatus(ctx, dataset, map[string]any{"phase": "NotBound", "runtimes": nil, "cacheStates": nil, "ufsTotal": nil, "conditions": nil})
 }
 
 // hasOwnCondition reports whether a dataset has a condition Ready that the operator wrote. Those of Fluid also have a time of update.
@@ -80,7 +79,7 @@ func servedByOthers(dataset *unstructured.Unstructured) bool {
 	return len(runtimes) > 0 && !slices.ContainsFunc(runtimes, func(r any) bool { m, _ := r.(map[string]any); return m["type"] == "goosefs" })
 }
 
-func (o *Operator) writeStatus(ctx context.Context, u *unstructured.Unstructured, status map[string]any) error {
+func (a *api) writeStatus(ctx context.Context, u *unstructured.Unstructured, status map[string]any) error {
 	before, _ := json.Marshal(u.Object["status"])
 	patch := map[string]any{"status": status}
 	text, err := json.Marshal(patch)
@@ -97,7 +96,7 @@ func (o *Operator) writeStatus(ctx context.Context, u *unstructured.Unstructured
 	if now, _ := json.Marshal(merged); string(now) == string(before) {
 		return nil
 	}
-	return client.IgnoreNotFound(o.Status().Patch(ctx, after, client.RawPatch("application/merge-patch+json", text)))
+	return client.IgnoreNotFound(a.Status().Patch(ctx, after, client.RawPatch("application/merge-patch+json", text)))
 }
 
 // readiness returns the reason and the message of the condition Ready.
@@ -118,39 +117,39 @@ func conditionOfType(u *unstructured.Unstructured, kind string) (reason, message
 
 // show gives pods a volume and a claim, and says whether the next round has more to do about them. Neither holds data: they only lead
 // to the mount.
-func (o *Operator) show(ctx context.Context, runtime client.Object, c plan.Cluster) (replaced bool, err error) {
+func (rs *runtimes) show(ctx context.Context, runtime client.Object, c plan.Cluster) (replaced bool, err error) {
 	if now := c.JournalProperties(); len(c.Record.Journal) < len(now) { // an earlier operator has noted fewer
 		c.Record.Journal = now
-		if _, err := o.keepRecord(ctx, runtime, c.Record); err != nil {
+		if _, err := rs.keepRecord(ctx, runtime, c.Record); err != nil {
 			return false, err
 		}
 	}
-	if o.bucketOf(runtime) != "" { // the user has made both
+	if rs.bucketOf(runtime) != "" { // the user has made both
 		return false, nil
 	}
 	volume, claim := c.Volume()
-	there, err := o.findOwn(ctx, runtime, volume)
+	there, err := rs.findOwn(ctx, runtime, volume)
 	if err != nil {
 		return false, err
 	}
 	if old, ok := there.(*corev1.PersistentVolume); ok && old.Status.Phase == corev1.VolumeReleased { // its claim was deleted, and no other can bind it
-		return true, o.deleteExactly(ctx, old)
+		return true, rs.deleteExactly(ctx, old)
 	}
-	if replaced, err = o.put(ctx, runtime, volume); err != nil {
+	if replaced, err = rs.applier.put(ctx, runtime, volume); err != nil {
 		return false, err
 	}
 	if replaced { // Fluid's volume stays while its claim is bound to it
-		_, err := o.deleteOwn(ctx, runtime, claim)
+		_, err := rs.deleteOwn(ctx, runtime, claim)
 		return true, err
 	}
-	return o.put(ctx, runtime, claim)
+	return rs.applier.put(ctx, runtime, claim)
 }
 
 // whyNoPod is the API server's reason against a pod of a StatefulSet or a DaemonSet; "" if it has none, or cannot be asked.
-func (o *Operator) whyNoPod(ctx context.Context, object plan.Object) string {
+func (a *api) whyNoPod(ctx context.Context, object plan.Object) string {
 	pod := plan.SamplePod(object)
 	standardAccount := pod.Spec.ServiceAccountName == ""
-	err := o.Create(ctx, pod, client.DryRunAll)
+	err := a.Create(ctx, pod, client.DryRunAll)
 	if !apierrors.IsInvalid(err) && !apierrors.IsForbidden(err) {
 		return ""
 	}
@@ -167,12 +166,12 @@ func (o *Operator) whyNoPod(ctx context.Context, object plan.Object) string {
 }
 
 // explainPods tells why pods of a runtime are missing or do not start, and returns the reason for the first that Kubernetes refuses.
-func (o *Operator) explainPods(ctx context.Context, runtime client.Object, objects []plan.Object) (refused string, err error) {
+func (rs *runtimes) explainPods(ctx context.Context, runtime client.Object, objects []plan.Object) (refused string, err error) {
 	for _, object := range objects {
 		if plan.TemplateOf(object) == nil {
 			continue
 		}
-		there, err := o.findIfOwn(ctx, runtime, object)
+		there, err := rs.findIfOwn(ctx, runtime, object)
 		if err != nil {
 			return "", err
 		}
@@ -184,24 +183,24 @@ func (o *Operator) explainPods(ctx context.Context, runtime client.Object, objec
 			missing = set.Status.CurrentNumberScheduled < set.Status.DesiredNumberScheduled
 		}
 		if missing && refused == "" {
-			refused = o.whyNoPod(ctx, object)
+			refused = rs.whyNoPod(ctx, object)
 		}
 	}
 	if refused != "" {
-		o.warn(runtime, "NoPods", "%s", refused)
+		rs.events.warn(runtime, "NoPods", "%s", refused)
 	}
 	var pods corev1.PodList
-	if err := o.Fresh.List(ctx, &pods, client.InNamespace(runtime.GetNamespace()), client.MatchingLabels{"app": "goosefs", "release": runtime.GetName()}); err != nil {
+	if err := rs.Fresh.List(ctx, &pods, client.InNamespace(runtime.GetNamespace()), client.MatchingLabels{"app": "goosefs", "release": runtime.GetName()}); err != nil {
 		return "", err
 	}
 	for _, pod := range pods.Items {
 		for _, c := range pod.Status.Conditions {
 			if c.Type == corev1.PodScheduled && c.Reason == corev1.PodReasonUnschedulable {
-				o.note(runtime, "NotScheduled", "pod %s waits for a node: %s", pod.Name, c.Message)
+				rs.events.note(runtime, "NotScheduled", "pod %s waits for a node: %s", pod.Name, c.Message)
 			}
 		}
 		if why := plan.WhyNoFolder(&pod); why != "" {
-			o.warn(runtime, "NoFolder", "%s", why)
+			rs.events.warn(runtime, "NoFolder", "%s", why)
 			refused = cmp.Or(refused, why)
 		}
 	}
@@ -211,7 +210,7 @@ func (o *Operator) explainPods(ctx context.Context, runtime client.Object, objec
 // whyPending explains why a master or a worker does not run.
 func whyPending(c plan.Cluster, pods []corev1.Pod) string {
 	for _, pod := range pods {
-		if why := diagnose.Pod(&pod); why != "" {
+		if why := podProblem(&pod); why != "" {
 			return why
 		}
 	}

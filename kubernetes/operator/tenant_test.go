@@ -51,7 +51,7 @@ func newInstallation(t *testing.T) *installation {
 // tenant is a namespace with a Dataset and a GooseFSRuntime, whose rounds the test runs. It stands in for the controllers of
 // StatefulSets and of garbage, as far as they make and delete pods and claims. No master ever answers.
 type tenant struct {
-	*Operator
+	*reconcilers
 	t               *testing.T
 	admin           client.Client
 	namespace, name string
@@ -79,7 +79,7 @@ func (i *installation) tenantIn(t *testing.T, namespace, name string) *tenant {
 		n.deleted = true
 		return n.afterDelete()
 	}})
-	n.Operator = &Operator{Client: c, Fresh: c, Events: n.events, Options: plan.Options{Image: "goosefs", NodeFolder: "/run/goosefs", HostPaths: &[]string{"/mnt", "/dev/shm"}}}
+	n.reconcilers = (&Operator{Client: c, Fresh: c, Events: n.events, Options: plan.Options{Image: "goosefs", NodeFolder: "/run/goosefs", HostPaths: &[]string{"/mnt", "/dev/shm"}}}).connect()
 	n.dataset(`mounts: [{name: data, mountPoint: "https://example.org/data/"}]`)
 	return n
 }
@@ -170,7 +170,7 @@ func (n *tenant) settle() (refused string) {
 func (n *tenant) cluster() plan.Cluster {
 	n.t.Helper()
 	runtime := n.get("GooseFSRuntime")
-	c, err := n.read(n.t.Context(), runtime, n.get("Dataset"))
+	c, err := n.clusters.read(n.t.Context(), runtime, n.get("Dataset"))
 	n.must(err)
 	c.Record, _, err = n.recall(n.t.Context(), runtime)
 	n.must(err)

@@ -28,7 +28,7 @@ func templateOf(objects []plan.Object, runtime client.Object, role string) *core
 }
 
 // keepPods decides [plan.Cluster.Kept], and returns the names of the pods that are to be updated in place now: see package rollout.
-func (o *Operator) keepPods(ctx context.Context, runtime client.Object, c *plan.Cluster, pods map[string][]corev1.Pod) (inPlace []string, err error) {
+func (rs *runtimes) keepPods(ctx context.Context, runtime client.Object, c *plan.Cluster, pods map[string][]corev1.Pod) (inPlace []string, err error) {
 	masters, workers := pods["master"], pods["worker"]
 	single := len(masters) == 1 && c.Runtime.Master.Replicas == 1 && len(c.Pods.Master.Claims) == 0
 	c.OldMaster = single && isOldMaster(&masters[0], runtime, *c)
@@ -50,14 +50,14 @@ func (o *Operator) keepPods(ctx context.Context, runtime client.Object, c *plan.
 	next := slices.IndexFunc(workers, func(p corev1.Pod) bool { return p.Spec.Containers[0].Image != c.Image })
 	edited, restarting := some(func(p *corev1.Pod) bool { return !rollout.Unedited(p, template) }), some(rollout.Restarting)
 	if next < 0 {
-		o.waits.Delete(runtime.GetUID())
+		rs.waits.Delete(runtime.GetUID())
 	}
 	if edited || next < 0 && !restarting {
 		return inPlace, nil
 	}
 	c.Kept.Workers = true
 	switch {
-	case next < 0 || !o.readingPauses(ctx, runtime, masters):
+	case next < 0 || !rs.readingPauses(ctx, runtime, masters):
 	case some(func(p *corev1.Pod) bool { return rollout.NeedsNewPod(p, template) }), plan.Serving(workers) < len(workers)-1:
 		c.Kept.Workers = false // the StatefulSet replaces them
 	case !restarting && !c.Holds.WorkerUpdate:
@@ -73,23 +73,23 @@ func (o *Operator) keepPods(ctx context.Context, runtime client.Object, c *plan.
 }
 
 // readingPauses reports whether the workers' wait is over.
-func (o *Operator) readingPauses(ctx context.Context, runtime client.Object, masters []corev1.Pod) bool {
+func (rs *runtimes) readingPauses(ctx context.Context, runtime client.Object, masters []corev1.Pod) bool {
 	if runtime.GetAnnotations()[upgradeNote] == "now" {
 		return true
 	}
-	wait, _ := o.waits.LoadOrStore(runtime.GetUID(), &rollout.Wait{})
-	bytes, err := o.bytesRead(ctx, runtime, masters)
+	wait, _ := rs.waits.LoadOrStore(runtime.GetUID(), &rollout.Wait{})
+	bytes, err := rs.bytesRead(ctx, runtime, masters)
 	over := wait.(*rollout.Wait).Over(bytes, err == nil, time.Now())
 	if !over {
-		o.note(runtime, "UpgradeWaits", "the workers get the new image when nothing has been read for %s, or after %s; the annotation %s=now ends the wait",
+		rs.events.note(runtime, "UpgradeWaits", "the workers get the new image when nothing has been read for %s, or after %s; the annotation %s=now ends the wait",
 			rollout.Pause, rollout.LongestWait, upgradeNote)
 	}
 	return over
 }
 
 // bytesRead is a number that changes when programs read.
-func (o *Operator) bytesRead(ctx context.Context, runtime client.Object, masters []corev1.Pod) (int64, error) {
-	s, err := o.sessionAt(runtime, masters)
+func (rs *runtimes) bytesRead(ctx context.Context, runtime client.Object, masters []corev1.Pod) (int64, error) {
+	s, err := rs.sessions.at(runtime, masters)
 	if s == nil {
 		return 0, errors.Join(errors.New("no master runs"), err)
 	}
@@ -104,14 +104,14 @@ func (o *Operator) bytesRead(ctx context.Context, runtime client.Object, masters
 }
 
 // updatePods changes what can be changed in pods that keep running.
-func (o *Operator) updatePods(ctx context.Context, runtime client.Object, objects []plan.Object, pods map[string][]corev1.Pod, inPlace []string) error {
+func (rs *runtimes) updatePods(ctx context.Context, runtime client.Object, objects []plan.Object, pods map[string][]corev1.Pod, inPlace []string) error {
 	for role, all := range pods {
 		for _, pod := range all {
 			before := pod.DeepCopy()
 			pod = *pod.DeepCopy()
 			rollout.Adopt(&pod, templateOf(objects, runtime, role))
 			if slices.Contains(inPlace, pod.Name) {
-				set, err := o.findIfOwn(ctx, runtime, setOf(runtime, "-"+role))
+				set, err := rs.findIfOwn(ctx, runtime, setOf(runtime, "-"+role))
 				if set == nil {
 					return err
 				}
@@ -122,9 +122,9 @@ func (o *Operator) updatePods(ctx context.Context, runtime client.Object, object
 			}
 			// A strategic patch leaves alone the fields of a container that this program does not know.
 			patch := client.StrategicMergeFrom(before, client.MergeFromWithOptimisticLock{})
-			switch err := o.Patch(ctx, &pod, patch); {
+			switch err := rs.Patch(ctx, &pod, patch); {
 			case apierrors.IsForbidden(err):
-				o.warn(runtime, "NotUpdated", "running pods cannot be updated: install the operator's current rights: %s", err)
+				rs.events.warn(runtime, "NotUpdated", "running pods cannot be updated: install the operator's current rights: %s", err)
 				return nil
 			case !apierrors.IsConflict(err) && client.IgnoreNotFound(err) != nil:
 				return err

@@ -30,16 +30,16 @@ type user struct {
 func (u user) needsDriver() bool { return demand.Needs(u.Pod) && !sidecar.Serves(u.volume) }
 
 // usersOf finds those of a runtime, through any kind of volume. A runtime that is superseded has only the pods that are older.
-func (o *Operator) usersOf(ctx context.Context, runtime client.Object) (all users, err error) {
+func (a *api) usersOf(ctx context.Context, runtime client.Object) (all users, err error) {
 	var volumes corev1.PersistentVolumeList
-	if err := o.List(ctx, &volumes, client.UnsafeDisableDeepCopy); err != nil {
+	if err := a.List(ctx, &volumes, client.UnsafeDisableDeepCopy); err != nil {
 		return all, err
 	}
 	key := client.ObjectKeyFromObject(runtime)
 	claims := map[string][]string{key.Namespace: {key.Name}} // by namespace; pods may wait for the runtime's own
 	for i := range volumes.Items {
 		v := &volumes.Items[i]
-		if v.Name != o.bucketOf(runtime) && (namesBucket(v) || o.datasetOf(v) != key) {
+		if v.Name != a.bucketOf(runtime) && (namesBucket(v) || a.datasetOf(v) != key) {
 			continue
 		}
 		if all.volumes = append(all.volumes, v); v.Spec.ClaimRef != nil {
@@ -48,7 +48,7 @@ func (o *Operator) usersOf(ctx context.Context, runtime client.Object) (all user
 	}
 	superseded, _ := time.Parse(time.RFC3339, runtime.GetAnnotations()[supersededAt])
 	for namespace, names := range claims {
-		pods, err := o.podsUsing(ctx, namespace, func(pod *corev1.Pod, v corev1.Volume) bool {
+		pods, err := a.podsUsing(ctx, namespace, func(pod *corev1.Pod, v corev1.Volume) bool {
 			return (slices.Contains(names, demand.ClaimOf(pod, v)) || inlineDataset(pod, v) == key) &&
 				(superseded.IsZero() || pod.CreationTimestamp.Time.Before(superseded.Add(clockSkew)))
 		})
@@ -60,18 +60,18 @@ func (o *Operator) usersOf(ctx context.Context, runtime client.Object) (all user
 }
 
 // usersOfVolume finds the pods that use the claim of a volume.
-func (o *Operator) usersOfVolume(ctx context.Context, volume *corev1.PersistentVolume) (all users, err error) {
+func (b *buckets) usersOfVolume(ctx context.Context, volume *corev1.PersistentVolume) (all users, err error) {
 	all.volumes = []*corev1.PersistentVolume{volume}
 	if claim := volume.Spec.ClaimRef; claim != nil && volume.Status.Phase != corev1.VolumeReleased { // then a claim of that name is another one
-		all.pods, err = o.podsUsing(ctx, claim.Namespace, func(pod *corev1.Pod, v corev1.Volume) bool { return demand.ClaimOf(pod, v) == claim.Name })
+		all.pods, err = b.podsUsing(ctx, claim.Namespace, func(pod *corev1.Pod, v corev1.Volume) bool { return demand.ClaimOf(pod, v) == claim.Name })
 	}
 	return all, err
 }
 
 // podsUsing returns the pods of a namespace with each volume for which uses is true.
-func (o *Operator) podsUsing(ctx context.Context, namespace string, uses func(*corev1.Pod, corev1.Volume) bool) (found []user, err error) {
+func (a *api) podsUsing(ctx context.Context, namespace string, uses func(*corev1.Pod, corev1.Volume) bool) (found []user, err error) {
 	var pods corev1.PodList
-	err = o.cached().List(ctx, &pods, client.InNamespace(namespace), client.UnsafeDisableDeepCopy)
+	err = a.cached().List(ctx, &pods, client.InNamespace(namespace), client.UnsafeDisableDeepCopy)
 	for i := range pods.Items {
 		for _, v := range pods.Items[i].Spec.Volumes {
 			if uses(&pods.Items[i], v) {
@@ -83,11 +83,11 @@ func (o *Operator) podsUsing(ctx context.Context, namespace string, uses func(*c
 }
 
 // cached reads from the manager's cache, if there is one. Its pods may have been through [demand.Slim].
-func (o *Operator) cached() client.Reader {
-	if o.cache == nil {
-		return o.Fresh
+func (a *api) cached() client.Reader {
+	if a.cache == nil {
+		return a.Fresh
 	}
-	return o.cache
+	return a.cache
 }
 
 // inlineDataset is the dataset of a volume that a pod describes itself, or the zero value.
@@ -99,9 +99,9 @@ func inlineDataset(pod *corev1.Pod, v corev1.Volume) client.ObjectKey {
 }
 
 // datasetOf is the dataset that a volume shows to new pods, or the zero value. For a bucket it is only a hint: see [buckets].
-func (o *Operator) datasetOf(volume *corev1.PersistentVolume) client.ObjectKey {
+func (a *api) datasetOf(volume *corev1.PersistentVolume) client.ObjectKey {
 	if name := volume.Annotations[currentNote]; namesBucket(volume) && name != "" {
-		return client.ObjectKey{Namespace: o.namespace(), Name: name}
+		return client.ObjectKey{Namespace: a.namespace(), Name: name}
 	}
 	if namespace, name, ok := plan.DatasetOf(volume); ok && !namesBucket(volume) {
 		return client.ObjectKey{Namespace: namespace, Name: name}
@@ -110,24 +110,24 @@ func (o *Operator) datasetOf(volume *corev1.PersistentVolume) client.ObjectKey {
 }
 
 // volumeOf returns the volume of the claim that a pod names, or nil if the caches do not know one.
-func (o *Operator) volumeOf(ctx context.Context, pod *corev1.Pod, v corev1.Volume) *corev1.PersistentVolume {
+func (a *api) volumeOf(ctx context.Context, pod *corev1.Pod, v corev1.Volume) *corev1.PersistentVolume {
 	var claim corev1.PersistentVolumeClaim
 	var volume corev1.PersistentVolume
 	name := demand.ClaimOf(pod, v)
-	if name == "" || o.Get(ctx, client.ObjectKey{Namespace: pod.Namespace, Name: name}, &claim) != nil ||
-		o.Get(ctx, client.ObjectKey{Name: claim.Spec.VolumeName}, &volume) != nil {
+	if name == "" || a.Get(ctx, client.ObjectKey{Namespace: pod.Namespace, Name: name}, &claim) != nil ||
+		a.Get(ctx, client.ObjectKey{Name: claim.Spec.VolumeName}, &volume) != nil {
 		return nil
 	}
 	return &volume
 }
 
 // datasetsOf maps a pod to the datasets that it uses. What the caches do not know yet is found by a later round.
-func (o *Operator) datasetsOf(ctx context.Context, object client.Object) (requests []ctrl.Request) {
+func (a *api) datasetsOf(ctx context.Context, object client.Object) (requests []ctrl.Request) {
 	pod := object.(*corev1.Pod)
 	for _, v := range pod.Spec.Volumes {
 		key := inlineDataset(pod, v)
-		if volume := o.volumeOf(ctx, pod, v); volume != nil {
-			key = o.datasetOf(volume)
+		if volume := a.volumeOf(ctx, pod, v); volume != nil {
+			key = a.datasetOf(volume)
 		}
 		if key.Name != "" {
 			requests = append(requests, ctrl.Request{NamespacedName: key})

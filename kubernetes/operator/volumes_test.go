@@ -65,7 +65,7 @@ func grants(t *testing.T, i *installation) {
 	}
 	granted := func(volume, pod string) string {
 		t.Helper()
-		_, err := buckets{n.Operator}.Reconcile(ctx, ctrl.Request{NamespacedName: client.ObjectKey{Name: volume}})
+		_, err := n.buckets.Reconcile(ctx, ctrl.Request{NamespacedName: client.ObjectKey{Name: volume}})
 		driver, user := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "goosefs-system", Name: pod}}, &corev1.Pod{ObjectMeta: n.at(pod)}
 		if n.must(err); !n.has(driver) || !n.has(user) {
 			t.Fatal("no pod")
@@ -132,7 +132,7 @@ func grants(t *testing.T, i *installation) {
 	granted("lake", "lake")
 	dataset := object("Dataset")
 	n.must(n.admin.Get(ctx, client.ObjectKeyFromObject(old), dataset))
-	c, err := n.read(ctx, old, dataset)
+	c, err := n.clusters.read(ctx, old, dataset)
 	if n.must(err); c.Dataset.Mounts[0].Options["aws.secretKey"] != "third" || c.Dataset.Mounts[0].Options["aws.sessionToken"] != "token" {
 		t.Errorf("the runtime with pending changes has %v", c.Dataset.Mounts[0].Options)
 	}
@@ -148,7 +148,7 @@ func reportsToUsers(t *testing.T, i *installation) {
 	round := func(seen plan.Seen, count int, words string) {
 		t.Helper()
 		n.must(n.writeStatuses(t.Context(), n.get("GooseFSRuntime"), n.get("Dataset"), n.cluster().Dataset, seen))
-		_, err := reports{n.Operator}.Reconcile(t.Context(), ctrl.Request{NamespacedName: n.key()})
+		_, err := n.reports.Reconcile(t.Context(), ctrl.Request{NamespacedName: n.key()})
 		n.must(err)
 		n.hears(count, words)
 	}
@@ -164,7 +164,7 @@ func reportsToUsers(t *testing.T, i *installation) {
 		t.Helper()
 		all, err := n.usersOf(t.Context(), n.get("GooseFSRuntime"))
 		n.must(err)
-		found, err := reports{n.Operator}.examine(t.Context(), n.get("GooseFSRuntime"), all.pods[0], map[string]notice{})
+		found, err := n.reports.examine(t.Context(), n.get("GooseFSRuntime"), all.pods[0], map[string]notice{})
 		if n.must(err); !strings.Contains(found.text, words) || words == "" && found.text != "" {
 			t.Fatalf("want %q, got %q", words, found.text)
 		}

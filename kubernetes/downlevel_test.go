@@ -1,4 +1,4 @@
-package downlevel
+package main
 
 import (
 	"errors"
@@ -46,7 +46,7 @@ func TestUnknownFieldsAreLeftOut(t *testing.T) {
 			other  = `{"kind":"Other","spec":{"wait":10}}`
 		)
 		server := &oldServer{unknown: [][2]string{{"wait", ".spec.wait"}, {"resize", `.spec.containers[name="a.b"].resize`}}}
-		to := Transport(server)
+		to := downlevelTransport(server)
 		expect := func(body, arrives string, requests int) {
 			t.Helper()
 			server.got = nil
@@ -66,14 +66,14 @@ func TestUnknownFieldsAreLeftOut(t *testing.T) {
 
 func TestOtherFailuresArrive(t *testing.T) {
 	server := &oldServer{unknown: [][2]string{{"wait", ".not.there"}}}
-	answer, err := apply(Transport(server), `{"wait":1}`)
+	answer, err := apply(downlevelTransport(server), `{"wait":1}`)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if said, _ := io.ReadAll(answer.Body); answer.StatusCode != 500 || !strings.Contains(string(said), ".not.there") || len(server.got) != 1 {
 		t.Errorf("%d %s after %d requests", answer.StatusCode, said, len(server.got))
 	}
-	if _, err := apply(Transport(server), `{"unreachable":1}`); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, err := apply(downlevelTransport(server), `{"unreachable":1}`); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("the error is %v", err)
 	}
 }

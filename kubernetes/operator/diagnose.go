@@ -1,5 +1,4 @@
-// Package diagnose says in one line why a pod does not run, from what Kubernetes tells of the pod and its node.
-package diagnose
+package operator
 
 import (
 	"cmp"
@@ -10,15 +9,17 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// Pod returns why a pod has no node, or one of its containers cannot run. It is empty while the pod runs, or is only starting.
-func Pod(pod *corev1.Pod) string {
+// These functions say in one line why a pod does not run, from what Kubernetes tells of the pod and its node.
+
+// podProblem returns why a pod has no node, or one of its containers cannot run. It is empty while the pod runs, or is only starting.
+func podProblem(pod *corev1.Pod) string {
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodScheduled && c.Reason == corev1.PodReasonUnschedulable {
 			return fmt.Sprintf("pod %s waits for a node: %s", pod.Name, c.Message)
 		}
 	}
 	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		if why := Container(s); why != "" {
+		if why := containerProblem(s); why != "" {
 			return fmt.Sprintf("pod %s: %s", pod.Name, why)
 		}
 	}
@@ -28,8 +29,8 @@ func Pod(pod *corev1.Pod) string {
 	return ""
 }
 
-// Container returns why a container has failed, or cannot start.
-func Container(s corev1.ContainerStatus) string {
+// containerProblem returns why a container has failed, or cannot start.
+func containerProblem(s corev1.ContainerStatus) string {
 	ended, waiting := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated), s.State.Waiting
 	switch {
 	case s.Ready:
@@ -42,9 +43,9 @@ func Container(s corev1.ContainerStatus) string {
 	return ""
 }
 
-// UserNamespace returns why a pod with hostUsers: false cannot use a FUSE mount on its node. The container runtime has the last word, since
+// userNamespaceProblem returns why a pod with hostUsers: false cannot use a FUSE mount on its node. The container runtime has the last word, since
 // vendors add abilities to older kernels: a pod that it has started has no such problem.
-func UserNamespace(pod *corev1.Pod, node *corev1.Node) string {
+func userNamespaceProblem(pod *corev1.Pod, node *corev1.Node) string {
 	if pod.Spec.HostUsers == nil || *pod.Spec.HostUsers || pod.Status.Phase == corev1.PodRunning && !refusesIDMap(pod) {
 		return ""
 	}

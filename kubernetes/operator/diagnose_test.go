@@ -1,4 +1,4 @@
-package diagnose
+package operator
 
 import (
 	"strings"
@@ -8,7 +8,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-func parse(t *testing.T, text string) *corev1.Pod {
+func parsePod(t *testing.T, text string) *corev1.Pod {
 	pod := &corev1.Pod{}
 	if err := yaml.UnmarshalStrict([]byte(text), pod); err != nil {
 		t.Fatal(err)
@@ -16,13 +16,13 @@ func parse(t *testing.T, text string) *corev1.Pod {
 	return pod
 }
 
-func check(t *testing.T, what, got, want string) {
+func checkProblem(t *testing.T, what, got, want string) {
 	if !strings.Contains(got, want) || want == "" && got != "" {
 		t.Errorf("%s: got %q, want %q", what, got, want)
 	}
 }
 
-func TestPod(t *testing.T) {
+func TestPodProblem(t *testing.T) {
 	for status, want := range map[string]string{
 		`containerStatuses: [{state: {waiting: {reason: ContainerCreating}}}]`:                                                             "",
 		`containerStatuses: [{ready: true, lastState: {terminated: {exitCode: 1}}}]`:                                                       "",
@@ -31,7 +31,7 @@ func TestPod(t *testing.T) {
 		`containerStatuses: [{state: {waiting: {reason: CrashLoopBackOff}}, lastState: {terminated: {exitCode: 137, reason: OOMKilled}}}]`: "OOMKilled, exit code 137",
 		`phase: Failed, reason: Evicted`: "Evicted",
 	} {
-		check(t, status, Pod(parse(t, "status: {"+status+"}")), want)
+		checkProblem(t, status, podProblem(parsePod(t, "status: {"+status+"}")), want)
 	}
 }
 
@@ -46,6 +46,6 @@ func TestUserNamespace(t *testing.T) {
 	} {
 		node := &corev1.Node{}
 		node.Status.NodeInfo.KernelVersion = c.kernel
-		check(t, c.kernel+" "+c.pod, UserNamespace(parse(t, c.pod), node), c.want)
+		checkProblem(t, c.kernel+" "+c.pod, userNamespaceProblem(parsePod(t, c.pod), node), c.want)
 	}
 }

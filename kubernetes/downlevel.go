@@ -1,6 +1,4 @@
-// Package downlevel lets the operator work with API servers that are older than its libraries. Such a server ignores unknown
-// fields in every other request, but refuses a server-side apply that has one.
-package downlevel
+package main
 
 import (
 	"bytes"
@@ -16,11 +14,14 @@ import (
 	"k8s.io/client-go/features"
 )
 
+// This file lets the operator work with API servers that are older than its libraries. Such a server ignores unknown fields in every
+// other request, but refuses a server-side apply that has one.
+
 // remember is how long a field is left out before the server is asked again: it may have been upgraded.
 const remember = time.Hour
 
-// Transport leaves the fields that the server does not know out of applied objects. It logs each one.
-func Transport(next http.RoundTripper) http.RoundTripper {
+// downlevelTransport leaves the fields that the server does not know out of applied objects. It logs each one.
+func downlevelTransport(next http.RoundTripper) http.RoundTripper {
 	return &transport{next: next, unknown: map[field]time.Time{}}
 }
 
@@ -134,11 +135,11 @@ func remove(value any, path []string) (found bool) {
 	return found
 }
 
-// Gates are the feature gates of client-go, without streaming lists. Kubernetes 1.18 takes the request for one as a plain watch and never
+// downlevelGates are the feature gates of client-go, without streaming lists. Kubernetes 1.18 takes the request for one as a plain watch and never
 // marks the end of the list, so caches would never sync.
-type Gates struct{ features.Gates }
+type downlevelGates struct{ features.Gates }
 
 // Enabled implements [features.Gates].
-func (g Gates) Enabled(feature features.Feature) bool {
+func (g downlevelGates) Enabled(feature features.Feature) bool {
 	return feature != features.WatchListClient && g.Gates.Enabled(feature)
 }

@@ -126,9 +126,7 @@ func whole(i FileInfo) int64 {
 // Share is what part of the directory that it lies in, or of the largest, the file would take if all of it were cached.
 func (f *File) Share() float64 {
 	e := f.entry
-	e.mu.Lock()
-	b := e.mu.body
-	e.mu.Unlock()
+	b := e.body()
 	var limit int64
 	for _, d := range f.cache.dirs {
 		if b == nil && d != f.cache.spool || b != nil && b.dir == d {

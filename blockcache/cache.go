@@ -164,15 +164,9 @@ func (c *Cache) Info(id int64) (FileInfo, bool) {
 
 // Has says whether the cache keeps a file for the bytes of id, however few they are. Unlike [Cache.Info] it does not speak of
 // those on which somebody only has a handle.
-func (c *Cache) Has(id int64) bool {
-	e := c.table.hold(id)
-	defer c.table.release(e)
-	if e == nil {
-		return false
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.mu.body != nil
+func (c *Cache) Has(id int64) (has bool) {
+	c.table.withBody(id, func(*body) { has = true })
+	return has
 }
 
 // InCluster says whether all that is cached is of that cluster already: then
@@ -191,14 +185,5 @@ func (c *Cache) InCluster(cluster string) bool {
 // Pin says whether what is cached of a file must stay, whatever else needs room. It holds while something of the file is
 // cached, and not after a restart. It ignores files that are not cached.
 func (c *Cache) Pin(id int64, pinned bool) {
-	e := c.table.hold(id)
-	defer c.table.release(e)
-	if e == nil {
-		return
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.mu.body != nil {
-		e.mu.body.pinned.Store(pinned)
-	}
+	c.table.withBody(id, func(b *body) { b.pinned.Store(pinned) })
 }

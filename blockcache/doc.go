@@ -161,7 +161,7 @@
 // # Decisions
 //
 //   - Who notices a hung disk or a slow worker? Workers probe their disks and report. Clients hedge late reads and compare workers by pings
-//     (stall.go, client/suspects.go, client/hedge.go).
+//     (stall.go, package client).
 //
 // # Restarts
 //

@@ -216,9 +216,7 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 	}
 	aside := map[*dir]int64{}
 	for _, e := range c.table.entries() {
-		e.mu.Lock()
-		b := e.mu.body
-		e.mu.Unlock()
+		b := e.body()
 		switch {
 		case b != nil && !other[b.dir]:
 		case b != nil && b.kept.Load() && b.dir.cluster != "" && c.onDisk(b.dir):

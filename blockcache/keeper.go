@@ -307,9 +307,7 @@ func (kp *dirKeeper) dropVanished(d *dir) (files, kept int, bytes int64) {
 	files, bytes = int(dormant.files), dormant.bytes
 	kp.counts.damaged.Add(max(dormant.files, bytes/ChunkSize))
 	for _, e := range kp.table.entries() {
-		e.mu.Lock()
-		b := e.mu.body
-		e.mu.Unlock()
+		b := e.body()
 		if b == nil || b.dir != d || b.hasNames() {
 			continue
 		}

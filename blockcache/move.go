@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"goosefs/internal/retry"
 )
 
 // mover moves completely cached files in the background. Under the adaptive policy they go up when they are used much more often
@@ -33,7 +35,7 @@ func (mv *mover) promoteAll(ctx context.Context) {
 	tick := time.NewTicker(roundInterval)
 	defer tick.Stop()
 	pace := func(bytes int64) bool {
-		return received(ctx, time.After(time.Duration(bytes)*time.Second/moveRate))
+		return retry.Sleep(ctx, time.Duration(bytes)*time.Second/moveRate)
 	}
 	for received(ctx, tick.C) {
 		for range len(mv.hot.next) {

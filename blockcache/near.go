@@ -39,19 +39,12 @@ func (c *Cache) MarkSpare(id int64) {
 }
 
 // IsNear says whether a block is cached as a near copy.
-func (c *Cache) IsNear(id, index int64) bool {
-	e := c.table.hold(id)
-	defer c.table.release(e)
-	if e == nil {
-		return false
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.mu.body == nil {
-		return false
-	}
-	k := e.mu.body.blocks.Get(index)
-	return k != nil && k.near.Load()
+func (c *Cache) IsNear(id, index int64) (near bool) {
+	c.table.withBody(id, func(b *body) {
+		k := b.blocks.Get(index)
+		near = k != nil && k.near.Load()
+	})
+	return near
 }
 
 // Own makes the near copies in a range ordinary blocks. After a restart they are near copies again.

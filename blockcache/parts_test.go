@@ -76,7 +76,8 @@ func TestEvictorWakesAboveTheHighWatermark(t *testing.T) {
 func TestKeeperMakesAnEmptiedDirectoryAgain(t *testing.T) {
 	r, d := oneDir(t)
 	kp := &dirKeeper{resources: r}
-	if err := errors.Join(kp.prepare(d), kp.identify(), os.Remove(filepath.Join(d.path, identityName))); err != nil {
+	remove := func(name string) error { return os.Remove(filepath.Join(d.path, name)) }
+	if err := errors.Join(remove("blocks"), kp.prepare(d), kp.identify(), d.makeFolders(), remove(identityName)); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = unlockAll(r.dirs) })

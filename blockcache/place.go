@@ -86,25 +86,16 @@ func chooseAmong(tiers []*tier, states []tierState, info FileInfo, near bool) *d
 }
 
 // TierOf is the place in [Options].Tiers of the tier that has a file. It is 0 for a file in the spool, or one that is not cached.
-func (c *Cache) TierOf(id int64) int {
-	if len(c.tiers) == 1 {
-		return 0
+func (c *Cache) TierOf(id int64) (tier int) {
+	if len(c.tiers) > 1 {
+		c.table.withBody(id, func(b *body) { tier = c.table.tierIndex(b.dir) })
 	}
-	e := c.table.hold(id)
-	defer c.table.release(e)
-	if e == nil {
-		return 0
-	}
-	b := e.body()
-	if b == nil {
-		return 0
-	}
-	return c.table.tierIndex(b.dir)
+	return tier
 }
 
 func (ft *fileTable) tierIndex(d *dir) int { return max(0, slices.Index(ft.tiers, d.tier)) }
 
-// This file decides and touches nothing: which blocks are evicted, and where a new file
+// What follows decides and touches nothing: which blocks are evicted, and where a new file
 // is put. evict.go and allocate.go carry it out.
 
 // tierState is what a decision needs to know of a tier.

@@ -94,35 +94,19 @@ func (ft *fileTable) blocksOf(e *entry) (states []BlockDetail) {
 }
 
 // blockBytes is how much of a block is present.
-func (c *Cache) blockBytes(key blockKey) int64 {
-	e := c.table.hold(key.file)
-	defer c.table.release(e)
-	if e == nil {
-		return 0
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if b := e.mu.body; b != nil {
+func (c *Cache) blockBytes(key blockKey) (bytes int64) {
+	c.table.withBody(key.file, func(b *body) {
 		if k := b.blocks.Get(key.index); k != nil {
-			return k.bytes
+			bytes = k.bytes
 		}
-	}
-	return 0
+	})
+	return bytes
 }
 
 // CachedBytes is how much of a file is present.
-func (c *Cache) CachedBytes(id int64) int64 {
-	e := c.table.hold(id)
-	defer c.table.release(e)
-	if e == nil {
-		return 0
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.mu.body == nil {
-		return 0
-	}
-	return e.mu.body.bytesLocked()
+func (c *Cache) CachedBytes(id int64) (bytes int64) {
+	c.table.withBody(id, func(b *body) { bytes = b.bytesLocked() })
+	return bytes
 }
 
 // Stats are the counts since Open.

@@ -18,6 +18,7 @@ import (
 	"unsafe"
 
 	"goosefs/blockcache/pack"
+	"goosefs/internal/retry"
 )
 
 // scrubber reads all that is cached, slowly and past the page cache, and compares it with the checksums: nobody checks what the
@@ -38,7 +39,7 @@ func (sc *scrubber) scrub(ctx context.Context, rate int64, interval time.Duratio
 	defer tick.Stop()
 	for received(ctx, tick.C) {
 		sc.scrubAll(func(bytes int64) bool {
-			return received(ctx, time.After(time.Duration(max(bytes, scrubLeast))*time.Second/time.Duration(rate)))
+			return retry.Sleep(ctx, time.Duration(max(bytes, scrubLeast))*time.Second/time.Duration(rate))
 		})
 	}
 }

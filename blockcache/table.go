@@ -49,6 +49,20 @@ func (ft *fileTable) lookup(id int64) *entry {
 	return ft.files.byID[id]
 }
 
+// withBody calls do under entry.mu with the body of a file, if it has one.
+func (ft *fileTable) withBody(id int64, do func(*body)) {
+	e := ft.hold(id)
+	if e == nil {
+		return
+	}
+	defer ft.release(e)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.mu.body != nil {
+		do(e.mu.body)
+	}
+}
+
 // entries is a snapshot of all entries. Dormant files have none.
 func (ft *fileTable) entries() []*entry {
 	ft.files.RLock()

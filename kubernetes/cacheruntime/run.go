@@ -17,6 +17,7 @@ import (
 	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/manifest"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/roles/apply"
@@ -184,10 +185,8 @@ func load(ctx context.Context, fs *client.FS, env func(string) string) error {
 		}
 		job, err := fs.StartLoad(ctx, path, client.LoadOptions{StatOptions: client.StatOptions{Sync: env("FLUID_DATALOAD_METADATA") == "true"}, Replicas: n})
 		for err == nil && !job.Ended() {
-			select {
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, loadPause) {
 				return errors.Join(ctx.Err(), fmt.Errorf("job %d goes on", job.ID))
-			case <-time.After(loadPause):
 			}
 			job, err = fs.Job(ctx, job.ID)
 		}

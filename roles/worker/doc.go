@@ -3,10 +3,10 @@
 //
 // # Which worker fetches, and how
 //
-// The worker that a client asks for a block fetches it; package wire/ring says which one that is. read_block.go serves
+// The worker that a client asks for a block fetches it; package ring says which one that is. read_block.go serves
 // cached bytes and does not ask the masters for them. For missing bytes, the masters name the file's source and its version,
-// and the worker fetches ranges of it. Package internal/fill schedules all fetches, and fetcher.go says where each goes. hints.go takes
-// what readers expect to need. If the file is not in an under file system, relay.go forwards the read to a worker that has
+// and the worker fetches ranges of it. Package fill schedules all fetches, and fetch.go says where each goes. prefetch.go takes
+// what readers expect to need. If the file is not in an under file system, read_block.go forwards the read to a worker that has
 // the block.
 //
 // # Writes
@@ -26,13 +26,14 @@
 //
 //	write_block.go, write_file.go  data that clients write, to the cache or to an under file system
 //	short_circuit.go               file descriptors for programs on this host, which then read from the disk
-//	persist.go                     copies a file that is only cached to its under file system
-//	report.go, master_acks.go      tell every master what is cached, and run the masters' commands
+//	upload.go, pending_file.go     copy a file that is only cached to its under file system
+//	report.go                      tells every master what is cached, and runs the masters' commands
+//	leave.go, stop.go              hand over what only this worker has, before it leaves or stops
 //	switch_cluster.go              drops the cache when the masters belong to another cluster
 //
 // # Decisions
 //
 //   - What is copied to the reader's host? Blocks that workers on other hosts own, if there is free room (near.go, blockcache/near.go).
 //   - Which worker is the copy taken from? The owner names itself or a worker that already has a copy. So it sends a popular file about
-//     once (peers.go).
+//     once (near.go).
 package worker

@@ -19,7 +19,7 @@ import (
 const chunk = blockcache.ChunkSize
 
 // fetcher tells the scheduler where missing bytes come from, and fetches them for its flights: from a source (fetch.go), from other workers
-// (near.go), or from the parts of a patched version (assemble.go).
+// (near.go), or from the parts of a patched version (pending_file.go).
 type fetcher struct {
 	*fill.Scheduler
 	cache     *blockcache.Cache

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/internal/client"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 )
@@ -67,10 +68,8 @@ func wait(ctx context.Context, needed func(context.Context) bool) {
 			last = time.Now()
 		}
 		cancel()
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, askEvery) {
 			return
-		case <-time.After(askEvery):
 		}
 	}
 }

@@ -55,5 +55,5 @@
 //   - What if a majority is lost? On request, a survivor continues alone in a new epoch. A master that hears of a later epoch stops serving
 //     (recover.go, fence.go).
 //   - How does a path get its share of the cache? The leader tells the workers the shares. They find each file's by its path, and the
-//     policy keeps queues for each share (cache_shares.go, roles/worker/shares.go, blockcache/parts.go).
+//     policy keeps queues for each share (cache_shares.go, roles/worker/shares.go, blockcache/policy.go).
 package master

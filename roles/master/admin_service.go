@@ -199,5 +199,5 @@ func (s *adminService) LostFiles(ctx context.Context, req *clusterpb.LostFilesRe
 
 // walk visits all files that the namespace knows. What changes meanwhile may be missed.
 func walk(ctx context.Context, co *core.Core, visit func(at string, n *metastore.Inode)) error {
-	return co.WalkFrom(ctx, metastore.RootID, "/", visit)
+	return core.WalkFrom(ctx, co.Store, metastore.RootID, "/", visit)
 }

@@ -33,7 +33,7 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 			Err:  metastore.PathError("setattribute", req.GetPath(), syscall.ENOTSUP),
 		}
 	}
-	if err := s.core.CheckWritable("setattribute", req.GetPath(), o.GetRecursive()); err != nil {
+	if err := s.core.Guard.CheckWritable("setattribute", req.GetPath(), o.GetRecursive()); err != nil {
 		return nil, err
 	}
 	set := metastore.SetAttribute{Header: s.core.HeaderWith(o.GetCommonOptions()), Path: req.GetPath(), Recursive: o.GetRecursive()}
@@ -48,11 +48,11 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 	var r metastore.Resolution
 	var err error
 	if !s.core.Applied(set.OpID) {
-		r, err = s.core.Metadata.Stat(ctx, set.Path, s.core.MaxAgeFor(set.Path, o.GetCommonOptions()))
+		r, err = s.core.Metadata.Stat(ctx, set.Path, s.core.Settings.MaxAgeFor(set.Path, o.GetCommonOptions()))
 	}
 	if err == nil {
 		set.PassedLink, _ = s.core.Store.FollowedLinkAt(r.Path)
-		err = s.core.CheckLinksForAttributes(ctx, "setattribute", r, set.Recursive)
+		err = core.CheckLinksForAttributes(ctx, s.core.Store, "setattribute", r, set.Recursive)
 	}
 	if err == nil {
 		err = setXattrs(&set, o)
@@ -69,7 +69,7 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 	_, folder := LocalFolder(r.Mount.UFS)
 	chowns := (set.Owner != nil || set.Group != nil) && folder && os.Geteuid() == 0
 	_, err = s.core.Change(ctx, writeback.Change{
-		Path: set.Path, Header: set.Header, Wait: s.core.WaitsForStore(ctx, set.Path), Touched: []string{path.Clean(set.Path)},
+		Path: set.Path, Header: set.Header, Wait: s.core.Settings.WaitsForStore(ctx, set.Path), Touched: []string{path.Clean(set.Path)},
 		CacheOnly: set.Mode == nil && set.ModTime == nil && !chowns && len(o.GetSetXattr())+len(o.GetRemoveXattr()) == 0,
 		Command:   func(h metastore.Header) writeback.Command { set.Header = h; return set },
 	})
@@ -95,7 +95,7 @@ func (s *fileService) loadTreeToChange(ctx context.Context, top metastore.Resolu
 		}
 	}
 	for _, p := range trees {
-		age := s.core.MaxAgeFor(p, nil)
+		age := s.core.Settings.MaxAgeFor(p, nil)
 		loaded, err := s.core.Metadata.LoadTree(ctx, p, age)
 		if r, _ := s.core.Store.Resolve(p); err == nil && !loaded {
 			err = s.core.Metadata.WalkTree(ctx, r, age)
@@ -129,16 +129,16 @@ func (s *fileService) SetAcl(ctx context.Context, req *pb.SetAclPRequest) (*pb.S
 		return nil, err
 	}
 	o := req.GetOptions()
-	if err := s.core.CheckWritable("setacl", req.GetPath(), o.GetRecursive()); err != nil {
+	if err := s.core.Guard.CheckWritable("setacl", req.GetPath(), o.GetRecursive()); err != nil {
 		return nil, err
 	}
 	set := metastore.SetACL{
 		Header: s.core.HeaderWith(o.GetCommonOptions()), Path: req.GetPath(), Action: metastore.ACLAction(action), Entries: entries, Recursive: o.GetRecursive(),
 	}
 	if !s.core.Applied(set.OpID) {
-		r, err := s.core.Metadata.Stat(ctx, set.Path, s.core.MaxAgeFor(set.Path, o.GetCommonOptions()))
+		r, err := s.core.Metadata.Stat(ctx, set.Path, s.core.Settings.MaxAgeFor(set.Path, o.GetCommonOptions()))
 		if err == nil {
-			err = s.core.CheckLinksForAttributes(ctx, "setacl", r, set.Recursive)
+			err = core.CheckLinksForAttributes(ctx, s.core.Store, "setacl", r, set.Recursive)
 		}
 		if err == nil && set.Recursive {
 			err = s.loadTreeToChange(ctx, r, req)

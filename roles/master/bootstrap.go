@@ -181,7 +181,7 @@ func (m *Master) waitForVoters(ctx context.Context) bool {
 }
 
 // The root of the namespace. It is a mount like others if goosefs.master.mount.table.root.ufs is set, or was when the cluster
-// began. Otherwise it belongs to no mount, and takes only files that are written for the cache ([core.Core.CheckHasSource]).
+// began. Otherwise it belongs to no mount, and takes only files that are written for the cache ([core.CheckHasSource]).
 
 // rootReady says whether the cluster has its root. [Master.prepareRoot] gives it its times.
 func rootReady(co *core.Core) bool {

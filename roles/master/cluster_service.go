@@ -90,7 +90,7 @@ func (s *clusterService) LoadTree(ctx context.Context, req *clusterpb.LoadTreeRe
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	max := s.core.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
+	max := s.core.Settings.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
 	defer s.core.BeginSync(ctx, req.GetPath(), max, true)()
 	loaded, err := s.core.Metadata.LoadTree(ctx, req.GetPath(), max)
 	return &clusterpb.TreeLoaded{Loaded: loaded}, err

@@ -42,7 +42,7 @@
 // # Policies of a namespace
 //
 // Directories tell clients the write policy as an attribute, and clients obey it. The masters apply it to what is published
-// ([core.Core.WriteTypeIn]), and a file without a write type is persisted from the cache once it is complete. A file
+// ([core.Settings.WriteTypeIn]), and a file without a write type is persisted from the cache once it is complete. A file
 // that is not to be cached is marked so, and clients pass that on to workers. Calls of official clients that name no
 // under file system to the worker say nothing of caching, so what they read is kept.
 //

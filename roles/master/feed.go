@@ -403,7 +403,7 @@ func (t *tree) takeWarning() string {
 }
 
 func (m *Master) newFeed() *feedService {
-	return &feedService{History: string(m.core.History), Store: m.core.Store, Checker: m.core.Rights, Sources: watchedSources{m.core.Metadata, m.core.MaxAgeFor}, Linearize: m.core.Confirm}
+	return &feedService{History: string(m.core.History), Store: m.core.Store, Checker: m.core.Rights, Sources: watchedSources{m.core.Metadata, m.core.Settings.MaxAgeFor}, Linearize: m.core.Confirm}
 }
 
 // watchedSources is a [feedSources].

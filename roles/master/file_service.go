@@ -49,7 +49,7 @@ func (s *fileService) status(ctx context.Context, p string, o *pb.GetStatusPOpti
 	if o == nil {
 		o = &pb.GetStatusPOptions{}
 	}
-	max := s.core.MaxAgeForRead(p, o.LoadMetadataType, o.CommonOptions)
+	max := s.core.Settings.MaxAgeForRead(p, o.LoadMetadataType, o.CommonOptions)
 	defer s.core.BeginSync(ctx, p, max, false)()
 	r, err := s.core.Metadata.Stat(ctx, p, max)
 	if err != nil {
@@ -127,7 +127,7 @@ func (s *fileService) CreateFile(ctx context.Context, req *pb.CreateFilePRequest
 		return nil, &metastore.Error{Text: fmt.Sprintf("Invalid block size %d: at most %d", size, int64(core.MaxBlock)), Err: metastore.PathError("create", req.GetPath(), syscall.EINVAL)}
 	}
 	o := req.GetOptions()
-	if err := s.core.CheckQuota(ctx, path.Clean(req.GetPath()), 1); err != nil { // rather now than when all is written
+	if err := s.core.Settings.CheckQuota(ctx, path.Clean(req.GetPath()), 1); err != nil { // rather now than when all is written
 		return nil, err
 	}
 	info, err := s.core.CreateFile(ctx, metastore.CreateFile{
@@ -145,7 +145,7 @@ func (s *fileService) GetLinkTarget(ctx context.Context, req *pb.GetLinkTargetPR
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.core.Metadata.Stat(ctx, req.GetLink(), s.core.MaxAgeFor(req.GetLink(), nil))
+	r, err := s.core.Metadata.Stat(ctx, req.GetLink(), s.core.Settings.MaxAgeFor(req.GetLink(), nil))
 	switch {
 	case err != nil:
 		return nil, err
@@ -228,7 +228,7 @@ func (s *fileService) CheckAccess(ctx context.Context, req *pb.CheckAccessPReque
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.core.Metadata.Stat(ctx, req.GetPath(), s.core.MaxAgeFor(req.GetPath(), req.GetOptions().GetCommonOptions()))
+	r, err := s.core.Metadata.Stat(ctx, req.GetPath(), s.core.Settings.MaxAgeFor(req.GetPath(), req.GetOptions().GetCommonOptions()))
 	if err == nil && r.Inode == nil {
 		err = r.Absent("access")
 	}

@@ -49,7 +49,7 @@ func (f freshness) of(p string) metasync.MaxAge {
 
 // prepareRead has the leader vouch for the paths that need it, and catches up.
 func (s *fileService) prepareRead(ctx context.Context, paths []string, listing bool, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) (freshness, error) {
-	f := freshness{ageOf: func(p string) metasync.MaxAge { return s.core.MaxAgeForRead(p, load, common) }, queue: wire.HolderOf(ctx)}
+	f := freshness{ageOf: func(p string) metasync.MaxAge { return s.core.Settings.MaxAgeForRead(p, load, common) }, queue: wire.HolderOf(ctx)}
 	if s.core.CurrentTerm() == nil {
 		req := &clusterpb.VouchRequest{Listing: listing}
 		for _, p := range paths {

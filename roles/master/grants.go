@@ -75,7 +75,7 @@ func (s *submission) toInvalidate(tree string) (dirs []string, possible bool) {
 			return nil, false
 		}
 		entries, err := s.core.Store.List(dir.Inode.ID, "", left+1)
-		if left -= len(entries); err != nil || left < 0 || !s.core.Metadata.Complete(dir, s.core.MaxAgeFor(dir.Path, nil)) {
+		if left -= len(entries); err != nil || left < 0 || !s.core.Metadata.Complete(dir, s.core.Settings.MaxAgeFor(dir.Path, nil)) {
 			return nil, false
 		}
 		for _, n := range entries {
@@ -91,7 +91,7 @@ func (s *submission) toInvalidate(tree string) (dirs []string, possible bool) {
 func (s *submission) suitable(ctx context.Context, tree string) bool {
 	co := s.core
 	dir, err := co.Store.Resolve(tree)
-	if err != nil || !co.Plain(dir) || !co.DefersChanges(ctx, dir) || !s.term.Writeback.TakesMore(dir.Mount) || co.CheckDiskSpace() != nil {
+	if err != nil || !co.Plain(dir) || !co.Settings.DefersChanges(ctx, dir) || !s.term.Writeback.TakesMore(dir.Mount) || co.CheckDiskSpace() != nil {
 		return false
 	}
 	if snapshots.Refuse(dir.Mount, tree) != nil || co.Sources.Entry(dir.Mount).Locked != nil || co.Store.ContentBytes() > max(co.Options.ContentBytes, 0) {
@@ -131,7 +131,7 @@ func (s *submission) confirmTrees(ctx context.Context, before []string) (recalle
 func (s *submission) announce(ctx context.Context, dirs []string) bool {
 	ctx, stop := s.term.Recalls.UntilRecalled(ctx, s.header.Queue)
 	defer stop()
-	return s.core.AnnounceGrants(ctx, s.term, dirs) == nil
+	return s.term.AnnounceGrants(ctx, dirs) == nil
 }
 
 func (s *submission) takesContent() bool {
@@ -159,7 +159,7 @@ func grantListed(ctx context.Context, co *core.Core, page metasync.Page, max met
 // grantNew grants a mount the directory that it has just made, if that is still empty.
 func grantNew(ctx context.Context, co *core.Core, p string) {
 	dir, err := co.Store.Resolve(p)
-	if err == nil && wire.GrantAsked(ctx) && co.Metadata.Complete(dir, co.MaxAgeFor(p, nil)) && dir.Inode.Children == 0 {
+	if err == nil && wire.GrantAsked(ctx) && co.Metadata.Complete(dir, co.Settings.MaxAgeFor(p, nil)) && dir.Inode.Children == 0 {
 		wire.GiveGrant(ctx, co.Plain(dir))
 	}
 }

@@ -142,7 +142,7 @@ func keepIndexes(ctx context.Context, co *core.Core, o *orphans) {
 		_, _ = co.Store.Unfinished(ctx) // each time: an image drops the indexes
 		for _, set := range co.Settings.Current().List() {
 			if set.GetQuota() > 0 {
-				_, _, _ = co.QuotaUsed(ctx, set)
+				_, _, _ = co.Settings.QuotaUsed(ctx, set)
 			}
 		}
 		began := time.Now()

@@ -41,7 +41,7 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 	if err := s.core.Confirm(ctx); err != nil {
 		return err
 	}
-	read.Max = s.core.MaxAgeForRead(req.GetPath(), o.LoadMetadataType, o.CommonOptions)
+	read.Max = s.core.Settings.MaxAgeForRead(req.GetPath(), o.LoadMetadataType, o.CommonOptions)
 	defer s.core.BeginSync(ctx, req.GetPath(), read.Max, true)()
 	if o.GetLoadMetadataOnly() {
 		r, err := s.core.Metadata.Prepare(ctx, req.GetPath(), read.Max)
@@ -196,7 +196,7 @@ func (p pager) resolve(ctx context.Context, req *clusterpb.ListPageRequest) (r m
 	if err := p.core.Confirm(ctx); err != nil {
 		return r, err
 	}
-	age := p.core.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
+	age := p.core.Settings.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
 	if req.GetMost() == 0 {
 		r, err = p.core.Metadata.Stat(ctx, req.GetPath(), age)
 	} else {

@@ -14,7 +14,6 @@ import (
 	"goosefs/raftlog"
 	"goosefs/roles/daemon/metrics"
 	"goosefs/roles/master/core"
-	"goosefs/roles/master/writeback"
 
 	"google.golang.org/protobuf/proto"
 )
@@ -102,11 +101,8 @@ func pathLabel(co *core.Core, mount metastore.Mount) string {
 
 // writebackMetrics tells the pending changes of every mount, also where there are none. If they cannot be counted it tells nothing.
 func writebackMetrics(co *core.Core, p *metrics.Page) {
-	var report *clusterpb.BacklogReport
-	if co.WithLog(func(l *writeback.Log) (err error) {
-		report, err = l.Backlog(context.Background(), &clusterpb.BacklogRequest{Path: "/"})
-		return err
-	}) != nil {
+	report, err := co.Backlog(context.Background(), &clusterpb.BacklogRequest{Path: "/"})
+	if err != nil {
 		return
 	}
 	byPath := make(map[string]*clusterpb.MountBacklog)

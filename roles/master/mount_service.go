@@ -62,9 +62,9 @@ func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error
 		mount.ReadOnly, mount.Options = mount.ReadOnly || readOnlyKind(kind), options
 		mount.Followed = followsNew(s.core, kind)
 		// A mount may hide a directory, if that is empty.
-		r, err := s.core.Metadata.Stat(ctx, mount.Path, s.core.MaxAgeFor(mount.Path, nil))
+		r, err := s.core.Metadata.Stat(ctx, mount.Path, s.core.Settings.MaxAgeFor(mount.Path, nil))
 		if err == nil {
-			_, err = s.core.Metadata.List(ctx, r, s.core.MaxAgeFor(mount.Path, nil))
+			_, err = s.core.Metadata.List(ctx, r, s.core.Settings.MaxAgeFor(mount.Path, nil))
 		}
 		if err != nil {
 			return err
@@ -235,7 +235,7 @@ func shownOptions(m metastore.Mount) map[string]string {
 func (s *fileService) mountInfo(ctx context.Context, m metastore.Mount) *pb.MountPointInfo {
 	info := &pb.MountPointInfo{
 		UfsUri: proto.String(secrets.MaskURI(m.UFS)), UfsType: proto.String("unknown"), UfsCapacityBytes: proto.Int64(-1), UfsUsedBytes: proto.Int64(-1),
-		ReadOnly: new(s.core.ReadOnly(m)), Shared: &m.Shared, Properties: shownOptions(m), MountId: &m.ID,
+		ReadOnly: new(s.core.Guard.ReadOnly(m)), Shared: &m.Shared, Properties: shownOptions(m), MountId: &m.ID,
 	}
 	if _, err := s.core.Keys.Open(m); err != nil {
 		info.UfsType = proto.String(lockedKind)

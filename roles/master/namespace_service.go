@@ -151,7 +151,7 @@ func (s *fileService) SetNamespaceAttribute(ctx context.Context, req *pb.SetName
 		set.Action = new(metastore.ActionFree) // nothing is deleted that nobody asked to delete
 	}
 	if set.Action != nil && *set.Action == metastore.ActionDelete || o.Owner != nil || o.Group != nil || o.Mode != nil {
-		if err := s.core.CheckWritable("set", at, false); err != nil {
+		if err := s.core.Guard.CheckWritable("set", at, false); err != nil {
 			return nil, err
 		}
 	}

@@ -24,7 +24,7 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 	if err != nil {
 		return nil, err
 	}
-	kind := s.core.WriteType(ctx, path.Dir(f.Path), pb.WritePType_MUST_CACHE)
+	kind := s.core.Settings.WriteType(ctx, path.Dir(f.Path), pb.WritePType_MUST_CACHE)
 	c, err := s.patchOf(ctx, req, f, kind)
 	if err != nil {
 		return nil, err
@@ -90,14 +90,14 @@ func (s *filesService) patchOf(ctx context.Context, req *clusterpb.PatchRequest,
 	if !s.core.Store.Reserved(c.ID) { // it is repeated, and the metastore has the answer
 		return c, nil
 	}
-	if err := cmp.Or(s.core.CheckHasSource("write", f.Path, kind), s.core.CheckBytes(f.Path, b, c.Persist)); err != nil {
+	if err := cmp.Or(core.CheckHasSource(s.core.Store, "write", f.Path, kind), s.core.CheckBytes(f.Path, b, c.Persist)); err != nil {
 		return c, err
 	}
 	kept := f.Length
 	if c.Cut != nil {
 		kept = min(kept, *c.Cut)
 	}
-	return c, s.core.CheckQuota(ctx, f.Path, max(kept, c.Least, c.Writes.End())+c.Size-c.Writes.Bytes()-f.Length)
+	return c, s.core.Settings.CheckQuota(ctx, f.Path, max(kept, c.Least, c.Writes.End())+c.Size-c.Writes.Bytes()-f.Length)
 }
 
 // cutsRival reports whether a patch is such a cut: it comes either with the shorter version, or after that was synced.
@@ -167,13 +167,10 @@ func (s *filesService) BeginEarly(ctx context.Context, req *clusterpb.EarlyUploa
 	if err != nil {
 		return nil, err
 	}
-	if !core.Persists(s.core.WriteType(ctx, path.Dir(f.Path), pb.WritePType_MUST_CACHE)) || s.core.ReadOnly(s.core.Store.MountAt(f.Path)) {
+	if !core.Persists(s.core.Settings.WriteType(ctx, path.Dir(f.Path), pb.WritePType_MUST_CACHE)) || s.core.Guard.ReadOnly(s.core.Store.MountAt(f.Path)) {
 		return nil, metastore.NewError("upload", f.Path, syscall.ENOTSUP, "No under file system is to get %s", f.Path)
 	}
-	err = s.core.WithLog(func(l *writeback.Log) (err error) {
-		begun, err = l.Early.Begin(ctx, f)
-		return err
-	})
+	begun, err = core.FromLog(s.core, func(l *writeback.Log) (*clusterpb.EarlyLayout, error) { return l.Early.Begin(ctx, f) })
 	return begun, s.core.Rights.Conceal(ctx, err)
 }
 
@@ -197,11 +194,9 @@ func (s *filesService) SendEarly(ctx context.Context, req *clusterpb.EarlyUpload
 		}
 		allowed[p.GetSource()] = true
 	}
-	err = s.core.WithLog(func(l *writeback.Log) (err error) {
-		ended, err = l.Early.Send(ctx, req, f, core.RoundBlockSize(0, s.core.Options.BlockSize))
-		return err
+	return core.FromLog(s.core, func(l *writeback.Log) (*clusterpb.EarlyUpload, error) {
+		return l.Early.Send(ctx, req, f, core.RoundBlockSize(0, s.core.Options.BlockSize))
 	})
-	return ended, err
 }
 
 // AbortEarly gives up such an upload. That of a removed file ends by itself.

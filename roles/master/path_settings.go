@@ -45,7 +45,7 @@ func (s *pathsService) ChangeSettings(ctx context.Context, req *clusterpb.Change
 		err = r.Absent("set")
 	}
 	if set := req.GetSet(); err == nil && set.GetTtlMs() > 0 && metastore.TTLAction(set.GetTtlAction()) == metastore.ActionDelete {
-		err = s.core.CheckWritable("set", r.Path, true)
+		err = s.core.Guard.CheckWritable("set", r.Path, true)
 	}
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (s *pathsService) GetQuota(ctx context.Context, req *clusterpb.GetQuotaRequ
 	}
 	least := &clusterpb.QuotaUsage{}
 	for _, set := range s.core.Settings.Current().Quotas(path.Clean(req.GetPath())) {
-		used, there, err := s.core.QuotaUsed(ctx, set)
+		used, there, err := s.core.Settings.QuotaUsed(ctx, set)
 		if err != nil {
 			return nil, err
 		}

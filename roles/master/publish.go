@@ -37,8 +37,8 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 	if err != nil {
 		return nil, err
 	}
-	kind := s.core.WriteType(ctx, path.Dir(p), cmp.Or(pb.WritePType(req.GetWriteType()), pb.WritePType_MUST_CACHE))
-	if err := s.core.CheckHasSource("publish", p, kind); err != nil {
+	kind := s.core.Settings.WriteType(ctx, path.Dir(p), cmp.Or(pb.WritePType(req.GetWriteType()), pb.WritePType_MUST_CACHE))
+	if err := core.CheckHasSource(s.core.Store, "publish", p, kind); err != nil {
 		return nil, err
 	}
 	n, err := s.newVersion(ctx, t.Writeback, req, p, kind)
@@ -155,7 +155,7 @@ func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishReq
 	if err := s.core.CheckContent(c.Path, c.Content, c.Persist); err != nil {
 		return c, err
 	}
-	return c, s.core.CheckQuota(ctx, p, c.Length-s.replacedLength(c.Replaces))
+	return c, s.core.Settings.CheckQuota(ctx, p, c.Length-s.replacedLength(c.Replaces))
 }
 
 // replacedLength is how long a file is that another takes the place of; 0 if there is none.
@@ -173,7 +173,7 @@ func (s *writesService) replacedLength(file int64) int64 {
 func (s *writesService) publish(ctx context.Context, c metastore.PublishFile, over clusterpb.PublishRequest_Over, kind pb.WritePType) (*metastore.Result, error) {
 	if over != clusterpb.PublishRequest_THIS_FILE && !s.core.Applied(c.OpID) {
 		// What is only in the under file system so far is in the way as well, or is replaced.
-		r, err := s.core.StatNew(ctx, c.Path, s.core.MaxAgeFor(c.Path, nil), kind)
+		r, err := s.core.StatNew(ctx, c.Path, s.core.Settings.MaxAgeFor(c.Path, nil), kind)
 		if err != nil {
 			return nil, err
 		}
@@ -278,11 +278,11 @@ func (s *filesService) checkCopy(ctx context.Context, original int64, to string,
 	if s.core.Rights.AllowRead(ctx, original) != nil {
 		return metastore.NewError("copy", to, syscall.EACCES, "The original may not be read")
 	}
-	if !core.Persists(s.core.WriteType(ctx, path.Dir(to), pb.WritePType_MUST_CACHE)) || !t.Writeback.CanCopy(s.core.Store.MountAt(to)) {
+	if !core.Persists(s.core.Settings.WriteType(ctx, path.Dir(to), pb.WritePType_MUST_CACHE)) || !t.Writeback.CanCopy(s.core.Store.MountAt(to)) {
 		return metastore.NewError("copy", to, syscall.ENOTSUP, "No bucket takes %s now", to)
 	}
-	if _, err := s.core.Metadata.Stat(ctx, to, s.core.MaxAgeFor(to, nil)); err != nil { // a directory of the bucket is in the way, too
+	if _, err := s.core.Metadata.Stat(ctx, to, s.core.Settings.MaxAgeFor(to, nil)); err != nil { // a directory of the bucket is in the way, too
 		return err
 	}
-	return s.core.CheckQuota(ctx, to, grows)
+	return s.core.Settings.CheckQuota(ctx, to, grows)
 }

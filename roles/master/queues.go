@@ -409,14 +409,14 @@ func (s *submission) checkRules(ctx context.Context, c *clusterpb.QueuedChange) 
 		if mount.ID == 0 {
 			return metastore.NewError("write", p, syscall.ESTALE, "%s is in no source that takes changes", p)
 		}
-		if err := cmp.Or(snapshots.Refuse(mount, p), s.core.CheckWritable("write", p, false), s.core.CheckName("write", p, false)); err != nil {
+		if err := cmp.Or(snapshots.Refuse(mount, p), s.core.Guard.CheckWritable("write", p, false), s.core.CheckName("write", p, false)); err != nil {
 			return err
 		}
 	}
 	if len(c.GetContent()) == 0 {
 		return nil
 	}
-	return s.core.CheckQuota(ctx, c.GetAt().GetPath(), int64(len(c.GetContent())))
+	return s.core.Settings.CheckQuota(ctx, c.GetAt().GetPath(), int64(len(c.GetContent())))
 }
 
 // allow checks the permissions of the call that would make the same change.

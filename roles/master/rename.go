@@ -55,12 +55,12 @@ func (s *writesService) RenameFile(ctx context.Context, req *pb.RenamePRequest) 
 }
 
 func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
-	wait := s.core.WaitsForStore(ctx, c.Dst)
+	wait := s.core.Settings.WaitsForStore(ctx, c.Dst)
 	if !s.core.Applied(c.OpID) {
 		src, err := s.core.Metadata.Stat(ctx, c.Src, metasync.AnyAge)
 		if err == nil {
 			c.PassedLink, _ = s.core.Store.FollowedLinkAt(path.Dir(src.Path))
-			err = s.core.CheckLinksForMove(ctx, c.Src, c.Dst)
+			err = core.CheckLinksForMove(ctx, s.core.Store, c.Src, c.Dst)
 		}
 		if err == nil && src.Inode != nil && src.Inode.FollowedLink != "" {
 			defer s.followAgain(ctx, c.Src, c.Dst)
@@ -108,7 +108,7 @@ func (s *fileService) checkStaysStored(ctx context.Context, src metastore.Resolu
 	if src.Mount.ID == 0 || src.Inode.MountID != 0 || src.Inode.Persistence == metastore.NotPersisted {
 		return nil
 	}
-	return s.core.CheckHasSource("rename", to, s.core.WriteType(ctx, path.Dir(to), pb.WritePType_CACHE_THROUGH))
+	return core.CheckHasSource(s.core.Store, "rename", to, s.core.Settings.WriteType(ctx, path.Dir(to), pb.WritePType_CACHE_THROUGH))
 }
 
 // followAgain has the namespace follow a link after its rename, whichever name it has now.
@@ -136,14 +136,14 @@ func (s *filesService) Link(ctx context.Context, req *clusterpb.LinkRequest) (*c
 	if err != nil {
 		return nil, err
 	}
-	kind := s.core.WriteType(ctx, path.Dir(p), pb.WritePType_MUST_CACHE)
+	kind := s.core.Settings.WriteType(ctx, path.Dir(p), pb.WritePType_MUST_CACHE)
 	c := metastore.Link{
 		Header: s.core.Header(), Number: f.FileNumber(), Revision: req.GetRevision(), Path: p, ID: b.GetId(), Content: b.GetContent(),
 		BlockSize: core.RoundBlockSize(0, s.core.Options.BlockSize), Persist: core.Persists(kind) && !wire.IsSpecial(f.Symlink),
 	}
 	copy(c.OpID[:], req.GetOperation())
 	if c.Persist {
-		if err := cmp.Or(s.core.CheckHasSource("link", p, kind), s.core.CheckName("link", p, false)); err != nil {
+		if err := cmp.Or(core.CheckHasSource(s.core.Store, "link", p, kind), s.core.CheckName("link", p, false)); err != nil {
 			return nil, err
 		}
 	}
@@ -178,13 +178,13 @@ func (s *filesService) mayLink(ctx context.Context, from, to string) error {
 
 func (s *filesService) checkLink(ctx context.Context, c metastore.Link, b *clusterpb.NewBytes) error {
 	// What is only in the under file system so far is in the way as well.
-	if _, err := s.core.Metadata.Stat(ctx, c.Path, s.core.MaxAgeFor(c.Path, nil)); err != nil {
+	if _, err := s.core.Metadata.Stat(ctx, c.Path, s.core.Settings.MaxAgeFor(c.Path, nil)); err != nil {
 		return err
 	}
 	if err := s.core.CheckBytes(c.Path, b, c.Persist); err != nil {
 		return err
 	}
-	return s.core.CheckQuota(ctx, c.Path, b.GetSize())
+	return s.core.Settings.CheckQuota(ctx, c.Path, b.GetSize())
 }
 
 // explainingMoves has calls that find nothing at a path say if that is because of a move.

@@ -41,11 +41,11 @@ func (l snapshotLeader) Unmount(ctx context.Context, p string) error {
 }
 
 func (l snapshotLeader) Stat(ctx context.Context, p string) (metastore.Resolution, error) {
-	return l.core.Metadata.Stat(ctx, p, l.core.MaxAgeFor(p, nil))
+	return l.core.Metadata.Stat(ctx, p, l.core.Settings.MaxAgeFor(p, nil))
 }
 
 func (l snapshotLeader) LoadTree(ctx context.Context, dir metastore.Resolution, sync bool) error {
-	age := l.core.MaxAgeFor(dir.Path, nil)
+	age := l.core.Settings.MaxAgeFor(dir.Path, nil)
 	if sync {
 		age = 0
 	}
@@ -88,9 +88,9 @@ func (l snapshotLeader) Copy(ctx context.Context, from ufs.Object, target metast
 	if target.Inode != nil {
 		growth -= target.Inode.Length
 	}
-	err := l.core.CheckWritable("restore", target.Path, false)
+	err := l.core.Guard.CheckWritable("restore", target.Path, false)
 	if err == nil {
-		err = l.core.CheckQuota(ctx, target.Path, growth)
+		err = l.core.Settings.CheckQuota(ctx, target.Path, growth)
 	}
 	if err != nil {
 		return err
@@ -100,11 +100,7 @@ func (l snapshotLeader) Copy(ctx context.Context, from ufs.Object, target metast
 		return err
 	}
 	defer look.End()
-	var made ufs.Info
-	err = l.core.WithLog(func(log *writeback.Log) (err error) {
-		made, err = log.CopyVersion(ctx, from, target)
-		return err
-	})
+	made, err := core.FromLog(l.core, func(log *writeback.Log) (ufs.Info, error) { return log.CopyVersion(ctx, from, target) })
 	if err != nil {
 		return err
 	}

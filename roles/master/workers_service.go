@@ -185,7 +185,7 @@ func (s *workersService) ownSource(ctx context.Context, file int64) (*clusterpb.
 	content := s.core.Store.Content(file) // first: when it is gone the file is persisted
 	n, path, err := s.core.Store.Get(file)
 	if put := s.core.Store.RecordOf(file, metastore.Put); metastore.ErrnoOf(err) == syscall.ENOENT && put != nil {
-		n, path = s.core.InodeOfPut(put)
+		n, path = core.InodeOfPut(s.core.Store, put)
 		source := s.core.SourceOf(&n, path, s.core.Store.MountAt(path), put.Name)
 		source.Content = content
 		return source, nil

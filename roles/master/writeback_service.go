@@ -37,11 +37,7 @@ func (s *writebackService) Backlog(ctx context.Context, req *clusterpb.BacklogRe
 	if req.GetDropped() != nil {
 		return s.listDropped(ctx, req)
 	}
-	err = s.core.WithLog(func(l *writeback.Log) (err error) {
-		report, err = l.Backlog(ctx, req)
-		return err
-	})
-	return report, err
+	return s.core.Backlog(ctx, req)
 }
 
 func (s *writebackService) listDropped(ctx context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
@@ -65,9 +61,8 @@ func (s *writebackService) Resolve(ctx context.Context, req *clusterpb.ResolveRe
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	err = s.core.WithLog(func(l *writeback.Log) (err error) {
-		reply, err = l.Resolve(ctx, p, req.GetKeep())
-		return err
+	reply, err = core.FromLog(s.core, func(l *writeback.Log) (*clusterpb.ResolveReply, error) {
+		return l.Resolve(ctx, p, req.GetKeep())
 	})
 	if err != nil || req.GetKeep() != clusterpb.ResolveRequest_STORE {
 		return reply, err
@@ -89,7 +84,7 @@ func (s *writebackService) CheckWrites(ctx context.Context, req *clusterpb.Check
 		return nil, err
 	}
 	if req.GetFile() {
-		if err := s.core.CheckHasSource("open", p, s.core.WriteType(ctx, path.Dir(p), pb.WritePType_MUST_CACHE)); err != nil {
+		if err := core.CheckHasSource(s.core.Store, "open", p, s.core.Settings.WriteType(ctx, path.Dir(p), pb.WritePType_MUST_CACHE)); err != nil {
 			return nil, err
 		}
 	}
@@ -155,11 +150,7 @@ func (s *fileService) CheckPersistenceDone(ctx context.Context, _ *pb.CheckPersi
 	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	var report *clusterpb.BacklogReport
-	err := s.core.WithLog(func(l *writeback.Log) (err error) {
-		report, err = l.Backlog(ctx, &clusterpb.BacklogRequest{Path: "/"})
-		return err
-	})
+	report, err := s.core.Backlog(ctx, &clusterpb.BacklogRequest{Path: "/"})
 	return &pb.CheckPersistenceDonePResponse{Done: proto.Bool(len(report.GetMounts()) == 0)}, err
 }
 

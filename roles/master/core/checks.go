@@ -7,28 +7,33 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"goosefs/internal/wire"
-	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/roles/master/writeback"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
-
-	"github.com/docker/go-units"
 )
 
-// With [Options.ReadOnly] no call changes anything in a mount, whatever the mount's own setting is. The option is not in the
+// WriteGuard implements [Options.ReadOnly].
+//
+// With that option no call changes anything in a mount, whatever the mount's own setting is. The option is not in the
 // namespace, so no call can lift it. Changes that were pending before still reach their under file systems.
 //
 // Frozen states are exempt, because they have no source and keep their images in the cache. Their directory then cannot be unmounted:
 // a change that was admitted for it would go to the source around it.
+type WriteGuard struct {
+	on       bool
+	store    *metastore.Store
+	mounting sync.RWMutex // a change holds it for reading from its check on, a new mount for writing
+}
 
 // ReadOnly says whether callers cannot change what is in a mount.
-func (co *Core) ReadOnly(mount metastore.Mount) bool {
-	return mount.ReadOnly || co.Options.ReadOnly && mount.ID != 0 && !isFrozenState(mount)
+func (g *WriteGuard) ReadOnly(mount metastore.Mount) bool {
+	return mount.ReadOnly || g.on && mount.ID != 0 && !isFrozenState(mount)
 }
 
 func isFrozenState(mount metastore.Mount) bool {
@@ -38,8 +43,8 @@ func isFrozenState(mount metastore.Mount) bool {
 func inFrozenDir(p string) bool { return p == frozen.Dir || metastore.PathBelow(p, frozen.Dir) }
 
 // checkUnmount refuses to remove the directory of frozen states, if this master is read-only.
-func (co *Core) checkUnmount(p string) error {
-	if !co.Options.ReadOnly || p != frozen.Dir || !hasFrozenDir(co.Store.Mounts()) {
+func (g *WriteGuard) checkUnmount(p string) error {
+	if !g.on || p != frozen.Dir || !hasFrozenDir(g.store.Mounts()) {
 		return nil
 	}
 	return &metastore.Error{
@@ -52,12 +57,12 @@ func hasFrozenDir(mounts []metastore.Mount) bool {
 }
 
 // CheckWritable refuses a change of a path in a mount, if this master is read-only. A recursive one is refused above a mount, too.
-func (co *Core) CheckWritable(op, p string, recursive bool) error {
-	if !co.Options.ReadOnly {
+func (g *WriteGuard) CheckWritable(op, p string, recursive bool) error {
+	if !g.on {
 		return nil
 	}
 	p = path.Clean(p)
-	mounts := co.Store.Mounts()
+	mounts := g.store.Mounts()
 	exempt := inFrozenDir(p) && hasFrozenDir(mounts)
 	for _, mount := range mounts {
 		if exempt && (isFrozenState(mount) || !inFrozenDir(mount.Path)) {
@@ -74,40 +79,20 @@ func (co *Core) CheckWritable(op, p string, recursive bool) error {
 	return nil
 }
 
-// admitChange is checkWritable for every change that an under file system could follow. No mount appears until done is called.
-func (co *Core) admitChange(c writeback.Change) (done func(), err error) {
-	if !co.Options.ReadOnly {
+// admitChange is CheckWritable for every change that an under file system could follow. No mount appears until done is called.
+func (g *WriteGuard) admitChange(c writeback.Change) (done func(), err error) {
+	if !g.on {
 		return func() {}, nil
 	}
 	if remove, is := c.Command(c.Header).(metastore.Delete); is && remove.GoosefsOnly {
 		return func() {}, nil
 	}
-	co.mounting.RLock()
-	if err := co.CheckWritable("write", c.Path, false); err != nil {
-		co.mounting.RUnlock()
+	g.mounting.RLock()
+	if err := g.CheckWritable("write", c.Path, false); err != nil {
+		g.mounting.RUnlock()
 		return nil, err
 	}
-	return co.mounting.RUnlock, nil
-}
-
-// AddMount proposes a mount. A read-only master makes the directories above it, in the namespace alone, because callers cannot.
-func (co *Core) AddMount(ctx context.Context, mount metastore.AddMount) error {
-	at := path.Clean(mount.Path)
-	if co.Options.ReadOnly {
-		r, err := co.Store.Resolve(path.Dir(at))
-		if err == nil && r.Inode == nil && r.Mount.ID != 0 {
-			dir := metastore.CreateDirectory{Header: co.HeaderOf(ctx, nil), Path: r.Path, Recursive: true, AllowExists: true}
-			_, err = co.Propose(ctx, dir, r.Missing()...)
-		}
-		if err != nil {
-			return err
-		}
-		co.mounting.Lock()
-		defer co.mounting.Unlock()
-		ctx = context.WithoutCancel(ctx) // a command that is not waited for could still be applied, after the lock
-	}
-	_, err := co.Propose(ctx, mount, at)
-	return err
+	return g.mounting.RUnlock, nil
 }
 
 // No recursive change passes through a followed link (see metastore/resolve.go):
@@ -120,43 +105,43 @@ func (co *Core) AddMount(ctx context.Context, mount metastore.AddMount) error {
 //     names the link that was known before its check ([metastore.Header.PassedLink]).
 
 // CheckLinks refuses a change that passes through a followed link at or above p, unless that is on the path which a user has named.
-func (co *Core) CheckLinks(op, p, named string) error {
-	link, target := co.Store.FollowedLinkAt(p)
+func CheckLinks(store *metastore.Store, op, p, named string) error {
+	link, target := store.FollowedLinkAt(p)
 	if link == "" || metastore.PathWithin(path.Clean(named), link) {
 		return nil
 	}
-	if target = linkTarget(co.Store.MountAt(link), target); !path.IsAbs(target) {
+	if target = linkTarget(store.MountAt(link), target); !path.IsAbs(target) {
 		target = path.Join(path.Dir(link), target)
 	}
 	return metastore.NewError(op, p, syscall.EPERM, "%s is a symbolic link to %s, and this change does not follow links: use the path of its target", link, target)
 }
 
-// CheckLinksForAttributes is [Core.CheckLinks] for a change of the attributes of r, and perhaps of its tree.
-func (co *Core) CheckLinksForAttributes(ctx context.Context, op string, r metastore.Resolution, recursive bool) error {
+// CheckLinksForAttributes is [CheckLinks] for a change of the attributes of r, and perhaps of its tree.
+func CheckLinksForAttributes(ctx context.Context, store *metastore.Store, op string, r metastore.Resolution, recursive bool) error {
 	switch {
 	case r.Inode == nil:
 		return nil
 	case recursive && r.Inode.Dir:
-		return co.CheckLinks(op, r.Path, path.Dir(r.Path))
+		return CheckLinks(store, op, r.Path, path.Dir(r.Path))
 	}
-	return co.CheckLinks(op, r.Path, wire.LinkScopeOf(ctx))
+	return CheckLinks(store, op, r.Path, wire.LinkScopeOf(ctx))
 }
 
-// CheckLinksForMove is [Core.CheckLinks] for a rename. One that stays behind a link takes nothing out of its target.
-func (co *Core) CheckLinksForMove(ctx context.Context, from, to string) error {
+// CheckLinksForMove is [CheckLinks] for a rename. One that stays behind a link takes nothing out of its target.
+func CheckLinksForMove(ctx context.Context, store *metastore.Store, from, to string) error {
 	dir := path.Dir(path.Clean(from))
-	if co.CheckLinks("rename", dir, to) == nil {
+	if CheckLinks(store, "rename", dir, to) == nil {
 		return nil
 	}
-	return co.CheckLinks("rename", dir, wire.LinkScopeOf(ctx))
+	return CheckLinks(store, "rename", dir, wire.LinkScopeOf(ctx))
 }
 
-// checkLinksForDelete is [Core.CheckLinks] for the removal of r.
-func (co *Core) checkLinksForDelete(ctx context.Context, c metastore.Delete, r metastore.Resolution) error {
+// checkLinksForDelete is [CheckLinks] for the removal of r.
+func checkLinksForDelete(ctx context.Context, store *metastore.Store, c metastore.Delete, r metastore.Resolution) error {
 	if r.Inode == nil || !r.Inode.Completed || c.GoosefsOnly || c.Recursive && r.Inode.Dir {
 		return nil
 	}
-	return co.CheckLinks("delete", path.Dir(r.Path), wire.LinkScopeOf(ctx))
+	return CheckLinks(store, "delete", path.Dir(r.Path), wire.LinkScopeOf(ctx))
 }
 
 // linkTarget returns the target of a followed link for clients: an absolute one is a path of the namespace.
@@ -224,41 +209,10 @@ func (co *Core) CheckExpected(ctx context.Context) error {
 // that makes a file or a link, or changes the bytes of one, asks here.
 //
 // Directories are exempt, because mounts lie in them. So are the names and attributes of files that are outside already.
-func (co *Core) CheckHasSource(op, p string, kind pb.WritePType) error {
-	if !Persists(kind) || co.Store.MountAt(p).ID != 0 {
+func CheckHasSource(store *metastore.Store, op, p string, kind pb.WritePType) error {
+	if !Persists(kind) || store.MountAt(p).ID != 0 {
 		return nil
 	}
 	return metastore.NewError(op, p, syscall.EROFS, "%s is outside all sources, so nothing would store it: write into a source, which goosefs fs mount lists, "+
 		"or set goosefs.user.file.writetype.default=MUST_CACHE for files that may be lost", p)
-}
-
-// A directory with a quota takes no file that would exceed it. The metastore keeps the sums. Files count when they are
-// complete, so those that are written at the same moment may exceed the quota together.
-
-// CheckQuota refuses more bytes at a clean path if a quota forbids them.
-func (co *Core) CheckQuota(ctx context.Context, at string, more int64) error {
-	for _, set := range co.Settings.Current().Quotas(at) {
-		used, there, err := co.QuotaUsed(ctx, set)
-		if err != nil {
-			return err
-		}
-		if there && used+more > set.GetQuota() {
-			return &metastore.Error{
-				Text: fmt.Sprintf("%s exceeds the quota of %s: %s of %s are used; remove files there, or raise it by goosefs fs setQuota",
-					at, set.GetPath(), units.BytesSize(float64(used)), units.BytesSize(float64(set.GetQuota()))),
-				Err: metastore.PathError("write", at, syscall.EDQUOT),
-			}
-		}
-	}
-	return nil
-}
-
-// QuotaUsed returns the bytes below the directory that has a quota, if it is still there.
-func (co *Core) QuotaUsed(ctx context.Context, set *clusterpb.PathSettings) (used int64, there bool, err error) {
-	r, err := co.Store.Resolve(set.GetPath())
-	if err != nil || r.Inode == nil || !r.Inode.Dir {
-		return 0, false, nil
-	}
-	used, err = co.Store.Usage(ctx, r.Inode.ID)
-	return used, true, err
 }

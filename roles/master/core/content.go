@@ -126,7 +126,7 @@ func PlaceOfPart(m metastore.Mount, id int64) string {
 func (co *Core) PartDestination(mount metastore.Mount, name string) *clusterpb.FileSource {
 	number, _, _ := strings.Cut(name, "/")
 	id, err := strconv.ParseInt(number, 10, 64)
-	if err != nil || name != ufs.Staged(number+"/part", id) || co.ReadOnly(mount) {
+	if err != nil || name != ufs.Staged(number+"/part", id) || co.Guard.ReadOnly(mount) {
 		return nil
 	}
 	r := co.Store.RecordOf(id, metastore.Upload)

@@ -20,7 +20,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -92,6 +91,7 @@ type Core struct {
 	Keys     *sources.Keyring
 	Workers  *workers.Registry
 	Settings *Settings
+	Guard    WriteGuard
 
 	Permissions atomic.Bool // whether owners and modes count now
 
@@ -113,7 +113,6 @@ type Core struct {
 	spawn        func(func())
 	leadership   leadership
 	retryCache   retryCache
-	mounting     sync.RWMutex // of a read-only master: a change holds it for reading from its check on, a new mount for writing
 	reservations reservations
 }
 
@@ -124,14 +123,14 @@ func New(ctx context.Context, o Options, spawn func(func())) *Core {
 		Workers:  workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()),
 		Expiries: semaphore.NewWeighted(TTLRemovals), ctx: ctx, spawn: spawn,
 	}
-	co.Workers.Sole = o.SoleWorker
+	co.Workers.Sole, co.Guard.on = o.SoleWorker, o.ReadOnly
 	co.Keys, co.Settings = co.Sources.Keys(), &Settings{core: co}
 	return co
 }
 
 // Open gives the core its namespace. Identity must be set.
 func (co *Core) Open(store *metastore.Store) {
-	co.Store, co.retryCache.store = store, store
+	co.Store, co.retryCache.store, co.Guard.store = store, store, store
 	co.History = history.Of(membership.ClusterName(co.Identity.ClusterID), co.Identity.Recovery.Epoch)
 	co.Metadata, co.Rights = co.newSyncer(), co.newChecker()
 }

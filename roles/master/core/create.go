@@ -24,7 +24,7 @@ func (co *Core) CreateFile(ctx context.Context, create metastore.CreateFile, o *
 	if !co.Applied(create.OpID) {
 		// A file that is only in the under file system so far is in the way as well. One that will be written there must
 		// not replace it, so then what is known is not enough.
-		max = co.MaxAgeFor(create.Path, o.GetCommonOptions())
+		max = co.Settings.MaxAgeFor(create.Path, o.GetCommonOptions())
 		if create.Persisted {
 			max = 0
 		}
@@ -34,13 +34,13 @@ func (co *Core) CreateFile(ctx context.Context, create metastore.CreateFile, o *
 		return nil, err
 	}
 	kind := o.GetWriteType()
-	if kind == pb.WritePType_UNSPECIFIED_WRITE_TYPE && !co.ReadOnly(r.Mount) {
-		kind = co.unchosenType(r.Path)
+	if kind == pb.WritePType_UNSPECIFIED_WRITE_TYPE && !co.Guard.ReadOnly(r.Mount) {
+		kind = co.Settings.unchosenType(r.Path)
 		create.Withheld = Persists(kind)
 	}
 	persists := Persists(kind)
 	if persists {
-		if err := cmp.Or(co.CheckHasSource("create", r.Path, kind), co.CheckName("create", r.Path, false)); err != nil {
+		if err := cmp.Or(CheckHasSource(co.Store, "create", r.Path, kind), co.CheckName("create", r.Path, false)); err != nil {
 			return nil, err
 		}
 	}
@@ -123,11 +123,11 @@ func (co *Core) CreateDirectory(ctx context.Context, req *pb.CreateDirectoryPReq
 	}
 	max := metasync.CachedOnly
 	if !co.Applied(create.OpID) {
-		max = co.MaxAgeFor(create.Path, o.GetCommonOptions()) // one that is only in the under file system so far is in the way as well
+		max = co.Settings.MaxAgeFor(create.Path, o.GetCommonOptions()) // one that is only in the under file system so far is in the way as well
 	}
 	kind := o.GetWriteType()
 	if Persists(kind) && wire.WriteWishOf(ctx) != (wire.WriteWish{}) { // the request's type then only says that the directory is stored
-		kind = co.WriteType(ctx, path.Dir(path.Clean(create.Path)), kind)
+		kind = co.Settings.WriteType(ctx, path.Dir(path.Clean(create.Path)), kind)
 	}
 	r, err := co.StatNew(ctx, create.Path, max, kind)
 	if err != nil {
@@ -168,7 +168,7 @@ func (co *Core) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPRequest
 	}
 	max := metasync.CachedOnly
 	if !co.Applied(create.OpID) {
-		max = co.MaxAgeFor(create.Path, o.GetCommonOptions()) // a file that is only in the under file system so far is in the way as well
+		max = co.Settings.MaxAgeFor(create.Path, o.GetCommonOptions()) // a file that is only in the under file system so far is in the way as well
 	}
 	r, err := co.Metadata.Stat(ctx, create.Path, max)
 	if err != nil {
@@ -178,10 +178,10 @@ func (co *Core) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPRequest
 	if r.Mount.ID == 0 { // only here does the request's own type count
 		otherwise = cmp.Or(o.GetWriteType(), otherwise)
 	}
-	kind := co.WriteType(ctx, path.Dir(r.Path), otherwise)
+	kind := co.Settings.WriteType(ctx, path.Dir(r.Path), otherwise)
 	persists := Persists(kind) && !wire.IsSpecial(create.Target)
 	if persists {
-		if err := cmp.Or(co.CheckHasSource("symlink", r.Path, kind), co.CheckName("symlink", r.Path, false)); err != nil {
+		if err := cmp.Or(CheckHasSource(co.Store, "symlink", r.Path, kind), co.CheckName("symlink", r.Path, false)); err != nil {
 			return nil, err
 		}
 	}
@@ -223,7 +223,7 @@ func (co *Core) CompleteFile(ctx context.Context, req *pb.CompleteFilePRequest) 
 		return nil, err
 	}
 	if r.Inode != nil && !r.Inode.Completed {
-		if err := co.CheckQuota(ctx, r.Path, complete.Length); err != nil {
+		if err := co.Settings.CheckQuota(ctx, r.Path, complete.Length); err != nil {
 			return nil, err
 		}
 	}
@@ -276,7 +276,7 @@ func (co *Core) CompleteFile(ctx context.Context, req *pb.CompleteFilePRequest) 
 			err = nil
 		}
 	}
-	if err == nil && unchosen && WritesThrough(co.unchosenType(r.Path)) {
+	if err == nil && unchosen && WritesThrough(co.Settings.unchosenType(r.Path)) {
 		err = co.AwaitFile(ctx, r.Inode.ID, r.Path)
 	}
 	if err != nil {

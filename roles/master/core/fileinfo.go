@@ -104,7 +104,7 @@ func (co *Core) describeIdentity(info *pb.FileInfo, n *metastore.Inode, mount me
 	if n.ModNanos != 0 || n.AccessNanos != 0 {
 		info.ModificationNanos, info.AccessNanos = new(int32(n.ModNanos)), new(int32(n.AccessNanos))
 	}
-	if co.ReadOnly(mount) && !n.Dir {
+	if co.Guard.ReadOnly(mount) && !n.Dir {
 		info.ReadOnly = new(true)
 	}
 }

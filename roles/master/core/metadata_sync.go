@@ -2,10 +2,8 @@ package core
 
 import (
 	"context"
-	"math"
 	"path"
 	"syscall"
-	"time"
 
 	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
@@ -32,7 +30,7 @@ func (co *Core) newRefresher() *metasync.Refresher {
 // useChanged counts the paths that a client has changed as in use: its mount keeps them like any answer.
 func (co *Core) useChanged(paths []string) {
 	for _, p := range paths {
-		co.Metadata.Use(p, co.MaxAgeFor(p, nil))
+		co.Metadata.Use(p, co.Settings.MaxAgeFor(p, nil))
 	}
 }
 
@@ -63,58 +61,16 @@ func (co *Core) Refresher() *metasync.Refresher {
 }
 
 // Look begins a look at entries of a directory, see [writeback.Look].
-func (co *Core) Look(ctx context.Context, dir string) (look *writeback.Look, err error) {
-	err = co.WithLog(func(log *writeback.Log) (err error) {
-		look, err = log.Look(ctx, dir)
-		return err
-	})
-	return look, err
+func (co *Core) Look(ctx context.Context, dir string) (*writeback.Look, error) {
+	return FromLog(co, func(l *writeback.Log) (*writeback.Look, error) { return l.Look(ctx, dir) })
 }
 
 func (co *Core) newHints() *metasync.Hints {
 	return metasync.NewHints(metasync.HintOptions{Namespace: co.Store, Look: co.Metadata.SyncKey, Log: co.Log})
 }
 
-// MaxAgeForRead is what the options of a call that reads p demand: load, if it is set, and common.
-func (co *Core) MaxAgeForRead(p string, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) metasync.MaxAge {
-	switch {
-	case load != nil && *load == pb.LoadMetadataPType_NEVER:
-		return metasync.CachedOnly
-	case load != nil && *load == pb.LoadMetadataPType_ALWAYS:
-		return 0
-	}
-	return co.MaxAgeFor(p, common)
-}
-
-// MaxAgeFor is what the options of a call about p demand, or else the policy of its namespace, or else the configuration.
-func (co *Core) MaxAgeFor(p string, o *pb.FileSystemMasterCommonPOptions) metasync.MaxAge {
-	if o == nil || o.SyncIntervalMs == nil {
-		if age, set := co.Settings.maxAgeAt(p); set {
-			return age
-		}
-		mount := co.Store.MountAt(p)
-		if co.Settings.policyAt(p, mount.Policy).Read.Consistent() {
-			return 0
-		}
-		return co.defaultAge(mount)
-	}
-	ms := o.GetSyncIntervalMs()
-	if ms < 0 || ms > math.MaxInt64/int64(time.Millisecond) {
-		return metasync.AnyAge
-	}
-	return metasync.MaxAge(time.Duration(ms) * time.Millisecond)
-}
-
-// defaultAge is the sync interval of a source where nothing is set for the path or the namespace.
-func (co *Core) defaultAge(mount metastore.Mount) metasync.MaxAge {
-	if mount.Followed && co.Options.FollowInterval != 0 {
-		return metasync.MaxAge(co.Options.FollowInterval)
-	}
-	return metasync.MaxAge(co.Options.SyncInterval)
-}
-
 // WalkFrom visits those below a directory.
-func (co *Core) WalkFrom(ctx context.Context, root int64, at string, visit func(at string, n *metastore.Inode)) error {
+func WalkFrom(ctx context.Context, store *metastore.Store, root int64, at string, visit func(at string, n *metastore.Inode)) error {
 	type dir struct {
 		id int64
 		at string
@@ -123,7 +79,7 @@ func (co *Core) WalkFrom(ctx context.Context, root int64, at string, visit func(
 		d := dirs[len(dirs)-1]
 		dirs = dirs[:len(dirs)-1]
 		for after := ""; ; {
-			children, err := co.Store.List(d.id, after, ListPage)
+			children, err := store.List(d.id, after, ListPage)
 			if errno := metastore.ErrnoOf(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
 				break // it was removed just now
 			}
@@ -159,7 +115,7 @@ func (co *Core) WalkCached(ctx context.Context, p string, visit func(at string, 
 	switch r, _ := co.Store.Resolve(p); {
 	case r.Inode == nil:
 	case r.Inode.Dir:
-		_ = co.WalkFrom(ctx, r.Inode.ID, r.Path, ifCached)
+		_ = WalkFrom(ctx, co.Store, r.Inode.ID, r.Path, ifCached)
 	default:
 		ifCached(r.Path, r.Inode)
 	}

@@ -100,22 +100,39 @@ func (co *Core) DescribeKeys(p *clusterpb.Peer) {
 	}
 }
 
+// AddMount proposes a mount. A read-only master makes the directories above it, in the namespace alone, because callers cannot.
+func (co *Core) AddMount(ctx context.Context, mount metastore.AddMount) error {
+	at := path.Clean(mount.Path)
+	if co.Options.ReadOnly {
+		r, err := co.Store.Resolve(path.Dir(at))
+		if err == nil && r.Inode == nil && r.Mount.ID != 0 {
+			dir := metastore.CreateDirectory{Header: co.HeaderOf(ctx, nil), Path: r.Path, Recursive: true, AllowExists: true}
+			_, err = co.Propose(ctx, dir, r.Missing()...)
+		}
+		if err != nil {
+			return err
+		}
+		co.Guard.mounting.Lock()
+		defer co.Guard.mounting.Unlock()
+		ctx = context.WithoutCancel(ctx) // a command that is not waited for could still be applied, after the lock
+	}
+	_, err := co.Propose(ctx, mount, at)
+	return err
+}
+
 // Unmount waits for the pending changes of the mount, or discards them.
 func (co *Core) Unmount(ctx context.Context, c metastore.RemoveMount, discard bool) (lost *clusterpb.DiscardMountReply, err error) {
 	if c.Path, err = metastore.CleanPath("unmount", c.Path); err == nil {
 		err = co.CheckDiskSpace()
 	}
 	if err == nil {
-		err = co.checkUnmount(c.Path)
+		err = co.Guard.checkUnmount(c.Path)
 	}
 	if err != nil {
 		return nil, err
 	}
 	mount := co.Store.MountAt(c.Path)
-	err = co.WithLog(func(l *writeback.Log) (err error) {
-		lost, err = l.Unmount(ctx, c, discard)
-		return err
-	})
+	lost, err = FromLog(co, func(l *writeback.Log) (*clusterpb.DiscardMountReply, error) { return l.Unmount(ctx, c, discard) })
 	if err == nil && mount.Path == c.Path {
 		co.Sources.Drop(mount.ID)
 		if frozen.IsSnapshot(mount.UFS) { // or the next one of that name would get its pin

@@ -13,7 +13,7 @@ import (
 )
 
 // notifyMounts pushes a change to the mounts that it concerns. Its paths are sent together with their directories. t may be nil.
-func (co *Core) notifyMounts(t *Term, c sessions.Change) sessions.Pending {
+func (t *Term) notifyMounts(c sessions.Change) sessions.Pending {
 	changed := c.Paths
 	c.Paths = nil
 	for _, p := range changed {
@@ -41,7 +41,7 @@ func (co *Core) BeginSync(ctx context.Context, p string, max metasync.MaxAge, li
 	if t == nil || max < 0 {
 		return func() {}
 	}
-	if usual := co.MaxAgeFor(p, nil); usual >= 0 && usual <= max {
+	if usual := co.Settings.MaxAgeFor(p, nil); usual >= 0 && usual <= max {
 		return func() {}
 	}
 	r, err := co.Store.Resolve(p)
@@ -214,11 +214,11 @@ func (t *Term) beginChange() (pushed func()) {
 
 // AnnounceGrants returns when other mounts have dropped what they know of the directories of new grants, and the caller has been sent all earlier
 // changes.
-func (co *Core) AnnounceGrants(ctx context.Context, t *Term, dirs []string) error {
+func (t *Term) AnnounceGrants(ctx context.Context, dirs []string) error {
 	if err := t.unpushed.Await(ctx); err != nil {
 		return err
 	}
-	t.awaitMounts(ctx, co.notifyMounts(t, sessions.Change{Paths: dirs, InPlace: true, Except: wire.ClientOf(ctx)}))
+	t.awaitMounts(ctx, t.notifyMounts(sessions.Change{Paths: dirs, InPlace: true, Except: wire.ClientOf(ctx)}))
 	return ctx.Err()
 }
 
@@ -235,7 +235,7 @@ func isUnderGrant(ctx context.Context) bool { return ctx.Value(underGrantKey{}) 
 // Plain reports whether a directory has no rule of its own for changes in it, so that a mount can predict their outcome.
 func (co *Core) Plain(dir metastore.Resolution) bool {
 	n := dir.Inode
-	if n == nil || !n.Dir || dir.Mount.ID == 0 || co.ReadOnly(dir.Mount) || len(n.DefaultACL) > 0 || n.SyncTime == metastore.Unverified {
+	if n == nil || !n.Dir || dir.Mount.ID == 0 || co.Guard.ReadOnly(dir.Mount) || len(n.DefaultACL) > 0 || n.SyncTime == metastore.Unverified {
 		return false
 	}
 	if own, has := n.Xattr[metastore.InnerWriteType]; has && string(own) != pb.WritePType_ASYNC_THROUGH.String() {
@@ -243,17 +243,4 @@ func (co *Core) Plain(dir metastore.Resolution) bool {
 	}
 	link, _ := co.Store.FollowedLinkAt(dir.Path)
 	return link == ""
-}
-
-// DefersChanges reports whether the caller's changes in plain directories at and below one return before the source has them.
-func (co *Core) DefersChanges(ctx context.Context, dir metastore.Resolution) bool {
-	wish := wire.WriteWishOf(ctx)
-	kind := wish.Default
-	if policy := co.Settings.policyAt(dir.Path, dir.Mount.Policy).Write.String(); policy != "" {
-		kind = pb.WritePType(pb.WritePType_value[policy])
-	}
-	if wish.Chosen != 0 {
-		kind = wish.Chosen
-	}
-	return kind == pb.WritePType_ASYNC_THROUGH
 }

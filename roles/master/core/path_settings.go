@@ -2,7 +2,10 @@ package core
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"fmt"
+	"math"
 	"path"
 	"slices"
 	"sync"
@@ -11,11 +14,15 @@ import (
 	"time"
 
 	"goosefs/internal/conf"
+	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/paths"
+	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/roles/master/metasync"
 	"goosefs/roles/master/workers"
+
+	"github.com/docker/go-units"
 )
 
 // SettingsXattr is the extended attribute of / that holds what people set for paths. So all masters have it, and backups do.
@@ -31,7 +38,7 @@ const (
 	SyncIntervalProperty = "goosefs.user.file.metadata.sync.interval"
 )
 
-// Settings keeps what is set for paths at hand.
+// Settings keeps what is set for paths at hand, and decides what holds at a path: its sync interval, its write type, its quota and its pin.
 type Settings struct {
 	core     *Core
 	changing sync.Mutex // held during a change, which begins with what there is
@@ -167,6 +174,119 @@ func (p *Settings) maxAgeAt(at string) (metasync.MaxAge, bool) {
 		return 0, false
 	}
 	return max(metasync.MaxAge(d), metasync.AnyAge), true
+}
+
+// MaxAgeForRead is what the options of a call that reads a path demand: load, if it is set, and common.
+func (p *Settings) MaxAgeForRead(at string, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) metasync.MaxAge {
+	switch {
+	case load != nil && *load == pb.LoadMetadataPType_NEVER:
+		return metasync.CachedOnly
+	case load != nil && *load == pb.LoadMetadataPType_ALWAYS:
+		return 0
+	}
+	return p.MaxAgeFor(at, common)
+}
+
+// MaxAgeFor is what the options of a call about a path demand, or else the policy of its namespace, or else the configuration.
+func (p *Settings) MaxAgeFor(at string, o *pb.FileSystemMasterCommonPOptions) metasync.MaxAge {
+	if o == nil || o.SyncIntervalMs == nil {
+		if age, set := p.maxAgeAt(at); set {
+			return age
+		}
+		mount := p.core.Store.MountAt(at)
+		if p.policyAt(at, mount.Policy).Read.Consistent() {
+			return 0
+		}
+		return p.defaultAge(mount)
+	}
+	ms := o.GetSyncIntervalMs()
+	if ms < 0 || ms > math.MaxInt64/int64(time.Millisecond) {
+		return metasync.AnyAge
+	}
+	return metasync.MaxAge(time.Duration(ms) * time.Millisecond)
+}
+
+// defaultAge is the sync interval of a source where nothing is set for the path or the namespace.
+func (p *Settings) defaultAge(mount metastore.Mount) metasync.MaxAge {
+	if mount.Followed && p.core.Options.FollowInterval != 0 {
+		return metasync.MaxAge(p.core.Options.FollowInterval)
+	}
+	return metasync.MaxAge(p.core.Options.SyncInterval)
+}
+
+// WriteType decides the write type of a change in a directory: the user's choice, else that of the directory or its namespace, else
+// the caller's default, else otherwise.
+func (p *Settings) WriteType(ctx context.Context, dir string, otherwise pb.WritePType) pb.WritePType {
+	wish := wire.WriteWishOf(ctx)
+	if wish.Chosen != 0 {
+		return wish.Chosen
+	}
+	return p.WriteTypeIn(dir, cmp.Or(wish.Default, otherwise))
+}
+
+// WaitsForStore says whether a change of a name is to happen in the under file system before it is answered.
+func (p *Settings) WaitsForStore(ctx context.Context, at string) bool {
+	return p.WriteType(ctx, path.Dir(path.Clean(at)), pb.WritePType_CACHE_THROUGH) != pb.WritePType_ASYNC_THROUGH
+}
+
+// WriteTypeIn is where the bytes of a new file in a directory go, by the policy of its namespace, or otherwise.
+func (p *Settings) WriteTypeIn(dir string, otherwise pb.WritePType) pb.WritePType {
+	r, err := p.core.Store.Resolve(dir)
+	if err != nil || !r.Deepest.Dir {
+		return otherwise
+	}
+	r.Mount.Policy = p.policyAt(r.DeepestPath, r.Mount.Policy)
+	name := shownXattr(&r.Deepest, r.Mount)[metastore.InnerWriteType]
+	return cmp.Or(pb.WritePType(pb.WritePType_value[string(name)]), otherwise)
+}
+
+// unchosenType is the write type of a file whose writer has sent none. That writer sends the bytes only to the cache.
+func (p *Settings) unchosenType(file string) pb.WritePType {
+	return p.WriteTypeIn(path.Dir(file), pb.WritePType_ASYNC_THROUGH)
+}
+
+// DefersChanges reports whether the caller's changes in plain directories at and below one return before the source has them.
+func (p *Settings) DefersChanges(ctx context.Context, dir metastore.Resolution) bool {
+	wish := wire.WriteWishOf(ctx)
+	kind := wish.Default
+	if policy := p.policyAt(dir.Path, dir.Mount.Policy).Write.String(); policy != "" {
+		kind = pb.WritePType(pb.WritePType_value[policy])
+	}
+	if wish.Chosen != 0 {
+		kind = wish.Chosen
+	}
+	return kind == pb.WritePType_ASYNC_THROUGH
+}
+
+// A directory with a quota takes no file that would exceed it. The metastore keeps the sums. Files count when they are
+// complete, so those that are written at the same moment may exceed the quota together.
+
+// CheckQuota refuses more bytes at a clean path if a quota forbids them.
+func (p *Settings) CheckQuota(ctx context.Context, at string, more int64) error {
+	for _, set := range p.Current().Quotas(at) {
+		used, there, err := p.QuotaUsed(ctx, set)
+		if err != nil {
+			return err
+		}
+		if there && used+more > set.GetQuota() {
+			return &metastore.Error{
+				Text: fmt.Sprintf("%s exceeds the quota of %s: %s of %s are used; remove files there, or raise it by goosefs fs setQuota",
+					at, set.GetPath(), units.BytesSize(float64(used)), units.BytesSize(float64(set.GetQuota()))),
+				Err: metastore.PathError("write", at, syscall.EDQUOT),
+			}
+		}
+	}
+	return nil
+}
+
+// QuotaUsed returns the bytes below the directory that has a quota, if it is still there.
+func (p *Settings) QuotaUsed(ctx context.Context, set *clusterpb.PathSettings) (used int64, there bool, err error) {
+	r, err := p.core.Store.Resolve(set.GetPath())
+	if err != nil || r.Inode == nil || !r.Inode.Dir {
+		return 0, false, nil
+	}
+	used, err = p.core.Store.Usage(ctx, r.Inode.ID)
+	return used, true, err
 }
 
 // PinOn has a worker keep those of files that are pinned. Only a leader knows.

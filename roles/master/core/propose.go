@@ -61,7 +61,7 @@ func (co *Core) ProposeReserved(ctx context.Context, c command, paths ...string)
 		return result, nil // nothing has changed yet
 	}
 	change := changeOf(ctx, co.Store, c, result, paths, settled)
-	pending := co.notifyMounts(t, change)
+	pending := t.notifyMounts(change)
 	pushed()
 	co.useChanged(settled)
 	if awaited(c) {

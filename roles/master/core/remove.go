@@ -26,11 +26,11 @@ func (co *Core) Remove(ctx context.Context, c metastore.Delete) error {
 		}
 	}
 	if c.GoosefsOnly {
-		if err := co.checkNoneWithheld(ctx, path.Clean(c.Path)); err != nil {
+		if err := checkNoneWithheld(ctx, co.Store, path.Clean(c.Path)); err != nil {
 			return err
 		}
 	}
-	err := co.Delete(ctx, c, c.Conditional || co.WaitsForStore(ctx, c.Path))
+	err := co.Delete(ctx, c, c.Conditional || co.Settings.WaitsForStore(ctx, c.Path))
 	switch {
 	case err == nil:
 		co.Settings.Follow(ctx, c.Path, "")
@@ -43,7 +43,7 @@ func (co *Core) Remove(ctx context.Context, c metastore.Delete) error {
 
 // loadToRemove loads what a removal of r takes from the under file system: a link itself, or what is in a directory.
 func (co *Core) loadToRemove(ctx context.Context, c *metastore.Delete, r metastore.Resolution) error {
-	if err := co.checkLinksForDelete(ctx, *c, r); err != nil {
+	if err := checkLinksForDelete(ctx, co.Store, *c, r); err != nil {
 		return err
 	}
 	now, err := co.Metadata.Unfollow(ctx, r)
@@ -61,7 +61,7 @@ func (co *Core) Delete(ctx context.Context, c metastore.Delete, wait bool) error
 	c.PassedLink, _ = co.Store.FollowedLinkAt(path.Dir(path.Clean(c.Path)))
 	was, err := co.Store.Resolve(c.Path)
 	if err == nil {
-		err = co.checkLinksForDelete(ctx, c, was)
+		err = checkLinksForDelete(ctx, co.Store, c, was)
 	}
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (co *Core) abandon(ctx context.Context, file int64) {
 
 // removable says whether the under file system may have something at r, and the namespace may let it go.
 func (co *Core) removable(r metastore.Resolution) bool {
-	if r.Inode == nil || r.Mount.ID == 0 || co.ReadOnly(r.Mount) || r.Inode.Persistence == metastore.NotPersisted || r.Inode.MountID != 0 {
+	if r.Inode == nil || r.Mount.ID == 0 || co.Guard.ReadOnly(r.Mount) || r.Inode.Persistence == metastore.NotPersisted || r.Inode.MountID != 0 {
 		return false
 	}
 	for _, mount := range co.Store.Mounts() {
@@ -110,7 +110,7 @@ func (co *Core) RemoveUnfinished(ctx context.Context, id int64) (removed bool) {
 	if err != nil || n.Completed {
 		return false
 	}
-	err = co.Delete(ctx, metastore.Delete{Header: co.Header(), Path: p, IfID: id, IfIncomplete: true, GoosefsOnly: co.ReadOnly(co.Store.MountAt(p))}, false)
+	err = co.Delete(ctx, metastore.Delete{Header: co.Header(), Path: p, IfID: id, IfIncomplete: true, GoosefsOnly: co.Guard.ReadOnly(co.Store.MountAt(p))}, false)
 	if errno := metastore.ErrnoOf(err); err != nil && errno != syscall.ENOENT && errno != syscall.ESTALE && ctx.Err() == nil {
 		co.Log.Warn("cannot remove an unfinished file", "path", p, "err", err)
 	}
@@ -190,7 +190,7 @@ func (co *Core) deleteOpenFiles(ctx context.Context, c metastore.Delete, wait bo
 	for _, number := range t.Keeper.Table.OpenFiles() {
 		for {
 			f, err := co.Store.File(number)
-			if err != nil || f.Gone || !metastore.PathBelow(f.Path, path.Clean(c.Path)) || co.CheckLinks("delete", path.Dir(f.Path), above) != nil {
+			if err != nil || f.Gone || !metastore.PathBelow(f.Path, path.Clean(c.Path)) || CheckLinks(co.Store, "delete", path.Dir(f.Path), above) != nil {
 				break
 			}
 			one := metastore.Delete{Header: co.Header(), Path: f.Path, GoosefsOnly: c.GoosefsOnly}

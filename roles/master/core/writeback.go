@@ -37,8 +37,8 @@ func (co *Core) newWriteback(ctx context.Context, keeper *sessions.Keeper) *writ
 }
 
 // InodeOfPut describes the version of a file that a record needs, and its path. The namespace may have neither any more.
-func (co *Core) InodeOfPut(r *metastore.Record) (metastore.Inode, string) {
-	at := co.Store.PathsOf(r)[0]
+func InodeOfPut(store *metastore.Store, r *metastore.Record) (metastore.Inode, string) {
+	at := store.PathsOf(r)[0]
 	return metastore.Inode{
 		ID: r.File, Name: path.Base(at), Length: r.Length, BlockSize: r.BlockSize, Mode: r.Mode, Completed: true, Persistence: metastore.ToBePersisted,
 		Number: r.Patched, Patched: r.Patched != 0,
@@ -57,6 +57,20 @@ func (co *Core) WithLog(do func(*writeback.Log) error) error {
 	return err
 }
 
+// FromLog is [Core.WithLog] for a call that has a result.
+func FromLog[T any](co *Core, get func(*writeback.Log) (T, error)) (result T, err error) {
+	err = co.WithLog(func(l *writeback.Log) (err error) {
+		result, err = get(l)
+		return err
+	})
+	return result, err
+}
+
+// Backlog tells what is pending, if this master leads.
+func (co *Core) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
+	return FromLog(co, func(l *writeback.Log) (*clusterpb.BacklogReport, error) { return l.Backlog(ctx, req) })
+}
+
 // Change makes a change of the namespace that an under file system may have to follow.
 func (co *Core) Change(ctx context.Context, c writeback.Change) (result *metastore.Result, err error) {
 	if err := co.CheckDiskSpace(); err != nil {
@@ -69,7 +83,7 @@ func (co *Core) Change(ctx context.Context, c writeback.Change) (result *metasto
 	if c.Header.Queue == 0 && len(co.Store.Grants()) > 0 {
 		c.Header.Queue = wire.HolderOf(ctx)
 	}
-	done, err := co.admitChange(c)
+	done, err := co.Guard.admitChange(c)
 	if err != nil {
 		return nil, err
 	}
@@ -85,29 +99,11 @@ func (co *Core) Change(ctx context.Context, c writeback.Change) (result *metasto
 	defer release()
 	t := co.CurrentTerm()
 	defer t.beginMove(c.Command(c.Header))()
-	err = co.WithLog(func(l *writeback.Log) error {
-		result, err = l.Apply(ctx, c)
-		return err
-	})
+	result, err = FromLog(co, func(l *writeback.Log) (*metastore.Result, error) { return l.Apply(ctx, c) })
 	if err == nil && result.Held != 0 { // the names have come only now
-		t.awaitMounts(ctx, co.notifyMounts(t, sessions.Change{Paths: c.Touched}))
+		t.awaitMounts(ctx, t.notifyMounts(sessions.Change{Paths: c.Touched}))
 	}
 	return result, err
-}
-
-// WriteType decides the write type of a change in a directory: the user's choice, else that of the directory or its namespace, else
-// the caller's default, else otherwise.
-func (co *Core) WriteType(ctx context.Context, dir string, otherwise pb.WritePType) pb.WritePType {
-	wish := wire.WriteWishOf(ctx)
-	if wish.Chosen != 0 {
-		return wish.Chosen
-	}
-	return co.WriteTypeIn(dir, cmp.Or(wish.Default, otherwise))
-}
-
-// WaitsForStore says whether a change of the name p is to happen in the under file system before it is answered.
-func (co *Core) WaitsForStore(ctx context.Context, p string) bool {
-	return co.WriteType(ctx, path.Dir(path.Clean(p)), pb.WritePType_CACHE_THROUGH) != pb.WritePType_ASYNC_THROUGH
 }
 
 // UseSource calls do with the source of a mount, without a time limit.
@@ -121,7 +117,7 @@ func (co *Core) UseSource(mount metastore.Mount, do func(ufs.UFS) error) error {
 
 // UploadOrder tells a worker how to reach the mount of a put, and where the blocks of its file are.
 func (co *Core) UploadOrder(mount metastore.Mount, r *metastore.Record) (*clusterpb.UploadOrder, error) {
-	n, at := co.InodeOfPut(r)
+	n, at := InodeOfPut(co.Store, r)
 	info, err := proto.Marshal(co.FileInfo(&n, at, mount, ""))
 	return &clusterpb.UploadOrder{Info: info, Source: co.SourceOf(&n, at, mount, r.Name)}, err
 }
@@ -131,7 +127,7 @@ func (co *Core) PutLost(r *metastore.Record) bool {
 	if r.Patched != 0 {
 		return co.lostPart(r.File, co.Now())
 	}
-	n, _ := co.InodeOfPut(r)
+	n, _ := InodeOfPut(co.Store, r)
 	_, lost := co.Workers.FirstLostBlock(&n, co.Now())
 	return lost && co.Store.Content(r.File) == nil
 }
@@ -143,17 +139,6 @@ func (co *Core) AwaitFile(ctx context.Context, file int64, p string) error {
 		return &metastore.Error{Text: p + " is in the cache, and not yet in the under file system: " + failed.Text, Err: failed.Err}
 	}
 	return err
-}
-
-// WriteTypeIn is where the bytes of a new file in a directory go, by the policy of its namespace, or otherwise.
-func (co *Core) WriteTypeIn(dir string, otherwise pb.WritePType) pb.WritePType {
-	r, err := co.Store.Resolve(dir)
-	if err != nil || !r.Deepest.Dir {
-		return otherwise
-	}
-	r.Mount.Policy = co.Settings.policyAt(r.DeepestPath, r.Mount.Policy)
-	name := shownXattr(&r.Deepest, r.Mount)[metastore.InnerWriteType]
-	return cmp.Or(pb.WritePType(pb.WritePType_value[string(name)]), otherwise)
 }
 
 // tokenPrefix begins the tokens by which the write-back log knows its own work in a store. Each epoch has its own: a lost entry may
@@ -236,17 +221,12 @@ func Withholding(asked uint32, kind pb.WritePType) metastore.Withholding {
 }
 
 // checkNoneWithheld refuses to forget a tree in which a file waits for its close, as the command does for a pending one.
-func (co *Core) checkNoneWithheld(ctx context.Context, p string) error {
-	files, err := co.Store.Withheld(ctx)
+func checkNoneWithheld(ctx context.Context, store *metastore.Store, p string) error {
+	files, err := store.Withheld(ctx)
 	if slices.ContainsFunc(files, func(f metastore.File) bool { return metastore.PathWithin(f.Path, p) }) {
 		return metastore.NewError("delete", p, syscall.EBUSY, "Cannot remove %s from GooseFS only: a file is being written there, which the under file system has not got yet", p)
 	}
 	return err
-}
-
-// unchosenType is the write type of a file whose writer has sent none. That writer sends the bytes only to the cache.
-func (co *Core) unchosenType(file string) pb.WritePType {
-	return co.WriteTypeIn(path.Dir(file), pb.WritePType_ASYNC_THROUGH)
 }
 
 // WithoutWritten returns the names that are gone from a directory of a source, except those at or below which a file is open for writing.

@@ -39,7 +39,7 @@ func (s *Service) StartCopy(ctx context.Context, req *clusterpb.StartCopyRequest
 			return nil, metastore.PathError("copy", req.GetPath(), syscall.EINVAL)
 		}
 	}
-	age := s.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
+	age := s.Settings.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
 	if age >= 0 {
 		start.Options.MaxAge = time.Duration(age).Milliseconds()
 	}
@@ -56,7 +56,7 @@ func (s *Service) StartCopy(ctx context.Context, req *clusterpb.StartCopyRequest
 		if !from.Inode.Dir {
 			dir = path.Dir(dir)
 		}
-		err = s.CheckHasSource("copy", to.Path, copyWriteType(s.Core, start.Options, dir))
+		err = core.CheckHasSource(s.Store, "copy", to.Path, copyWriteType(s.Core, start.Options, dir))
 	}
 	if err != nil {
 		return nil, err
@@ -70,9 +70,9 @@ func (s *Service) copyDestination(ctx context.Context, from metastore.Resolution
 	if err := core.Nameable("copy", target); err != nil {
 		return metastore.Resolution{}, err
 	}
-	to, err := s.Metadata.Stat(ctx, target, s.MaxAgeFor(target, nil))
+	to, err := s.Metadata.Stat(ctx, target, s.Settings.MaxAgeFor(target, nil))
 	if err == nil && from.Inode != nil && !from.Inode.Dir && to.Inode != nil && to.Inode.Dir {
-		return s.Metadata.Stat(ctx, path.Join(to.Path, path.Base(from.Path)), s.MaxAgeFor(target, nil))
+		return s.Metadata.Stat(ctx, path.Join(to.Path, path.Base(from.Path)), s.Settings.MaxAgeFor(target, nil))
 	}
 	return to, err
 }
@@ -93,11 +93,11 @@ func (s *Service) canCopy(from, to metastore.Resolution, move bool) error {
 		return refused(syscall.ENOTDIR, fmt.Sprintf("Path %q cannot be: %q is no directory.", to.Path, to.DeepestPath))
 	case to.Inode != nil && to.Inode.Dir != from.Inode.Dir, to.Inode != nil && !to.Inode.Dir && to.Inode.CopyOf != from.Inode.ID:
 		return refused(syscall.EEXIST, to.Path+" already exists")
-	case s.ReadOnly(to.Mount):
+	case s.Guard.ReadOnly(to.Mount):
 		return refused(syscall.EROFS, to.Path+" is under a readonly mount point "+to.Mount.Path)
 	case !move:
 		return nil
-	case s.ReadOnly(from.Mount):
+	case s.Guard.ReadOnly(from.Mount):
 		return refused(syscall.EROFS, "Cannot move "+from.Path+": it is under a readonly mount point "+from.Mount.Path+", and would stay there; copy it")
 	}
 	for _, m := range s.Store.Mounts() {
@@ -169,7 +169,7 @@ func copyWriteType(co *core.Core, o metastore.JobOptions, dir string) pb.WritePT
 	if o.Write != metastore.NoWritePolicy {
 		return pb.WritePType(o.Write)
 	}
-	return co.WriteTypeIn(dir, cmp.Or(pb.WritePType(o.DefaultWrite), pb.WritePType_MUST_CACHE))
+	return co.Settings.WriteTypeIn(dir, cmp.Or(pb.WritePType(o.DefaultWrite), pb.WritePType_MUST_CACHE))
 }
 
 // copyOf is the complete copy of a file; nil: there is none.

@@ -165,7 +165,7 @@ func (s *Service) StartLoad(ctx context.Context, req *clusterpb.StartLoadRequest
 	if err != nil {
 		return nil, err
 	}
-	age := s.MaxAgeFor(root, &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
+	age := s.Settings.MaxAgeFor(root, &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
 	r, err := s.Metadata.Stat(ctx, root, age)
 	if err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ func (s *Service) StartMultipart(ctx context.Context, req *clusterpb.StartMultip
 	c := metastore.StartMultipart{Header: core.WithOperation(s.core.HeaderOf(ctx, nil), req.GetOperation()), Path: req.GetPath()}
 	_, err := s.lookUpName(ctx, c.Path, usualAge, core.Persists(s.writeType(ctx, path.Clean(c.Path))))
 	if err == nil {
-		err = s.core.CheckWritable("write", path.Clean(c.Path), false)
+		err = s.core.Guard.CheckWritable("write", path.Clean(c.Path), false)
 	}
 	if err == nil {
 		err = s.checkStorable(ctx, path.Clean(c.Path), req.GetDescription())
@@ -97,9 +97,9 @@ func (s *Service) AddPart(ctx context.Context, req *clusterpb.AddPartRequest) (*
 			return err
 		}
 		if s.core.Store.PartRecord(c.Upload, part.ID) != nil { // the command compares the length
-			return s.core.CheckQuota(ctx, c.Path, part.Length)
+			return s.core.Settings.CheckQuota(ctx, c.Path, part.Length)
 		}
-		return cmp.Or(s.core.Workers.CheckLength(c.Path, part.ID, part.BlockSize, part.Length), s.core.CheckQuota(ctx, c.Path, part.Length))
+		return cmp.Or(s.core.Workers.CheckLength(c.Path, part.ID, part.BlockSize, part.Length), s.core.Settings.CheckQuota(ctx, c.Path, part.Length))
 	})
 }
 
@@ -268,7 +268,8 @@ func (s *Service) PlacePart(ctx context.Context, req *clusterpb.PlacePartRequest
 	if !s.mayBypass(ctx, u.Path) || req.GetNumber() != writeback.Whole && s.admit(u, req.GetLength()) {
 		return &clusterpb.PartPlace{}, nil
 	}
-	if err := cmp.Or(s.core.CheckWritable("write", u.Path, false), s.core.CheckQuota(ctx, u.Path, max(req.GetLength(), 0))); err != nil { // rather now than when all is written
+	// The quota is checked now rather than when all is written.
+	if err := cmp.Or(s.core.Guard.CheckWritable("write", u.Path, false), s.core.Settings.CheckQuota(ctx, u.Path, max(req.GetLength(), 0))); err != nil {
 		return nil, err
 	}
 	err = s.core.WithLog(func(l *writeback.Log) error {

@@ -68,7 +68,7 @@ const (
 
 func (s *Service) ageAt(p string, age metasync.MaxAge) metasync.MaxAge {
 	if age == usualAge {
-		return s.core.MaxAgeFor(p, nil)
+		return s.core.Settings.MaxAgeFor(p, nil)
 	}
 	return age
 }
@@ -79,7 +79,7 @@ func (s *Service) stat(ctx context.Context, p string, age metasync.MaxAge) (meta
 
 // checkPath refuses an invalid path, and one that lacks the source which the caller's write type needs.
 func (s *Service) checkPath(ctx context.Context, p string) error {
-	return cmp.Or(core.Nameable("put", p), s.core.CheckHasSource("put", path.Clean(p), s.writeType(ctx, path.Clean(p))))
+	return cmp.Or(core.Nameable("put", p), core.CheckHasSource(s.core.Store, "put", path.Clean(p), s.writeType(ctx, path.Clean(p))))
 }
 
 // bucket reports whether the source of a mount is a bucket, and if so calls read, which may be nil.
@@ -195,7 +195,7 @@ func (s *Service) TagObject(ctx context.Context, req *clusterpb.TagObjectRequest
 	case r.Mount.ReadOnly:
 		return nil, metastore.NewError("tag", r.Path, syscall.EROFS, "%s is under a readonly mount point %s", r.Path, r.Mount.Path)
 	}
-	if err := s.core.CheckWritable("write", r.Path, false); err != nil {
+	if err := s.core.Guard.CheckWritable("write", r.Path, false); err != nil {
 		return nil, err
 	}
 	bucket, err := s.bucket(ctx, r.Mount, nil)

@@ -72,7 +72,7 @@ func explainParked(p string, err error) error {
 
 // writeType is that of a new object.
 func (s *Service) writeType(ctx context.Context, p string) pb.WritePType {
-	return s.core.WriteType(ctx, path.Dir(p), pb.WritePType_ASYNC_THROUGH)
+	return s.core.Settings.WriteType(ctx, path.Dir(p), pb.WritePType_ASYNC_THROUGH)
 }
 
 // putOf is the command for a request, without its conditions and description.
@@ -234,7 +234,7 @@ func (s *Service) admitBytes(ctx context.Context, c metastore.PutObject, old *me
 	if old != nil {
 		more -= old.Length
 	}
-	return s.core.CheckQuota(ctx, c.Path, more)
+	return s.core.Settings.CheckQuota(ctx, c.Path, more)
 }
 
 // The source decides the condition of a put or a removal, whatever the write type is:

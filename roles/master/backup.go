@@ -66,7 +66,7 @@ func (m *Master) backup(ctx context.Context, dir string) (done backupDone, err e
 	if err != nil {
 		return done, errors.Join(err, os.Remove(f.Name()))
 	}
-	return done, syncFolder(dir)
+	return done, host.SyncDir(dir)
 }
 
 // writeBackup writes the namespace as it is now, and returns the number of its entries.
@@ -118,14 +118,6 @@ func (c *contextWriter) Write(p []byte) (int, error) {
 	return c.w.Write(p)
 }
 
-func syncFolder(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
 // backupToRestore returns the backup that a new cluster is to begin with, or "".
 func backupToRestore(o Options) string {
 	staged := offline.StagedBackup(o.JournalDir)
@@ -141,7 +133,7 @@ func dropStaged(journal string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return cmp.Or(err, syncFolder(journal))
+	return cmp.Or(err, host.SyncDir(journal))
 }
 
 // prepareStore makes the store's folder ready for a journal that is made now: of a cluster that begins with a backup it

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path"
 	"strconv"
 	"strings"
@@ -13,44 +12,27 @@ import (
 	"time"
 
 	"goosefs/internal/wire/clusterpb"
-	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/core"
 	"goosefs/roles/master/metasync"
 
 	"google.golang.org/grpc"
 )
-
-// FORMERLY Package feed serves the changes of a tree to watchers.
-//
-// The metastore keeps the latest changes on every master. Each watcher reads them at its own pace, so a slow one delays nobody: it
-// is told in the end that its cursor is too old. view.go chooses what a watcher sees, and tree.go keeps its tree in use, so that changes in
-// the source are found.
 
 const (
 	batchChanges = 256 // with two paths of the greatest length each, they fit into a message
 	beatEvery    = time.Second
 )
 
-// feedSources brings what the sources hold into the namespace. Its calls count as uses for the background refresh.
-type feedSources interface {
-	// Interval returns how old what is known of a path may be; negative: any age.
-	Interval(path string) time.Duration
-	Stat(ctx context.Context, path string, age time.Duration) (metastore.Resolution, error)
-	List(ctx context.Context, dir metastore.Resolution, age time.Duration) (metastore.Resolution, error)
-	// LoadTree loads all below a directory, if that is cheaper than listing each directory.
-	LoadTree(ctx context.Context, path string, age time.Duration) error
-}
-
-// feedService implements [clusterpb.FeedServer].
+// feedService serves the changes of a tree to watchers.
+//
+// The metastore keeps the latest changes on every master. Each watcher reads them at its own pace, so a slow one delays nobody: it
+// is told in the end that its cursor is too old. A [feedView] chooses what a watcher sees, and a [watchedTree] keeps its tree in use, so that
+// changes in the source are found.
 type feedService struct {
 	clusterpb.UnimplementedFeedServer
-	History string // within which cursors are valid
-	Store   *metastore.Store
-	Checker *access.Checker
-	Sources feedSources
-	// Linearize returns when the store has all that anybody was told. It fails unless this master leads.
-	Linearize func(context.Context) error
+	core *core.Core
 }
 
 // WatchChanges sends the changes of a tree until the caller leaves, or this master no longer leads.
@@ -66,7 +48,7 @@ func (s *feedService) WatchChanges(req *clusterpb.FeedRequest, stream grpc.Serve
 	if err != nil {
 		return err
 	}
-	t := newTree(s, root)
+	t := &watchedTree{core: s.core, root: root, newDirs: make(chan string, mostNewDirs), overflow: make(chan struct{}, 1), pause: mostWalkPause}
 	var at metastore.Position
 	if req.GetCursor() != "" {
 		at, err = s.positionOf(root, req.GetCursor())
@@ -76,7 +58,7 @@ func (s *feedService) WatchChanges(req *clusterpb.FeedRequest, stream grpc.Serve
 	if err != nil {
 		return err
 	}
-	if _, _, _, err := s.Store.Changes(at, 1); err != nil {
+	if _, _, _, err := s.core.Store.Changes(at, 1); err != nil {
 		return s.refusal(root, at, err)
 	}
 	if err := stream.Send(&clusterpb.FeedBatch{Cursor: s.cursorOf(at), Warning: t.takeWarning()}); err != nil {
@@ -90,16 +72,16 @@ func (s *feedService) WatchChanges(req *clusterpb.FeedRequest, stream grpc.Serve
 
 // admit fails unless this master leads, and the caller may list the path.
 func (s *feedService) admit(ctx context.Context, root string) error {
-	if err := s.Linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return err
 	}
-	return s.Checker.Check(ctx, access.List, root)
+	return s.core.Rights.Check(ctx, access.List, root)
 }
 
 // begin returns the position of a new watcher. Its tree is loaded first, or each name would be reported when somebody first lists it.
-func (s *feedService) begin(ctx context.Context, t *tree, cached bool) (at metastore.Position, err error) {
-	r, err := s.Sources.Stat(ctx, t.root, t.ageOf(t.root))
-	if refused := s.Checker.Check(ctx, access.List, t.root); refused != nil { // more of the path may be known now
+func (s *feedService) begin(ctx context.Context, t *watchedTree, cached bool) (at metastore.Position, err error) {
+	r, err := s.core.Metadata.Stat(ctx, t.root, t.ageOf(t.root))
+	if refused := s.core.Rights.Check(ctx, access.List, t.root); refused != nil { // more of the path may be known now
 		return at, refused
 	}
 	if err == nil && r.Inode == nil {
@@ -111,14 +93,14 @@ func (s *feedService) begin(ctx context.Context, t *tree, cached bool) (at metas
 	if !cached {
 		t.load(ctx, t.root)
 	}
-	return s.Store.FeedEnd(), s.Linearize(ctx)
+	return s.core.Store.FeedEnd(), s.core.Confirm(ctx)
 }
 
-func (s *feedService) send(ctx context.Context, t *tree, at metastore.Position, send func(*clusterpb.FeedBatch) error) error {
+func (s *feedService) send(ctx context.Context, t *watchedTree, at metastore.Position, send func(*clusterpb.FeedBatch) error) error {
 	beat := time.NewTicker(beatEvery)
 	defer beat.Stop()
 	for due := false; ; {
-		changes, next, more, err := s.Store.Changes(at, batchChanges)
+		changes, next, more, err := s.core.Store.Changes(at, batchChanges)
 		if err != nil {
 			return s.refusal(t.root, at, err)
 		}
@@ -148,15 +130,15 @@ func (s *feedService) send(ctx context.Context, t *tree, at metastore.Position, 
 }
 
 // show returns what the caller sees of some changes.
-func (s *feedService) show(ctx context.Context, t *tree, changes []metastore.Change) (shown []*clusterpb.FeedChange) {
+func (s *feedService) show(ctx context.Context, t *watchedTree, changes []metastore.Change) (shown []*clusterpb.FeedChange) {
 	if len(changes) == 0 {
 		return nil
 	}
 	allowed := map[*metastore.Directory]bool{}
-	v := view{root: t.root, rootNow: t.rootNow, mayList: func(d *metastore.Directory) bool {
+	v := feedView{root: t.root, rootNow: t.rootNow, mayList: func(d *metastore.Directory) bool {
 		ok, known := allowed[d]
 		if !known {
-			ok = s.Checker.MayListBoth(ctx, d)
+			ok = s.core.Rights.MayListBoth(ctx, d)
 			allowed[d] = ok
 		}
 		return ok
@@ -172,7 +154,7 @@ func (s *feedService) show(ctx context.Context, t *tree, changes []metastore.Cha
 }
 
 func (s *feedService) cursorOf(p metastore.Position) string {
-	return fmt.Sprintf("%s-%d-%d", s.History, p.Command, p.Index)
+	return fmt.Sprintf("%s-%d-%d", s.core.History, p.Command, p.Index)
 }
 
 func (s *feedService) positionOf(root, cursor string) (p metastore.Position, err error) {
@@ -182,9 +164,9 @@ func (s *feedService) positionOf(root, cursor string) (p metastore.Position, err
 	within, malformed := strconv.ParseUint(index, 10, 32)
 	switch p.Index = uint32(within); {
 	case err != nil || malformed != nil:
-		return p, errorf(root, syscall.EINVAL, "%q is not a cursor of goosefs fs watch", cursor)
-	case history != s.History:
-		return p, errorf(root, syscall.ERANGE, "The cursor %s is of another cluster, or from before a restore or recovery; %s", cursor, startAnew)
+		return p, metastore.NewError("watch", root, syscall.EINVAL, "%q is not a cursor of goosefs fs watch", cursor)
+	case history != string(s.core.History):
+		return p, metastore.NewError("watch", root, syscall.ERANGE, "The cursor %s is of another cluster, or from before a restore or recovery; %s", cursor, startAnew)
 	}
 	return p, nil
 }
@@ -194,26 +176,22 @@ const startAnew = "watch without a cursor, and then list the tree"
 func (s *feedService) refusal(root string, at metastore.Position, err error) error {
 	switch {
 	case errors.Is(err, metastore.ErrChangesDropped):
-		return errorf(root, syscall.ERANGE, "The cursor %s is too old: the changes after it are no longer kept (goosefs.master.watch.changes.max); %s", s.cursorOf(at), startAnew)
+		return metastore.NewError("watch", root, syscall.ERANGE, "The cursor %s is too old: the changes after it are no longer kept (goosefs.master.watch.changes.max); %s", s.cursorOf(at), startAnew)
 	case errors.Is(err, metastore.ErrNoSuchPosition):
-		return errorf(root, syscall.EINVAL, "%q is not a cursor of goosefs fs watch", s.cursorOf(at))
+		return metastore.NewError("watch", root, syscall.EINVAL, "%q is not a cursor of goosefs fs watch", s.cursorOf(at))
 	}
 	return err
 }
 
-func errorf(path string, errno syscall.Errno, format string, args ...any) error {
-	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: &fs.PathError{Op: "watch", Path: path, Err: errno}}
-}
-
-// view decides what one watcher sees of a change. A rename of which it sees only one end is a creation or a removal.
-type view struct {
+// feedView decides what one watcher sees of a change. A rename of which it sees only one end is a creation or a removal.
+type feedView struct {
 	root    string
 	rootNow func() *metastore.Inode // nil: there is none
 	mayList func(*metastore.Directory) bool
 }
 
 // of returns nil if the watcher sees nothing.
-func (v view) of(c metastore.Change) *clusterpb.FeedChange {
+func (v feedView) of(c metastore.Change) *clusterpb.FeedChange {
 	renamed := c.Kind == metastore.Renamed
 	from, to := renamed && v.shows(c.From, c.Dir), v.shows(c.Entry, c.Dir)
 	kind, at := clusterpb.FeedChange_Kind(c.Kind), c.Entry
@@ -232,7 +210,7 @@ func (v view) of(c metastore.Change) *clusterpb.FeedChange {
 	return seen
 }
 
-func (v view) shows(p metastore.Place, dir bool) bool {
+func (v feedView) shows(p metastore.Place, dir bool) bool {
 	if p.In.Path == v.root || metastore.PathBelow(p.In.Path, v.root) {
 		return v.mayList(p.In)
 	}
@@ -240,7 +218,7 @@ func (v view) shows(p metastore.Place, dir bool) bool {
 }
 
 // fromAbove returns what a change of a directory above the watched path does to that path.
-func (v view) fromAbove(c metastore.Change) *clusterpb.FeedChange {
+func (v feedView) fromAbove(c metastore.Change) *clusterpb.FeedChange {
 	seen := func(kind clusterpb.FeedChange_Kind) *clusterpb.FeedChange {
 		return &clusterpb.FeedChange{Kind: kind, Path: []byte(v.root), Dir: true, TimeMs: c.Time, FromSource: c.FromSource}
 	}
@@ -261,16 +239,13 @@ func (v view) fromAbove(c metastore.Change) *clusterpb.FeedChange {
 const (
 	mostWalkPause = 30 * time.Second
 	mostNewDirs   = 1024 // that wait to be loaded; with more, all of the tree is walked
-	listPage      = 1000
 )
 
-// tree keeps all directories that a watcher may list loaded and in use. The background refresh and bucket events then find their changes.
+// watchedTree keeps all directories that a watcher may list loaded and in use. The background refresh and bucket events then find their changes.
 // It is walked twice in each sync interval, and a walk asks the source only about what is new.
-type tree struct {
-	store   *metastore.Store
-	checker *access.Checker
-	sources feedSources
-	root    string
+type watchedTree struct {
+	core *core.Core
+	root string
 
 	newDirs  chan string
 	overflow chan struct{} // a token: a new directory is missing from newDirs
@@ -283,29 +258,22 @@ type tree struct {
 	}
 }
 
-func newTree(s *feedService, root string) *tree {
-	return &tree{
-		store: s.Store, checker: s.Checker, sources: s.Sources, root: root,
-		newDirs: make(chan string, mostNewDirs), overflow: make(chan struct{}, 1), pause: mostWalkPause,
-	}
-}
-
 // ageOf is the sync interval of a path, but never so short that each walk would list it.
-func (t *tree) ageOf(p string) time.Duration {
-	age := t.sources.Interval(p)
+func (t *watchedTree) ageOf(p string) metasync.MaxAge {
+	age := t.core.Settings.MaxAgeFor(p, nil)
 	if age < 0 {
 		return age
 	}
-	return max(age, metasync.LeastAge)
+	return max(age, metasync.MaxAge(metasync.LeastAge))
 }
 
-func (t *tree) rootNow() *metastore.Inode {
-	r, _ := t.store.Resolve(t.root) // a closed store has none
+func (t *watchedTree) rootNow() *metastore.Inode {
+	r, _ := t.core.Store.Resolve(t.root) // a closed store has none
 	return r.Inode
 }
 
 // note has a directory loaded that has come into the tree.
-func (t *tree) note(c *clusterpb.FeedChange) {
+func (t *watchedTree) note(c *clusterpb.FeedChange) {
 	if !c.GetDir() || c.GetKind() != clusterpb.FeedChange_CREATE {
 		return
 	}
@@ -319,7 +287,7 @@ func (t *tree) note(c *clusterpb.FeedChange) {
 	}
 }
 
-func (t *tree) keepInUse(ctx context.Context) {
+func (t *watchedTree) keepInUse(ctx context.Context) {
 	if !t.loaded {
 		t.load(ctx, t.root)
 	}
@@ -340,22 +308,22 @@ func (t *tree) keepInUse(ctx context.Context) {
 }
 
 // load is walk for a directory of which little may be known.
-func (t *tree) load(ctx context.Context, dir string) {
-	if t.checker.Check(ctx, access.ListTree, dir) == nil {
-		_ = t.sources.LoadTree(ctx, dir, t.ageOf(dir)) // the walk finds out which directory is at fault
+func (t *watchedTree) load(ctx context.Context, dir string) {
+	if t.core.Rights.Check(ctx, access.ListTree, dir) == nil {
+		_, _ = t.core.Metadata.LoadTree(ctx, dir, t.ageOf(dir)) // the walk finds out which directory is at fault
 	}
 	t.walk(ctx, dir)
 	t.loaded = true
 }
 
-func (t *tree) walk(ctx context.Context, top string) {
+func (t *watchedTree) walk(ctx context.Context, top string) {
 	warning := ""
 	for todo := []string{top}; len(todo) > 0 && ctx.Err() == nil; {
 		dir := todo[len(todo)-1]
 		subdirs, err := t.visit(ctx, dir)
 		todo = append(todo[:len(todo)-1], subdirs...)
 		if err != nil && warning == "" && !errors.Is(err, syscall.ENOENT) && !errors.Is(err, syscall.ENOTDIR) {
-			warning = fmt.Sprintf("changes in the source of %q may be missing: %q", dir, t.checker.Conceal(ctx, err))
+			warning = fmt.Sprintf("changes in the source of %q may be missing: %q", dir, t.core.Rights.Conceal(ctx, err))
 		}
 	}
 	t.mu.Lock()
@@ -366,33 +334,33 @@ func (t *tree) walk(ctx context.Context, top string) {
 }
 
 // visit uses one path, and returns the directories in it.
-func (t *tree) visit(ctx context.Context, p string) (subdirs []string, err error) {
-	if t.checker.Check(ctx, access.List, p) != nil {
+func (t *watchedTree) visit(ctx context.Context, p string) (subdirs []string, err error) {
+	if t.core.Rights.Check(ctx, access.List, p) != nil {
 		return nil, nil
 	}
 	age := t.ageOf(p)
 	if age > 0 {
-		t.pause = min(t.pause, age/2)
+		t.pause = min(t.pause, time.Duration(age)/2)
 	}
-	r, err := t.sources.Stat(ctx, p, age)
+	r, err := t.core.Metadata.Stat(ctx, p, age)
 	if err == nil && r.Inode != nil && r.Inode.Dir {
-		r, err = t.sources.List(ctx, r, age)
+		r, err = t.core.Metadata.List(ctx, r, age)
 	}
 	for after, full := "", r.Inode != nil && r.Inode.Dir; err == nil && full; {
 		var page []metastore.Inode
-		page, err = t.store.List(r.Inode.ID, after, listPage)
+		page, err = t.core.Store.List(r.Inode.ID, after, core.ListPage)
 		for i := range page {
 			if after = page[i].Name; page[i].Dir {
 				subdirs = append(subdirs, path.Join(p, after))
 			}
 		}
-		full = len(page) == listPage
+		full = len(page) == core.ListPage
 	}
 	return subdirs, err
 }
 
 // takeWarning returns the warning of the last walk, unless it was returned before.
-func (t *tree) takeWarning() string {
+func (t *watchedTree) takeWarning() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.warning == t.mu.told {
@@ -400,31 +368,4 @@ func (t *tree) takeWarning() string {
 	}
 	t.mu.told = t.mu.warning
 	return t.mu.told
-}
-
-func (m *Master) newFeed() *feedService {
-	return &feedService{History: string(m.core.History), Store: m.core.Store, Checker: m.core.Rights, Sources: watchedSources{m.core.Metadata, m.core.Settings.MaxAgeFor}, Linearize: m.core.Confirm}
-}
-
-// watchedSources is a [feedSources].
-type watchedSources struct {
-	sync  *metasync.Syncer
-	ageOf func(string, *pb.FileSystemMasterCommonPOptions) metasync.MaxAge
-}
-
-func (w watchedSources) Interval(p string) time.Duration {
-	return time.Duration(w.ageOf(p, nil))
-}
-
-func (w watchedSources) Stat(ctx context.Context, p string, age time.Duration) (metastore.Resolution, error) {
-	return w.sync.Stat(ctx, p, metasync.MaxAge(age))
-}
-
-func (w watchedSources) List(ctx context.Context, dir metastore.Resolution, age time.Duration) (metastore.Resolution, error) {
-	return w.sync.List(ctx, dir, metasync.MaxAge(age))
-}
-
-func (w watchedSources) LoadTree(ctx context.Context, p string, age time.Duration) error {
-	_, err := w.sync.LoadTree(ctx, p, metasync.MaxAge(age))
-	return err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"syscall"
 	"time"
 
 	"goosefs/internal/wire"
@@ -15,7 +14,6 @@ import (
 	"goosefs/roles/master/core"
 	"goosefs/roles/master/health"
 	"goosefs/roles/master/workers"
-	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 	"goosefs/ufs/link"
 
@@ -110,27 +108,6 @@ func (m *Master) healthMetrics(p *metrics.Page) {
 	for kind, n := range health.Count(report.GetFaults()) {
 		p.Gauge("goosefs_cluster_faults", "Faults of workers, disks, sources, proxies and mounts; goosefs fsadmin doctor names them.", float64(n), "kind", kind)
 	}
-}
-
-func (m *Master) newReadThrough() *readThrough {
-	return newReadThrough(readThroughLeader{
-		Source: func(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
-			return (&workersService{Master: m}).Source(ctx, &clusterpb.SourceRequest{FileId: file})
-		},
-		Allow: func(ctx context.Context, file int64) error { return m.core.Rights.AllowRead(ctx, file) },
-		Call: func(ctx context.Context, id int64, call func(context.Context, ufs.UFS) error) error {
-			mounts := m.core.Store.Mounts()
-			i := slices.IndexFunc(mounts, func(mount metastore.Mount) bool { return mount.ID == id })
-			if i < 0 {
-				return syscall.ESTALE
-			}
-			src, err := m.core.Sources.Get(mounts[i])
-			if err != nil {
-				return err
-			}
-			return src.Call(ctx, call)
-		},
-	}, m.options.ReadThroughRate, m.log)
 }
 
 // openAudit starts the audit log; nil if there is to be none.

@@ -98,7 +98,7 @@ func Start(o Options) (*Master, error) {
 	m.core = core.New(m.ctx, o.coreOptions(self), m.wg.Go)
 	m.admission = newAdmission(m.core, o, self)
 	m.visitors = m.newDesk()
-	m.health, m.readThrough = m.newHealth(), m.newReadThrough()
+	m.health, m.readThrough = m.newHealth(), &readThrough{master: m, pieces: make(chan struct{}, piecesAtOnce)}
 	m.releases.network, m.releases.log = m.options.Network, m.log
 	m.core.Quorum, m.issuing = m.newQuorum(), newIssuing(m)
 	if err := m.start(); err != nil {
@@ -199,7 +199,7 @@ func (m *Master) serveClients() error {
 	})
 	clusterpb.RegisterJobsServer(services, m.jobs)
 	clusterpb.RegisterWritesServer(services, &writesService{fileService: &fileService{core: m.core, unfenced: m.unfenced}})
-	clusterpb.RegisterQueuesServer(services, newQueueService(m.core))
+	clusterpb.RegisterQueuesServer(services, &queueService{core: m.core})
 	clusterpb.RegisterWritebackServer(services, &writebackService{core: m.core})
 	clusterpb.RegisterFilesServer(services, &filesService{core: m.core, releases: &m.releases})
 	objects := objects.New(m.core, m.options.MultipartAfter)
@@ -208,7 +208,7 @@ func (m *Master) serveClients() error {
 	snapshots := m.newSnapshots()
 	clusterpb.RegisterSnapshotsServer(services, snapshots)
 	clusterpb.RegisterSnapshotChecksServer(services, snapshots)
-	clusterpb.RegisterFeedServer(services, m.newFeed())
+	clusterpb.RegisterFeedServer(services, &feedService{core: m.core})
 	clusterpb.RegisterMembershipServer(services, m.core.Quorum.Service())
 	clusterpb.RegisterHealthServer(services, m.health)
 	pb.RegisterBlockWorkerServer(services, m.readThrough)

@@ -27,7 +27,7 @@ func (m *Master) Metrics(p *metrics.Page) {
 	}
 	_, requests := m.core.Sources.Meters.Counts()
 	p.Requests(requests)
-	p.Counter("goosefs_master_read_through_bytes_total", "Bytes that this master has read from sources for clients that reached no worker.", float64(m.readThrough.Sent()))
+	p.Counter("goosefs_master_read_through_bytes_total", "Bytes that this master has read from sources for clients that reached no worker.", float64(m.readThrough.sent.Load()))
 	if !m.core.Quorum.Joined() {
 		return
 	}

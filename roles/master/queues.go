@@ -19,24 +19,14 @@ import (
 	"goosefs/roles/master/writeback"
 )
 
-// FORMERLY Package queues applies the lists of changes that mounts send (package queue has their side), and grants them trees.
-//
-//	service.go    one list
-//	commands.go   the command of each change
-//	checks.go     what is checked of a change that no grant covers, or whose user has limited rights
-//	trees.go      which trees are granted
+// queueService applies the lists of changes that mounts send (package queue has their side), and grants them trees (grants.go).
 //
 // A superuser's list under its grants is one journal entry, and waits for nothing: a recall may be waiting for it. What could refuse or delay
 // it has been ruled out for the whole tree. Any other list is applied change by change, with the checks of single calls.
-
-// queueService is the service Queues.
 type queueService struct {
 	clusterpb.UnimplementedQueuesServer
 	core *core.Core
 }
-
-// newQueueService returns the service of a master.
-func newQueueService(co *core.Core) *queueService { return &queueService{core: co} }
 
 // submission is one call.
 type submission struct {

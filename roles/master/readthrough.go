@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -16,19 +16,12 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
+	"goosefs/metastore"
 	"goosefs/ufs"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 )
-
-// FORMERLY Package readthrough lets the leading master serve reads from the sources while clients reach no worker.
-//
-// It answers a worker's ReadBlock call, so official clients can use it, too, and no credential leaves the servers. Nothing is cached.
-// All reads share one rate and a bounded amount of memory, because the master has to go on answering for the namespace.
-//
-// Who serves reads without a worker, or without a leader? The leader, from the source; a read-only mount, from what it knows
-// (readthrough.go, fuse/outage.go).
 
 const (
 	pieceSize    = 4 << 20 // bytes of one request to a source
@@ -37,22 +30,16 @@ const (
 	logEvery     = time.Minute
 )
 
-// readThroughLeader is what the service needs of the master.
-type readThroughLeader struct {
-	// Source describes a version of a file. It fails unless this master leads.
-	Source func(ctx context.Context, file int64) (*clusterpb.FileSource, error)
-	// Allow fails unless the caller may read it.
-	Allow func(ctx context.Context, file int64) error
-	// Call makes a call on the under file system of a mount, and repeats it after passing errors.
-	Call func(ctx context.Context, mount int64, call func(context.Context, ufs.UFS) error) error
-}
-
-// readThrough serves the reads. Other calls of a worker are not implemented.
+// readThrough lets the leading master serve reads from the sources while clients reach no worker.
+//
+// It answers a worker's ReadBlock call, and no other, so official clients can use it, too, and no credential leaves the servers. Nothing is
+// cached. All reads share one rate and a bounded amount of memory, because the master has to go on answering for the namespace.
+//
+// Who serves reads without a worker, or without a leader? The leader, from the source; a read-only mount, from what it knows
+// (readthrough.go, fuse/outage.go).
 type readThrough struct {
 	pb.UnimplementedBlockWorkerServer
-	leader readThroughLeader
-	rate   int64 // bytes a second; 0: reads are refused
-	log    *slog.Logger
+	master *Master
 	pieces chan struct{} // a token for each piece in memory
 	sent   atomic.Int64
 
@@ -61,24 +48,16 @@ type readThrough struct {
 	logged time.Time
 }
 
-// newReadThrough makes a service that sends at most rate bytes a second.
-func newReadThrough(leader readThroughLeader, rate int64, log *slog.Logger) *readThrough {
-	return &readThrough{leader: leader, rate: rate, log: log, pieces: make(chan struct{}, piecesAtOnce)}
-}
-
-// Sent is how many bytes it has sent.
-func (s *readThrough) Sent() int64 { return s.sent.Load() }
-
-type stream = grpc.BidiStreamingServer[pb.ReadRequest, pb.ReadResponse]
+type readStream = grpc.BidiStreamingServer[pb.ReadRequest, pb.ReadResponse]
 
 // ReadBlock sends the bytes that were asked for, as far as the block has them.
-func (s *readThrough) ReadBlock(to stream) error {
+func (s *readThrough) ReadBlock(to readStream) error {
 	req, err := to.Recv()
 	switch {
 	case err != nil && err != io.EOF:
 		return err
-	case s.rate <= 0:
-		return failure("this master", syscall.ENOTSUP, "goosefs.master.read.through.rate is 0")
+	case s.master.options.ReadThroughRate <= 0:
+		return readFailure("this master", syscall.ENOTSUP, "goosefs.master.read.through.rate is 0")
 	case req.GetBlockId() <= 0 || req.GetOffset() < 0 || req.GetLength() < 0:
 		return &fs.PathError{Op: "read", Path: fmt.Sprint("block ", req.GetBlockId()), Err: syscall.EINVAL}
 	}
@@ -111,18 +90,18 @@ func (s *readThrough) ReadBlock(to stream) error {
 
 // describe finds a version that the caller may read.
 func (s *readThrough) describe(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
-	src, err := s.leader.Source(ctx, file)
+	src, err := (&workersService{Master: s.master}).Source(ctx, &clusterpb.SourceRequest{FileId: file})
 	if errors.Is(err, syscall.ENOENT) {
-		return nil, failure(fmt.Sprint("file ", file), syscall.ESTALE, "it was removed or replaced")
+		return nil, readFailure(fmt.Sprint("file ", file), syscall.ESTALE, "it was removed or replaced")
 	}
 	if _, standby := wire.LeaderHint(err); standby {
 		return nil, err
 	}
-	if refused := s.leader.Allow(ctx, file); refused != nil { // first, because other errors name the path
+	if refused := s.master.core.Rights.AllowRead(ctx, file); refused != nil { // first, because other errors name the path
 		return nil, refused
 	}
 	if err == nil && len(src.GetContent()) == 0 && (!src.GetPersisted() || len(src.GetPatched()) > 0) {
-		err = failure(src.GetPath(), syscall.ENODATA, "it is not in the under file system, so only a worker can have it")
+		err = readFailure(src.GetPath(), syscall.ENODATA, "it is not in the under file system, so only a worker can have it")
 	}
 	return src, err
 }
@@ -139,7 +118,7 @@ func rangeOf(src *clusterpb.FileSource, req *pb.ReadRequest) (off, end int64, er
 }
 
 // sendPiece sends nothing of a piece before the source has proven the version of all of it.
-func (s *readThrough) sendPiece(to stream, src *clusterpb.FileSource, off, n, frame int64) error {
+func (s *readThrough) sendPiece(to readStream, src *clusterpb.FileSource, off, n, frame int64) error {
 	ctx := to.Context()
 	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()
@@ -202,11 +181,11 @@ func (s *readThrough) fetch(ctx context.Context, src *clusterpb.FileSource, p []
 	case err == nil || ctx.Err() != nil:
 		return ctx.Err()
 	case gone(err):
-		return failure(src.GetPath(), syscall.ESTALE, "file changed in UFS since open")
+		return readFailure(src.GetPath(), syscall.ESTALE, "file changed in UFS since open")
 	case errors.Is(err, syscall.EACCES):
-		return failure(src.GetPath(), syscall.EACCES, err.Error())
+		return readFailure(src.GetPath(), syscall.EACCES, err.Error())
 	}
-	return failure(src.GetPath(), syscall.EIO, fmt.Sprintf("cannot read from the under file system %s: %v", secrets.MaskURI(src.GetUfs()), err))
+	return readFailure(src.GetPath(), syscall.EIO, fmt.Sprintf("cannot read from the under file system %s: %v", secrets.MaskURI(src.GetUfs()), err))
 }
 
 func (s *readThrough) read(ctx context.Context, src *clusterpb.FileSource, p []byte, off int64) error {
@@ -214,7 +193,16 @@ func (s *readThrough) read(ctx context.Context, src *clusterpb.FileSource, p []b
 		copy(p, content[off:])
 		return nil
 	}
-	return s.leader.Call(ctx, src.GetMountId(), func(ctx context.Context, u ufs.UFS) error {
+	mounts := s.master.core.Store.Mounts()
+	i := slices.IndexFunc(mounts, func(mount metastore.Mount) bool { return mount.ID == src.GetMountId() })
+	if i < 0 {
+		return syscall.ESTALE
+	}
+	source, err := s.master.core.Sources.Get(mounts[i])
+	if err != nil {
+		return err
+	}
+	return source.Call(ctx, func(ctx context.Context, u ufs.UFS) error {
 		r, err := u.Open(ctx, src.GetName(), ufs.Version(src.GetVersion()), off, int64(len(p)))
 		if err != nil {
 			return err
@@ -249,7 +237,7 @@ func (s *readThrough) reserve(n int) time.Duration {
 	defer s.mu.Unlock()
 	now := time.Now()
 	wait := max(0, s.paid.Sub(now))
-	s.paid = now.Add(wait + time.Duration(float64(n)/float64(s.rate)*float64(time.Second)))
+	s.paid = now.Add(wait + time.Duration(float64(n)/float64(s.master.options.ReadThroughRate)*float64(time.Second)))
 	return wait
 }
 
@@ -258,10 +246,10 @@ func (s *readThrough) logUse(path string) {
 	defer s.mu.Unlock()
 	if time.Since(s.logged) >= logEvery {
 		s.logged = time.Now()
-		s.log.Warn("serving reads from the source for clients that reach no worker", "path", path, "bytes_so_far", s.Sent())
+		s.master.log.Warn("serving reads from the source for clients that reach no worker", "path", path, "bytes_so_far", s.sent.Load())
 	}
 }
 
-func failure(path string, errno syscall.Errno, why string) error {
+func readFailure(path string, errno syscall.Errno, why string) error {
 	return &fs.PathError{Op: "read", Path: path, Err: &ufs.Reason{Errno: errno, Text: why}}
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/host"
 	"goosefs/internal/retry"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
@@ -152,7 +153,7 @@ func (m *Master) finishRecovery() error {
 	if err := os.Remove(path); err != nil {
 		return err
 	}
-	return syncFolder(o.JournalDir)
+	return host.SyncDir(o.JournalDir)
 }
 
 // A recovery (recover.go) begins a new epoch of the cluster. Two old members that come back could still elect a leader among
@@ -245,7 +246,7 @@ func writeMarker(dir, name string, text []byte) error {
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	return syncFolder(dir)
+	return host.SyncDir(dir)
 }
 
 // SetAside has the stopped master of a journal folder begin its next start with empty folders, as one that has left its cluster must. What they hold is

@@ -36,7 +36,7 @@ const (
 
 // tellKeys says in p which keys this master has, and whether its purge fails.
 func (m *Master) tellKeys(p *clusterpb.Peer) {
-	m.core.DescribeKeys(p)
+	m.core.Keys.Describe(p)
 	if err := m.purges.failure.Load(); err != nil {
 		p.Problems = append(p.Problems, fmt.Sprintf("Master %s cannot rewrite its folders, which may still hold secrets in clear (%v). Make room there; it tries again.", m.self.Journal, *err))
 	}

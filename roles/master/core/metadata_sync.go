@@ -20,13 +20,6 @@ func (co *Core) newSyncer() *metasync.Syncer {
 	return metasync.New(o)
 }
 
-func (co *Core) newRefresher() *metasync.Refresher {
-	return metasync.NewRefresher(metasync.RefreshOptions{
-		Namespace: co.Store, Loader: co.Metadata.Loader(), Log: co.Log,
-		Mounted: func() bool { return len(co.Store.Sessions()) > 0 },
-	})
-}
-
 // useChanged counts the paths that a client has changed as in use: its mount keeps them like any answer.
 func (co *Core) useChanged(paths []string) {
 	for _, p := range paths {

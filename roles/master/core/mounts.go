@@ -61,7 +61,7 @@ func (co *Core) SealMount(mount, stored metastore.Mount) (metastore.Mount, error
 // KeyHolders are the members, with what they last said of their keys.
 func (co *Core) KeyHolders() (members []sources.SealingMember) {
 	me := &clusterpb.Peer{}
-	co.DescribeKeys(me)
+	co.Keys.Describe(me)
 	known := map[uint64]*clusterpb.Peer{}
 	for _, p := range co.Quorum.Known() {
 		known[p.GetMemberId()] = p
@@ -90,14 +90,6 @@ func (co *Core) checkUnlocked(c writeback.Change) error {
 		}
 	}
 	return nil
-}
-
-// DescribeKeys says in p which keys this master has.
-func (co *Core) DescribeKeys(p *clusterpb.Peer) {
-	var err error
-	if p.KeyIds, err = co.Keys.Held(); err != nil {
-		p.KeyProblem = err.Error()
-	}
 }
 
 // AddMount proposes a mount. A read-only master makes the directories above it, in the namespace alone, because callers cannot.

@@ -11,7 +11,6 @@ import (
 	"goosefs/metastore"
 	"goosefs/roles/master/metasync"
 	"goosefs/roles/master/sessions"
-	"goosefs/roles/master/workers"
 	"goosefs/roles/master/writeback"
 )
 
@@ -142,7 +141,8 @@ func (co *Core) LookAgain(ctx context.Context, paths ...string) bool {
 // newKeeper makes the sessions of a leadership, and what keeps their open files.
 func (co *Core) newKeeper() *sessions.Keeper {
 	return &sessions.Keeper{
-		Table: sessions.New(co, co.Store.Sessions(), co.Log), Store: co.Store, Cache: retainedBytes{co.Store, co.Workers, co.Settings, co.Options.StripeSize}, Log: co.Log,
+		Table: sessions.New(co, co.Store.Sessions(), co.Log), Store: co.Store, Log: co.Log,
+		Workers: co.Workers, Stripe: co.Options.StripeSize, Repin: co.Settings.Repin,
 		Release: func(ctx context.Context, numbers []int64) error {
 			_, err := co.ProposeReserved(ctx, metastore.Release{Header: co.Header(), Files: numbers})
 			return err
@@ -208,25 +208,6 @@ func (co *Core) deleteOpenFiles(ctx context.Context, c metastore.Delete, wait bo
 func (co *Core) RecordSessions(ctx context.Context, ids []uint64) bool {
 	_, err := co.ProposeReserved(ctx, metastore.SetSessions{Header: co.Header(), IDs: ids})
 	return err == nil
-}
-
-// retainedBytes has workers keep removed files that are still open. It is a [sessions.Cache].
-type retainedBytes struct {
-	store    *metastore.Store
-	workers  *workers.Registry
-	settings *Settings
-	stripe   int64
-}
-
-func (r retainedBytes) Retain(p metastore.Part) { r.workers.Retain(p, r.stripe) }
-
-func (r retainedBytes) Retained(p metastore.Part) (bool, string) { return r.workers.Retained(p) }
-
-func (r retainedBytes) Unretain(file int64) {
-	r.workers.Unretain(file)
-	if _, at, err := r.store.Get(file); err == nil { // its removal was refused, and a user may have pinned it
-		r.settings.Repin(at)
-	}
 }
 
 // MayBeRead returns the ids of the files that a command replaces or removes, and that a mount may be reading. Mounts report open files

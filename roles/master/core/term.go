@@ -87,7 +87,7 @@ func (co *Core) BeginTerm(number uint64) *Term {
 	t.Ctx, t.end = context.WithCancel(co.ctx)
 	t.Keeper = co.newKeeper()
 	t.Recalls = co.newRecalls(t)
-	t.Refresher, t.Hints = co.newRefresher(), co.newHints()
+	t.Refresher, t.Hints = co.Metadata.NewRefresher(), co.newHints()
 	t.Writeback = co.newWriteback(t.Ctx, t.Keeper)
 	co.leadership.mu.Lock()
 	defer co.leadership.mu.Unlock()
@@ -185,7 +185,7 @@ func (co *Core) TermNumber() uint64 {
 	return 0
 }
 
-// lockJournal is a [locks.Journal].
+// lockJournal is a [sessions.LockJournal].
 type lockJournal struct {
 	*metastore.Store
 	core *Core

@@ -17,6 +17,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/core"
+	"goosefs/roles/master/workers"
 	"goosefs/roles/master/writeback"
 
 	"golang.org/x/sync/errgroup"
@@ -181,26 +182,26 @@ func (t copyTask) copyOf(id int64, p string) *metastore.Inode {
 	return r.Inode
 }
 
-func (t copyTask) plan(f foundFile) (*loadFile, []loadRange) {
+func (t copyTask) plan(f foundFile) (*loadFile, []workers.LoadRange) {
 	return t.planWholeFile(f, t.copyOf(f.inode.ID, f.path) != nil)
 }
 
 func (t copyTask) another(p *loadPiece) int64 {
-	return t.Workers.Copier(p.File.Info.(*clusterpb.FileSource).GetFileId(), p.Worker)
+	return t.Workers.Copier(p.File.Info.GetFileId(), p.Worker)
 }
 
 // begin makes the files that the worker is to write.
 func (t copyTask) begin(ctx context.Context, m *clusterpb.LoadOrder, pieces []*loadPiece) map[int]error {
 	ctx = t.asUser(ctx)
 	targets, errs := make([]*clusterpb.CopyTarget, len(pieces)), make([]error, len(pieces))
-	atOnce(len(pieces), func(i int) { targets[i], errs[i] = t.create(ctx, pieces[i].File.Info.(*clusterpb.FileSource)) })
+	atOnce(len(pieces), func(i int) { targets[i], errs[i] = t.create(ctx, pieces[i].File.Info) })
 	over := make(map[int]error)
 	for i, p := range pieces {
 		if targets[i] == nil {
 			over[i] = errs[i]
 			continue
 		}
-		m.Pieces = append(m.Pieces, &clusterpb.LoadPiece{Source: p.File.Info.(*clusterpb.FileSource), Length: p.Range.Len, Copy: targets[i]})
+		m.Pieces = append(m.Pieces, &clusterpb.LoadPiece{Source: p.File.Info, Length: p.Range.Len, Copy: targets[i]})
 	}
 	return over
 }

@@ -51,7 +51,7 @@ func fetchable(f foundFile) bool {
 	return f.inode.Length > 0 && core.Persisted(f.inode) && f.dir.Mount.ID != 0
 }
 
-func (t loadTask) plan(f foundFile) (*loadFile, []loadRange) {
+func (t loadTask) plan(f foundFile) (*loadFile, []workers.LoadRange) {
 	mount, name := snapshots.SourceOf(t.Store, f.dir.Mount, path.Join(f.dir.Rel, path.Base(f.path)))
 	n := &f.inode
 	if !fetchable(f) {
@@ -71,7 +71,7 @@ func (t loadTask) plan(f foundFile) (*loadFile, []loadRange) {
 func (t loadTask) another(p *loadPiece) int64 { return t.anotherExcept(p, p.Others()) }
 
 func (t loadTask) anotherExcept(p *loadPiece, excluded []int64) int64 {
-	src := p.File.Info.(*clusterpb.FileSource)
+	src := p.File.Info
 	return t.Workers.AnotherLoaderOn(t.selectedHosts(), wire.BlockID(src.GetFileId(), p.Range.Off/src.GetBlockSize()), src.GetLength(), p.Worker, excluded)
 }
 
@@ -81,7 +81,7 @@ func (t loadTask) begin(_ context.Context, m *clusterpb.LoadOrder, pieces []*loa
 	m.Held = t.planned.tally.TakeHeld(pieces[0].Worker)
 	t.mu.Unlock()
 	for _, p := range pieces {
-		src := p.File.Info.(*clusterpb.FileSource)
+		src := p.File.Info
 		m.Pieces = append(m.Pieces, &clusterpb.LoadPiece{Source: src, Offset: p.Range.Off, Length: p.Range.Len})
 		if !slices.ContainsFunc(m.Mounts, func(known *clusterpb.FileSource) bool { return known.GetMountId() == src.GetMountId() }) {
 			mount, _ := snapshots.SourceOf(t.Store, t.Store.MountAt(p.File.Path), "")
@@ -197,12 +197,12 @@ type persistTask struct{ *treeJob }
 
 func (persistTask) find(context.Context, foundFile) error { return nil }
 
-func (t persistTask) plan(f foundFile) (*loadFile, []loadRange) {
+func (t persistTask) plan(f foundFile) (*loadFile, []workers.LoadRange) {
 	return t.planWholeFile(f, core.Persisted(f.inode))
 }
 
 func (t persistTask) another(p *loadPiece) int64 {
-	return t.Workers.Copier(p.File.Info.(*clusterpb.FileSource).GetFileId(), p.Worker)
+	return t.Workers.Copier(p.File.Info.GetFileId(), p.Worker)
 }
 
 // begin leaves no piece to the workers: the write-back log gives them its own orders.
@@ -217,7 +217,7 @@ func (t persistTask) begin(ctx context.Context, order *clusterpb.LoadOrder, piec
 		}
 	})
 	errs := make([]error, len(pieces))
-	atOnce(len(pieces), func(i int) { errs[i] = t.persist(ctx, pieces[i].File.Info.(*clusterpb.FileSource)) })
+	atOnce(len(pieces), func(i int) { errs[i] = t.persist(ctx, pieces[i].File.Info) })
 	return maps.Collect(slices.All(errs))
 }
 

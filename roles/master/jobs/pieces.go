@@ -6,12 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/roles/master/workers"
 )
-
-// FORMERLY Package loading knows how far the load of a tree is, and what each worker is to be told next. It only decides: the master
-// that leads tells it what there is and what came of its orders, and the time.
 
 const (
 	tries     = 4                // of a piece
@@ -38,11 +36,11 @@ func (l loadLimits) PieceSize() int64 {
 	return min(maxPiece, max(1<<20, l.Bandwidth/2>>20<<20))
 }
 
-// loadFile is one that is loaded. Info is the caller's.
+// loadFile is one that is loaded.
 type loadFile struct {
 	Path   string
 	Length int64
-	Info   any
+	Info   *clusterpb.FileSource
 	Again  bool // it was counted before: it moves neither the counts nor the cursor
 
 	left    int    // pieces
@@ -50,13 +48,10 @@ type loadFile struct {
 	failure string // why it is not
 }
 
-// loadRange is a part of a file, and the workers that it was given to.
-type loadRange = workers.LoadRange
-
 // loadPiece is what one worker is to load.
 type loadPiece struct {
 	File   *loadFile
-	Range  *loadRange
+	Range  *workers.LoadRange
 	Worker int64 // that it was given to last; 0: none
 
 	tries     int
@@ -80,7 +75,8 @@ type loadOrder struct {
 	heard time.Time
 }
 
-// fileLoad is one load. It is used by one goroutine at a time.
+// fileLoad knows how far the load of a tree is, and what each worker is to be told next. It only decides: the leader tells it what there
+// is, what came of its orders, and the time. It is used by one goroutine at a time.
 type fileLoad struct {
 	limits  loadLimits
 	window  []*loadFile // that are not logged, in the order of the tree
@@ -123,7 +119,7 @@ func (l *fileLoad) Done() metastore.JobProgress { return l.done }
 func (l *fileLoad) Now() metastore.JobProgress { return l.now }
 
 // Add adds the next file in the order of the tree. Without ranges it is cached already.
-func (l *fileLoad) Add(f *loadFile, ranges []loadRange) {
+func (l *fileLoad) Add(f *loadFile, ranges []workers.LoadRange) {
 	f.cached = len(ranges) == 0
 	l.window = append(l.window, f)
 	for i := range ranges {

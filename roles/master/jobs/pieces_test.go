@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/workers"
 )
 
 // stand is a load with files of 10 bytes.
@@ -18,8 +19,8 @@ func newStand(limits loadLimits) *stand {
 	return &stand{newLoad(limits, metastore.JobProgress{}, 0), time.Unix(1000, 0)}
 }
 
-func (s *stand) add(path string, workers ...int64) {
-	s.Add(&loadFile{Path: path, Length: 10}, []loadRange{{Len: 10, Workers: workers}})
+func (s *stand) add(path string, ids ...int64) {
+	s.Add(&loadFile{Path: path, Length: 10}, []workers.LoadRange{{Len: 10, Workers: ids}})
 }
 
 func (s *stand) next(t *testing.T, worker int64, want ...string) *loadOrder {

@@ -55,7 +55,7 @@ type treeTask interface {
 	// find is told what the walk comes to, in order, before anything else happens to it.
 	find(ctx context.Context, f foundFile) error
 	// plan says what workers are to do for a file that has been found: nothing, if there are no ranges.
-	plan(f foundFile) (*loadFile, []loadRange)
+	plan(f foundFile) (*loadFile, []workers.LoadRange)
 	// another chooses another worker for a piece, as [fileLoad.House] wants it.
 	another(p *loadPiece) int64
 	// begin adds to an order what its worker is to do for each piece. Pieces that are over, for a reason or without, it leaves out.
@@ -438,15 +438,15 @@ func (l *treeJob) asUser(ctx context.Context) context.Context {
 }
 
 // planWholeFile plans f as one piece for one worker, or as none if the job is done with it already.
-func (s *Service) planWholeFile(f foundFile, done bool) (*loadFile, []loadRange) {
+func (s *Service) planWholeFile(f foundFile, done bool) (*loadFile, []workers.LoadRange) {
 	n := &f.inode
 	file := &loadFile{Path: f.path, Length: n.Length, Info: &clusterpb.FileSource{FileId: n.ID, Path: f.path, Length: n.Length}}
 	if done {
 		return file, nil
 	}
-	r := loadRange{Len: n.Length}
+	r := workers.LoadRange{Len: n.Length}
 	if w := s.Workers.Copier(n.ID, 0); w != 0 {
 		r.Workers = []int64{w}
 	}
-	return file, []loadRange{r}
+	return file, []workers.LoadRange{r}
 }

@@ -23,15 +23,14 @@ import (
 	"goosefs/ufs"
 )
 
-// FORMERLY Package events takes the notifications of buckets, from an HTTP endpoint and from queues.
+// The notifications of buckets come from an [EventEndpoint] and from [EventQueues]. [ParseEvents] finds their keys, and [Hints] has their
+// paths looked at.
 //
 // An event is only a hint that a key may have changed. The leader then asks the bucket about that key, so events that are lost, late,
 // repeated or forged cannot make the namespace wrong.
 //
-// endpoint.go and queues.go receive notifications, parse.go finds their keys, and hints.go has their paths looked at.
-//
 // What does a bucket event do? Any master passes its key to the leader, which sends one HEAD and loads the answer like any lookup
-// (hints.go, roles/master/internal/metasync/sync_key.go).
+// (hints.go).
 
 // EventKey names an object.
 type EventKey struct{ Bucket, Name string }

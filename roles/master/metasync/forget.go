@@ -14,12 +14,6 @@ import (
 	"goosefs/metastore"
 )
 
-// FORMERLY Package forget bounds the namespace. Names that only mirror a source are a cache of it: they are forgotten when they have not been used
-// for long, or when there are too many, and are loaded again by their next user.
-//
-// Which names are forgotten? Idle ones that a new listing would restore. Calls hold the directories that they rely on
-// (roles/master/internal/forget, metastore/forget.go).
-
 const (
 	minIdle    = time.Minute     // before which no name is forgotten
 	checkEvery = 5 * time.Second // between two looks at the number of names
@@ -29,8 +23,12 @@ const (
 	dirCost      = 10
 )
 
-// Sweeper forgets names while its master leads. It goes around the namespace like the hand of a clock, in the order in which
-// the directories became known, and takes at most half of the time.
+// Sweeper bounds the namespace while its master leads. Names that only mirror a source are a cache of it: they are forgotten when they
+// have not been used for long, or when there are too many, and are loaded again by their next user. The sweeper goes around the namespace
+// like the hand of a clock, in the order in which the directories became known, and takes at most half of the time.
+//
+// Which names are forgotten? Idle ones that a new listing would restore. Calls hold the directories that they rely on
+// ([Uses], metastore/forget.go).
 type Sweeper struct {
 	Store *metastore.Store
 	Uses  *Uses

@@ -3,7 +3,6 @@ package metasync
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"path"
 	"slices"
 	"sync"
@@ -19,13 +18,6 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// FORMERLY Package refresh compares the directories that are in use with their sources in the background, before what is known of them gets too old.
-//
-// That nothing has changed is kept in the leader's memory, so it costs the journal and the mounts nothing. What differs is applied as in any
-// listing, which guards against concurrent writes and notifies the mounts.
-//
-// table.go records what is in use and how old it is, plan.go chooses the requests, and compare.go makes them.
-
 const (
 	// LeastAge is the shortest interval that is served in the background. With a shorter one, callers compare what they use.
 	LeastAge = 5 * time.Second
@@ -37,24 +29,8 @@ const (
 	tasksAtOnce = 8
 )
 
-// RefreshNamespace is what is known.
-type RefreshNamespace interface {
-	Resolve(path string) (metastore.Resolution, error)
-	Get(id int64) (n metastore.Inode, path string, err error)
-}
-
-// RefreshLoader compares sources with the namespace, and applies what differs.
-type RefreshLoader interface {
-	// Flat reports whether the source of a mount can list a tree at once.
-	Flat(m metastore.Mount) bool
-	// Compare makes a listing. It is no error if that is cut short because the directory has changed.
-	Compare(ctx context.Context, c Comparison) error
-	// ComparePath looks up one name.
-	ComparePath(ctx context.Context, path string) error
-}
-
-// Comparison is a listing that the refresh asks for. In a directory that is not loaded, only the known names count.
-type Comparison struct {
+// refreshRequest is a listing that the refresh asks for. In a directory that is not loaded, only the known names count.
+type refreshRequest struct {
 	Path string
 	Flat bool // of all below the directory
 	// Page is called after each page, and reports whether to go on.
@@ -63,19 +39,17 @@ type Comparison struct {
 	Compared func(dir int64)
 }
 
-// RefreshOptions are what a [Refresher] needs.
-type RefreshOptions struct {
-	Namespace RefreshNamespace
-	Loader    RefreshLoader
-	Mounted   func() bool // reports whether any client keeps answers, as mounts do
-	Log       *slog.Logger
-}
-
-// Refresher keeps the directories that are in use fresh, for one leadership.
+// Refresher compares the directories that are in use with their sources in the background, before what is known of them gets too old.
+// It serves one leadership.
+//
+// That nothing has changed is kept in the leader's memory, so it costs the journal and the mounts nothing. What differs is applied as in any
+// listing, which guards against concurrent writes and notifies the mounts.
+//
+// refresh_table.go records what is in use and how old it is, and plans the requests. A [comparison] makes them.
 type Refresher struct {
 	*RefreshTable
-	options RefreshOptions
-	slots   *semaphore.Weighted
+	syncer *Syncer
+	slots  *semaphore.Weighted
 
 	mu    sync.Mutex // held while tasks are planned, so that none ends meanwhile. It comes before the lock of the table
 	trees []*job     // the jobs that list a tree flat
@@ -88,8 +62,8 @@ type job struct {
 }
 
 // NewRefresher returns a Refresher to which nothing is in use yet.
-func NewRefresher(o RefreshOptions) *Refresher {
-	return &Refresher{RefreshTable: newTable(), options: o, slots: semaphore.NewWeighted(tasksAtOnce)}
+func (l *Syncer) NewRefresher() *Refresher {
+	return &Refresher{RefreshTable: newTable(), syncer: l, slots: semaphore.NewWeighted(tasksAtOnce)}
 }
 
 // Run starts the comparisons that are due, until ctx ends.
@@ -113,7 +87,7 @@ func (r *Refresher) Run(ctx context.Context) {
 // startDue reports whether anything is left to watch.
 func (r *Refresher) startDue(ctx context.Context, running *sync.WaitGroup) (more bool) {
 	var keep time.Duration
-	if r.options.Mounted() {
+	if len(r.syncer.store.Sessions()) > 0 {
 		keep = mountsKeep
 	}
 	r.mu.Lock()
@@ -125,7 +99,8 @@ func (r *Refresher) startDue(ctx context.Context, running *sync.WaitGroup) (more
 			continue
 		}
 		mount := dirs[0].mount
-		flat := r.options.Loader.Flat(mount)
+		src, err := r.syncer.sources.Get(mount)
+		flat := err == nil && src.Flat()
 		for _, t := range plan(dirs, flat, r.sizeOf) {
 			r.begin(t, flat)
 			j := &job{task: t}
@@ -172,9 +147,9 @@ func (r *Refresher) byMount(used []directory) map[int64][]directory {
 }
 
 func (r *Refresher) resolve(dir int64) (at metastore.Resolution, ok bool) {
-	_, path, err := r.options.Namespace.Get(dir)
+	_, path, err := r.syncer.store.Get(dir)
 	if err == nil {
-		at, err = r.options.Namespace.Resolve(path)
+		at, err = r.syncer.store.Resolve(path)
 	}
 	return at, err == nil && at.Mount.ID != 0 && at.Inode != nil && at.Inode.ID == dir
 }
@@ -184,10 +159,10 @@ func (r *Refresher) perform(ctx context.Context, mount metastore.Mount, j *job) 
 		return
 	}
 	defer r.slots.Release(1)
-	c := &comparison{RefreshOptions: r.options, table: r.RefreshTable, mount: mount, began: time.Now()}
+	c := &comparison{syncer: r.syncer, table: r.RefreshTable, mount: mount, began: time.Now()}
 	err := c.run(ctx, j.task)
 	if err != nil && ctx.Err() == nil {
-		r.options.Log.Warn("cannot compare a directory with its source", "path", j.path, "err", err)
+		r.syncer.log.Warn("cannot compare a directory with its source", "path", j.path, "err", err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -249,28 +224,19 @@ func (l *Syncer) Use(p string, max MaxAge) {
 	}
 }
 
-// Loader returns what the background refresh needs.
-func (l *Syncer) Loader() RefreshLoader { return refreshLoader{l} }
-
-// refreshLoader is a [RefreshLoader].
-type refreshLoader struct{ sync *Syncer }
-
-func (r refreshLoader) Flat(m metastore.Mount) bool {
-	src, err := r.sync.sources.Get(m)
-	return err == nil && src.Flat()
-}
-
-func (r refreshLoader) ComparePath(ctx context.Context, p string) error {
-	return r.sync.shareOnce(ctx, "stat "+p, time.Now(), func(ctx context.Context) error {
-		return r.sync.syncPath(link.WithPriority(ctx, link.Prefetch), p, true)
+// refreshPath looks up one name.
+func (l *Syncer) refreshPath(ctx context.Context, p string) error {
+	return l.shareOnce(ctx, "stat "+p, time.Now(), func(ctx context.Context) error {
+		return l.syncPath(link.WithPriority(ctx, link.Prefetch), p, true)
 	})
 }
 
 var errEnough = errors.New("the refresh wants no more of the listing")
 
-func (r refreshLoader) Compare(ctx context.Context, c Comparison) error {
+// refreshListing makes a listing, and applies what differs. It is no error if that is cut short because the directory has changed.
+func (l *Syncer) refreshListing(ctx context.Context, c refreshRequest) error {
 	ctx = link.WithPriority(ctx, link.Prefetch)
-	err := r.sync.runPass(ctx, scope{path: c.Path, flat: c.Flat}, func(p *pass) error {
+	err := l.runPass(ctx, scope{path: c.Path, flat: c.Flat}, func(p *pass) error {
 		p.background = true
 		return p.compare(ctx, c)
 	})
@@ -279,12 +245,12 @@ func (r refreshLoader) Compare(ctx context.Context, c Comparison) error {
 	case errno != syscall.ENOENT && errno != syscall.ENOTDIR:
 		return err
 	case !c.Flat: // a load finds out what has become of it
-		return r.load(ctx, c)
+		return l.refreshByLoad(ctx, c)
 	}
 	return nil
 }
 
-func (p *pass) compare(ctx context.Context, c Comparison) error {
+func (p *pass) compare(ctx context.Context, c refreshRequest) error {
 	apply := func(ctx context.Context, d *listedDir, page ufs.ListPage) error {
 		err := p.apply(ctx, d, page)
 		if err == nil && page.Last {
@@ -310,12 +276,12 @@ func (p *pass) compare(ctx context.Context, c Comparison) error {
 	})
 }
 
-func (r refreshLoader) load(ctx context.Context, c Comparison) error {
-	dir, err := r.sync.store.Resolve(c.Path)
+func (l *Syncer) refreshByLoad(ctx context.Context, c refreshRequest) error {
+	dir, err := l.store.Resolve(c.Path)
 	if err != nil || dir.Inode == nil {
 		return err
 	}
-	if _, err = r.sync.awaitLoad(ctx, dir, reader{whole: true}, time.Now()); err == nil {
+	if _, err = l.awaitLoad(ctx, dir, reader{whole: true}, time.Now()); err == nil {
 		c.Compared(dir.Inode.ID)
 	}
 	return err
@@ -325,11 +291,11 @@ const mostRefreshPause = 100 * time.Millisecond // after each page of a flat lis
 
 // comparison is a task under way.
 type comparison struct {
-	RefreshOptions
-	table *RefreshTable
-	mount metastore.Mount
-	began time.Time
-	age   time.Duration // the least of its directories
+	syncer *Syncer
+	table  *RefreshTable
+	mount  metastore.Mount
+	began  time.Time
+	age    time.Duration // the least of its directories
 
 	reached sync.Map // of the ids of the directories that have been compared to their end
 }
@@ -365,7 +331,7 @@ func (c *comparison) compareTree(ctx context.Context, t task) (tooLarge bool, er
 		rest = 0
 	}
 	var entries int64
-	err = c.Loader.Compare(ctx, Comparison{Path: t.path, Flat: true, Compared: c.compared, Page: func(n int, last bool) bool {
+	err = c.syncer.refreshListing(ctx, refreshRequest{Path: t.path, Flat: true, Compared: c.compared, Page: func(n int, last bool) bool {
 		entries += int64(n)
 		if tooLarge = !last && entries >= t.limit; last || tooLarge {
 			c.table.noteSize(t.path, entries)
@@ -378,7 +344,7 @@ func (c *comparison) compareTree(ctx context.Context, t task) (tooLarge bool, er
 
 // compareDirectory compares what is in use of one directory.
 func (c *comparison) compareDirectory(ctx context.Context, d directory) error {
-	dir, err := c.Namespace.Resolve(d.path)
+	dir, err := c.syncer.store.Resolve(d.path)
 	switch n := dir.Inode; {
 	case err != nil || n == nil || n.ID != d.id: // the next plan finds out what has become of it
 		return err
@@ -389,7 +355,7 @@ func (c *comparison) compareDirectory(ctx context.Context, d directory) error {
 		return c.compareNames(ctx, dir, d.names)
 	}
 	entries, tooLarge := int64(0), false
-	err = c.Loader.Compare(ctx, Comparison{Path: dir.Path, Compared: c.compared, Page: func(n int, last bool) bool {
+	err = c.syncer.refreshListing(ctx, refreshRequest{Path: dir.Path, Compared: c.compared, Page: func(n int, last bool) bool {
 		if entries += int64(n); last {
 			c.table.noteEntries(d.id, entries, true)
 		}
@@ -406,14 +372,14 @@ func (c *comparison) compareDirectory(ctx context.Context, d directory) error {
 // compareNames looks up single names of a directory, unless a caller has just done so.
 func (c *comparison) compareNames(ctx context.Context, dir metastore.Resolution, names []string) error {
 	for _, name := range names {
-		r, err := c.Namespace.Resolve(path.Join(dir.Path, name))
+		r, err := c.syncer.store.Resolve(path.Join(dir.Path, name))
 		if err != nil {
 			return err
 		}
 		if exempt(r) || r.Inode != nil && r.Inode.SyncTime >= c.began.Add(-2*tick).UnixMilli() && !diff.InFuture(r.Inode.SyncTime, time.Now()) {
 			continue
 		}
-		if err := c.Loader.ComparePath(ctx, r.Path); err != nil {
+		if err := c.syncer.refreshPath(ctx, r.Path); err != nil {
 			return err
 		}
 	}

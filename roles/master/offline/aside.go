@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/host"
 	"goosefs/metastore"
 	"goosefs/roles/master/core"
 	"goosefs/roles/master/diff"
@@ -19,9 +20,9 @@ import (
 	"github.com/gofrs/flock"
 )
 
-// FORMERLY Package aside empties a master's folders without deleting anything, so that the master can join another cluster.
+// To set a master's folders aside empties them without deleting anything, so that the master can join another cluster.
 //
-// The running master leaves an order in the journal's folder and restarts. [Finish] carries it out before anything is opened, and removes
+// The running master leaves an order in the journal's folder and restarts. [FinishAside] carries it out before anything is opened, and removes
 // the order last, so a crash at any step leaves work for the next start and never half a journal in use.
 
 const (
@@ -36,7 +37,7 @@ func OrderAside(journal, cluster string, now time.Time) error {
 	if err := os.WriteFile(filepath.Join(journal, orderPrefix+now.UTC().Format("20060102T150405Z-")+cluster), nil, 0o600); err != nil {
 		return err
 	}
-	return syncDir(journal)
+	return host.SyncDir(journal)
 }
 
 // AsideOrdered reports whether the journal will be set aside at the next start.
@@ -76,7 +77,7 @@ func FinishAside(journal, meta string) (kept []string, err error) {
 	if err := os.Remove(filepath.Join(journal, order)); err != nil {
 		return nil, err
 	}
-	return kept, syncDir(journal)
+	return kept, host.SyncDir(journal)
 }
 
 // empty moves a folder's entries to a new folder beside it. If that takes none, as with a mount point, it uses one inside.
@@ -108,15 +109,7 @@ func move(dir, to string, stays func(path string) bool) error {
 			}
 		}
 	}
-	return errors.Join(syncDir(to), syncDir(filepath.Dir(to)), syncDir(dir))
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return errors.Join(host.SyncDir(to), host.SyncDir(filepath.Dir(to)), host.SyncDir(dir))
 }
 
 // Unused reports whether a namespace holds only what a master puts there by itself: an empty root, which belongs to the master's user or

@@ -17,8 +17,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// FORMERLY Package backup is the file of a backup: an image of the namespace, compressed by gzip. The files that all masters of a cluster with TLS share
-// follow the image, sealed with the key for secrets. A backup stored by release 0.6 or earlier ends with the image.
+// The file of a backup is an image of the namespace, compressed by gzip. The files that all masters of a cluster with TLS share follow the
+// image, sealed with the key for secrets. A backup stored by release 0.6 or earlier ends with the image.
 
 const (
 	purpose    = "the certificate authority in a backup"

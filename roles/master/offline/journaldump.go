@@ -18,9 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// FORMERLY Package journaldump writes the commands of a master's journal as text, for people who look for what happened.
-
-// CommandName is the file that Write makes.
+// CommandName is the file that [DumpJournal] makes, for people who look for what happened.
 const CommandName = "edits.txt"
 
 // DumpJournal writes each command from index start on and before end to a file in the folder out, as a line of JSON. An end of 0 is

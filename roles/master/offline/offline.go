@@ -1,4 +1,5 @@
-// Package offline finds out what the folders of a master have, without asking it. It changes neither journal nor metastore.
+// Package offline works on the files of a master without asking that master. It inspects the journal and the metastore, dumps the
+// journal as text, writes and checks backups, and sets the folders aside.
 package offline
 
 import (

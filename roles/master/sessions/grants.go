@@ -15,12 +15,6 @@ import (
 	"goosefs/metastore"
 )
 
-// FORMERLY Package grants takes trees back from the mounts that hold them ([metastore.Grant]), for other clients that read or change something there.
-//
-//	recalls.go    the wait for a holder, and the trees that are contended
-//	requests.go   which trees a call concerns
-//	unpushed.go   what a new holder has yet to hear of
-
 // A tree that is recalled twice within contendedWithin is not granted for contendedFor, nor is any above it.
 const (
 	contendedWithin = time.Minute
@@ -48,7 +42,8 @@ type RecallOptions struct {
 	Go          func(func())
 }
 
-// Recalls are those of one leadership.
+// Recalls takes trees back from the mounts that hold them ([metastore.Grant]), for other clients that read or change something there. It
+// serves one leadership.
 //
 // A holder releases a tree with the list that has its last change there. If its lease ends first, or it takes longer than
 // [wire.DemandWait], the grant is revoked. Either way it has stopped queueing by then: it needs a lease for that, and gets none before

@@ -11,24 +11,17 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/workers"
 )
-
-// Cache is what a Keeper needs of the workers.
-type Cache interface {
-	// Retain has workers cache all of a part, and not evict it.
-	Retain(metastore.Part)
-	// Retained reports whether they have done so, or why they cannot.
-	Retained(metastore.Part) (done bool, failure string)
-	// Unretain takes Retain back.
-	Unretain(file int64)
-}
 
 // Keeper keeps the bytes of retained files until no mount has them open. Those that only a store has go into the cache, and the
 // store's object stays until they are there.
 type Keeper struct {
 	Table   *Table
 	Store   *metastore.Store
-	Cache   Cache
+	Workers *workers.Registry
+	Stripe  int64             // bytes of a file that one worker owns in a row
+	Repin   func(path string) // tells the workers again what is pinned there
 	Release func(ctx context.Context, numbers []int64) error
 	Log     *slog.Logger
 
@@ -62,7 +55,7 @@ func (k *Keeper) Secure(r *metastore.Record) (bool, error) {
 			continue
 		}
 		for _, part := range f.Stored {
-			if done, failure := k.Cache.Retained(part); failure != "" {
+			if done, failure := k.Workers.Retained(part); failure != "" {
 				return false, fmt.Errorf("a program has the file open, and the cache cannot keep its %d bytes meanwhile (%s): %w", part.Length, failure, syscall.EBUSY)
 			} else if !done {
 				return false, nil
@@ -153,19 +146,22 @@ func (k *Keeper) order(open []metastore.Part, needed map[int64]bool) {
 	for id := range k.ordered {
 		if !needed[id] {
 			delete(k.ordered, id)
-			k.Cache.Unretain(id)
+			k.Workers.Unretain(id)
+			if _, at, err := k.Store.Get(id); err == nil { // its removal was refused, and a user may have pinned it
+				k.Repin(at)
+			}
 			freed = true
 		}
 	}
 	for _, part := range open {
 		due := time.Since(k.ordered[part.ID]) > orderEvery
 		if freed && !due {
-			_, failure := k.Cache.Retained(part)
+			_, failure := k.Workers.Retained(part)
 			due = failure != ""
 		}
 		if due {
 			k.ordered[part.ID] = time.Now()
-			k.Cache.Retain(part)
+			k.Workers.Retain(part, k.Stripe)
 		}
 	}
 }

@@ -10,15 +10,6 @@ import (
 	"goosefs/internal/filelock"
 )
 
-// FORMERLY Package locks keeps the file locks of one leadership.
-//
-//	locks.go      taking, releasing and reclaiming locks
-//	leases.go     when a mount loses its locks, and what the journal records of that
-//	deadlocks.go  waits that cannot end
-//
-// Where are file locks kept? In the leader's memory. Mounts renew them every few seconds, and a new leader grants none until all could
-// (locks.go, fuse/file_locks.go).
-
 const (
 	lockLease   = 10 * time.Second // mounts tell of their locks several times as often, see client.KeepLocksEvery
 	MaxLockWait = time.Second      // at most, in one call
@@ -39,6 +30,9 @@ const (
 //   - A lease is not revoked while a change under it is being applied. So that change precedes all that the next holder sees.
 //
 // Lock order: recording, then mu. Nothing waits with mu held.
+//
+// Where are file locks kept? In the leader's memory. Mounts renew them every few seconds, and a new leader grants none until all could
+// (locks.go, fuse/file_locks.go).
 type LockTable struct {
 	journal   LockJournal
 	inherited bool          // the leases of the previous leader are known

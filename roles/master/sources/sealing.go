@@ -11,20 +11,20 @@ import (
 
 	"goosefs/internal/conf"
 	"goosefs/internal/secrets"
+	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 )
 
-// FORMERLY Package sealing keeps the secrets of mounts encrypted in what masters store: the values of secret options, and passwords in URIs.
+// SealingProperty names the key file.
+const SealingProperty = "goosefs.master.secrets.key.file"
+
+// Keyring is the keys of one master. They keep the secrets of mounts encrypted in what masters store: the values of secret options, and
+// passwords in URIs.
 //
 // The leader seals a secret before its command enters the log, and opens it when it uses the mount. The log, the database and backups
 // have only the sealed form, and no member needs a key to apply the log. A sealed secret is bound to the URI of its mount and the name
 // of its option. A mount with a secret that does not open is locked: its under file system is not used until the key is back, or the
 // secret is given again.
-
-// SealingProperty names the key file.
-const SealingProperty = "goosefs.master.secrets.key.file"
-
-// Keyring is the keys of one master.
 type Keyring struct {
 	path        string   // empty: secrets are stored in clear
 	secretNames sync.Map // option → bool; conf.IsSecret is slow
@@ -66,6 +66,14 @@ func (r *Keyring) Held() (ids []string, err error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.mu.file, r.mu.err
+}
+
+// Describe says in p which keys this master has.
+func (r *Keyring) Describe(p *clusterpb.Peer) {
+	var err error
+	if p.KeyIds, err = r.Held(); err != nil {
+		p.KeyProblem = err.Error()
+	}
 }
 
 // Lacks returns those of some keys that this master cannot open with.

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
@@ -291,12 +292,7 @@ func (l *Log) Convert(ctx context.Context) error {
 func (l *Log) persistOldLinks() {
 	for {
 		left, err := l.logOldLinks(l.ctx)
-		if err == nil && !left {
-			return
-		}
-		select {
-		case <-time.After(oldLinksPause):
-		case <-l.ctx.Done():
+		if err == nil && !left || !retry.Sleep(l.ctx, oldLinksPause) {
 			return
 		}
 	}

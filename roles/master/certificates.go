@@ -95,7 +95,7 @@ func (s *certificatesService) credentials(ctx context.Context) (*pki.Credentials
 	return s.network.Folder.Load(), nil
 }
 
-// current are the credentials with all revocations of the cluster. Only a current master has them (issuer.go).
+// current are the credentials with all revocations of the cluster. Only a current master has them.
 func (s *certificatesService) current(ctx context.Context) (*pki.Credentials, error) {
 	has, err := s.credentials(ctx)
 	if err != nil {

@@ -7,7 +7,7 @@
 // leader adds time, caller and operation id, and all masters apply the commands in the same order. A leader is in safe
 // mode, and refuses calls, until the root is mounted.
 //
-// The leader asks an under file system about a path when a client first asks for that path (internal/metasync). It holds no
+// The leader asks an under file system about a path when a client first asks for that path (package metasync). It holds no
 // lock meanwhile, and adds the answer to the namespace by a command. Concurrent calls for one path share one request.
 // The locations of blocks are soft state (package workers): each worker reports to every master.
 //
@@ -19,7 +19,7 @@
 //
 // # A failing under file system
 //
-// Each mount has its own link to its source (internal/sources). A failure is EIO, never
+// Each mount has its own link to its source (package sources). A failure is EIO, never
 // "not found": the namespace drops a path only if its under file system says that the path is gone.
 //
 // # Reads and changes
@@ -37,7 +37,7 @@
 //
 // What is to be persisted is in the write-back log, so any new leader goes on with it. That a file is
 // LOST is not in the log: it follows from which workers report, and ends when the worker is back. Small files that a mount
-// wrote are in the log themselves until they are persisted (publish_content.go).
+// wrote are in the log themselves until they are persisted (core/content.go).
 //
 // # Policies of a namespace
 //
@@ -48,12 +48,12 @@
 //
 // # Decisions
 //
-//   - What does fs persist do? The masters log a put, and the worker that holds most of the file uploads it (persist.go,
-//     roles/master/internal/writeback/send.go).
+//   - What does fs persist do? The masters log a put, and the worker that holds most of the file uploads it (writeback_service.go,
+//     roles/master/writeback/send.go).
 //   - What does a new leader check? The removed files that workers still hold, and the pinned trees, in the background. Every master keeps
-//     the sums of quotas (orphans.go, metastore/usage.go).
+//     the sums of quotas (leadership.go, metastore/usage.go).
 //   - What if a majority is lost? On request, a survivor continues alone in a new epoch. A master that hears of a later epoch stops serving
-//     (recover.go, fence.go).
+//     (recover.go).
 //   - How does a path get its share of the cache? The leader tells the workers the shares. They find each file's by its path, and the
-//     policy keeps queues for each share (cache_shares.go, roles/worker/shares.go, blockcache/policy.go).
+//     policy keeps queues for each share (path_settings.go, roles/worker/shares.go, blockcache/policy.go).
 package master

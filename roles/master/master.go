@@ -46,7 +46,7 @@ type Master struct {
 	createdCluster bool // by this process
 
 	introduced chan struct{} // closed when the other masters had their chance to fence this one
-	fenced     atomic.Bool   // see fence.go
+	fenced     atomic.Bool   // see recover.go
 	recovering sync.Mutex    // held while a recovery is decided
 
 	releases      releaseGate
@@ -64,7 +64,7 @@ type Master struct {
 	health        *health.Service
 	readThrough   *readThrough
 
-	underreplicated atomic.Int64 // pending files, see durable_copies.go
+	underreplicated atomic.Int64 // pending files, see copies.go
 
 	mu struct {
 		sync.Mutex

@@ -22,7 +22,7 @@ import (
 
 // When a majority of the masters is lost, a survivor can go on alone. It notes the order in its folder and starts again. Before it
 // opens its journal it applies all of it, prepares the namespace for what may be lost, and becomes the only member of a new epoch.
-// The cluster keeps its id, so workers keep their data. Masters with empty folders then join; old members are fenced (fence.go).
+// The cluster keeps its id, so workers keep their data. Masters with empty folders then join; old members are fenced ([Master.fence]).
 
 // ErrRestart is what [Master.Err] returns when the master has to be closed and started again with the same options: to recover, or
 // because it is fenced.
@@ -156,7 +156,7 @@ func (m *Master) finishRecovery() error {
 	return host.SyncDir(o.JournalDir)
 }
 
-// A recovery (recover.go) begins a new epoch of the cluster. Two old members that come back could still elect a leader among
+// A recovery begins a new epoch of the cluster. Two old members that come back could still elect a leader among
 // themselves. So a master that hears of a later epoch, from a master or from a worker, is fenced: it leaves a marker, stops at once,
 // and never opens that journal again. A master that starts asks the others before it serves.
 

@@ -11,7 +11,6 @@ import (
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/roles/master/core"
-	"goosefs/roles/master/diff"
 	"goosefs/roles/master/metasync"
 	"goosefs/roles/master/snapshots"
 	"goosefs/roles/master/writeback"
@@ -111,7 +110,7 @@ func (l snapshotLeader) Copy(ctx context.Context, from ufs.Object, target metast
 	if dir.Inode == nil {
 		return metastore.PathError("restore", dir.Path, syscall.ENOENT)
 	}
-	e := diff.EntryOf(made)
+	e := metasync.EntryOf(made)
 	e.Name, e.Mode, e.Owner, e.Group = path.Base(target.Path), core.RightsOf(like).ModeWithoutACL()&0o777, like.Owner, like.Group
 	err = l.core.Metadata.LoadEntries(ctx, look, dir, metastore.LoadEntries{Header: l.core.Header(), Entries: []metastore.Entry{e}}, target.Path)
 	if metasync.Outdated(err) {

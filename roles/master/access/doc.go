@@ -2,14 +2,11 @@
 //
 //   - required_permissions.go: what each call needs of which paths.
 //   - permission.go: whether a caller has it, of inodes that are given. Pure functions.
-//   - authorize.go: the interceptors that check a call before its handler runs or, if it only reads, before it is answered.
-//   - tree.go: the calls that are refused whole unless they may change all of a tree.
-//   - uses.go: the check of one file, for work that goes through a tree in a user's name.
+//   - authorize.go: the interceptors that check a call before its handler runs or, if it only reads, before it is answered; the calls
+//     that are for workers or for superusers; and what the owners of directories may do with snapshots.
+//   - uses.go: the checks of one file or a whole tree, for work that goes through a tree in a user's name; and what workers are told.
 //   - hide_names.go: what is removed from answers and errors, because it names what the caller may not list.
-//   - roles.go: the calls that are for workers or for superusers.
-//   - snapshots.go: what the owners of directories may do with snapshots.
-//   - paths.go, host.go: what frozen states, and folders of this host, add to that.
-//   - capabilities.go: what workers are told.
+//   - paths.go: what frozen states, and folders of this host, add to that.
 //   - acl.go: access control lists, as POSIX evaluates them and as the wire encodes them.
 //
 // # Decisions
@@ -17,5 +14,5 @@
 //   - Who checks a read? The leader checks the permissions when a client asks for the file's status, and signs a capability. The worker
 //     verifies that, or asks the leader. In a mount, the kernel checks each program against the modes (authorize.go,
 //     roles/worker/authorize.go).
-//   - Who checks the files of a job, a time to live or a tree? The leader, for each file, as the user who asked for it (uses.go, tree.go).
+//   - Who checks the files of a job, a time to live or a tree? The leader, for each file, as the user who asked for it (uses.go).
 package access

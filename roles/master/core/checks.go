@@ -100,7 +100,7 @@ func (g *WriteGuard) admitChange(c writeback.Change) (done func(), err error) {
 //   - The masters' own walks stop at it, and a change of its name changes the link itself.
 //   - A writable mount shows it as a link, so programs stop there too.
 //   - Other clients see a directory, and may walk into it. So a removal, a change of attributes or a move out of it is refused, unless
-//     the caller says that its user has named the link ([linkscope]), or has the master do the walk.
+//     the caller says that its user has named the link ([wire.WithLinkScope]), or has the master do the walk.
 //   - The namespace may not know of a link yet. So the write-back log looks at the folder before each such change, and a command
 //     names the link that was known before its check ([metastore.Header.PassedLink]).
 

@@ -1,17 +1,18 @@
 // Package core is what all services of a master share: it resolves paths, authorizes callers, proposes commands and reaches sources.
 //
 // propose.go has the path of a command through the journal, writeback.go that of a change which a source has to follow, and term.go the
-// state of one leadership. recall.go takes trees back from mounts. Operations that several services perform, such as creating and removing a file, have a file each.
+// state of one leadership. notify_mounts.go tells mounts of changes, and takes trees back from them. create.go and remove.go have the
+// operations that several services perform. [Settings] decides what holds at a path, and [WriteGuard] keeps a read-only master so.
 //
 // # Decisions
 //
 //   - Where is a small file when close returns? In the raft log of a majority of the masters. The mount sends up to 64 KiB with the call
 //     that publishes the file, so one log entry makes the name and the bytes durable. The metastore keeps them until the file is persisted
-//     (publish_content.go, metastore/publish_file.go).
+//     (content.go, metastore/publish_file.go).
 //   - How does a removed file stay readable? The leader asks the mounts that use its directory whether it is open. If so, the inode stays
-//     without a name, and workers cache its bytes (open_files.go, roles/master/internal/sessions/keep.go).
-//   - Where are credentials encrypted? On the leader, before the command enters the log. Applying it needs no key (secrets.go,
-//     roles/master/internal/sealing).
+//     without a name, and workers cache its bytes (remove.go, roles/master/sessions/keep.go).
+//   - Where are credentials encrypted? On the leader, before the command enters the log. Applying it needs no key (mounts.go,
+//     roles/master/sources/sealing.go).
 package core
 
 import (

@@ -10,7 +10,7 @@ import (
 	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/diff"
+	"goosefs/roles/master/metasync"
 	"goosefs/roles/master/workers"
 
 	"google.golang.org/protobuf/proto"
@@ -181,7 +181,7 @@ const InnerReadType = "innerReadType"
 // itself. They are not to be modified.
 func shownXattr(n *metastore.Inode, mount metastore.Mount) map[string][]byte {
 	own := withChecksum(n)
-	for _, name := range [...]string{SettingsXattr, claimsXattr, RevokedXattr, RevokedKeysXattr, RestoredXattr, PermissionsXattr, diff.OwnModeXattr, diff.TopXattr, metastore.DescriptionXattr, metastore.ImpliedXattr} { // nobody's but the masters'
+	for _, name := range [...]string{SettingsXattr, claimsXattr, RevokedXattr, RevokedKeysXattr, RestoredXattr, PermissionsXattr, metasync.OwnModeXattr, metasync.TopXattr, metastore.DescriptionXattr, metastore.ImpliedXattr} { // nobody's but the masters'
 		if _, has := own[name]; has {
 			own = maps.Clone(own)
 			delete(own, name)

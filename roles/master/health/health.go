@@ -2,8 +2,8 @@
 // so they agree.
 //
 //	faults.go   words what is wrong, from what is known: pure functions
-//	sources.go  probes the sources; worker_probes.go has the workers do so
-//	proxies.go  takes the heartbeats of proxies
+//	sources.go  probes the sources, and has the workers do so
+//	health.go   serves the calls, and takes the heartbeats of proxies
 //
 // Where do doctor's faults come from? The leader makes one list for doctor, the console and the metrics (faults.go).
 package health

@@ -17,7 +17,7 @@ import (
 
 // What a leader does about the members of the log. New ones come as learners and get a vote once they have the log;
 // one that lost its disk comes back with a new id, in the place of the old one; a leader whose disk is full or slow
-// lets another lead (leader_transfer.go).
+// lets another lead.
 
 // Add takes a master in as a learner. It gets a vote once it has the log.
 func (q *Quorum) Add(ctx context.Context, addr string) error {

@@ -1,14 +1,11 @@
 // Package membership is a master's part in the set of masters: who belongs to it, how a new one comes, and how they reach each other.
 //
-//	search.go            how a master with an empty folder finds its cluster, or founds one
-//	conflict.go          masters that list each other, but have journals of different clusters
-//	members.go           what a leader does about members: add, promote, readdress
-//	peers.go             masters meet every second, and compare their states
-//	peer_service.go      the calls of other masters
-//	transport.go         raft's messages and snapshots
-//	leader_transfer.go   a leader with a full or slow disk hands over
-//	duplicate_member.go  two processes that run as one member
-//	recover_decision.go  whether a survivor may go on alone; epochs.go has what follows from that
+//	search.go     how a master with an empty folder finds its cluster, or founds one
+//	conflict.go   masters that list each other, but have journals of different clusters; two processes that run as one member
+//	members.go    what a leader does about members: add, promote, readdress, and hand over if its disk is full or slow
+//	peers.go      masters meet every second, and compare their states
+//	transport.go  raft's messages and snapshots
+//	recover.go    whether a survivor may go on alone, and what follows from that
 //
 // It knows nothing of the namespace, and changes no folder.
 //

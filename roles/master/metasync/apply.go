@@ -12,7 +12,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/roles/master/diff"
 	"goosefs/ufs"
 
 	"golang.org/x/sync/errgroup"
@@ -26,21 +25,21 @@ const (
 // listedDir is a directory that a pass is in.
 type listedDir struct {
 	at      metastore.Resolution
-	pairs   *diff.Directory
+	pairs   *dirDiff
 	omitted omittedEntries
 	partial bool // the pass does not see all of it
 }
 
 func (p *pass) enter(r metastore.Resolution, after string) *listedDir {
-	return &listedDir{at: r, pairs: diff.NewDirectory(p.store, r, p.sorted, after), partial: after != ""}
+	return &listedDir{at: r, pairs: newDirDiff(p.store, r, p.sorted, after), partial: after != ""}
 }
 
 func (p *pass) description(d *listedDir) description {
 	return description{dir: d.at, began: p.began, knownOnly: p.background && !d.at.Inode.ChildrenLoaded}
 }
 
-func (p *pass) rules() diff.Rules {
-	return diff.Rules{Mount: p.root.Mount, Began: p.header.Time, Now: p.now()}
+func (p *pass) rules() diffRules {
+	return diffRules{Mount: p.root.Mount, Began: p.header.Time, Now: p.now()}
 }
 
 // apply brings the differences of a page into the namespace. With the last one the directory is loaded.
@@ -97,12 +96,12 @@ func (p *pass) superseded(dir *metastore.Inode) bool {
 	if !p.background { // its callers rely on it
 		since += clockSlack
 	}
-	return dir.ChildrenLoaded && dir.SyncTime > since && !diff.InFuture(dir.SyncTime, p.now())
+	return dir.ChildrenLoaded && dir.SyncTime > since && !inFuture(dir.SyncTime, p.now())
 }
 
 // add puts what a verdict calls for into a command.
-func (p *pass) add(ctx context.Context, c *metastore.LoadEntries, dir metastore.Resolution, pair diff.Pair, verdict diff.Verdict) error {
-	if verdict == diff.Same && !p.marksOrigin(dir, pair) {
+func (p *pass) add(ctx context.Context, c *metastore.LoadEntries, dir metastore.Resolution, pair entryPair, verdict verdict) error {
+	if verdict == entrySame && !p.marksOrigin(dir, pair) {
 		return nil
 	}
 	at := metastore.ChildPath(dir.Path, pair.Name())
@@ -114,12 +113,12 @@ func (p *pass) add(ctx context.Context, c *metastore.LoadEntries, dir metastore.
 			return err
 		}
 	}
-	if verdict == diff.Gone {
+	if verdict == entryGone {
 		c.Gone = append(c.Gone, metastore.Gone{Name: pair.Stored.Name, ID: pair.Stored.ID})
 		return nil
 	}
-	c.Entries = append(c.Entries, diff.EntryOf(*pair.Listed))
-	if verdict == diff.Changed {
+	c.Entries = append(c.Entries, EntryOf(*pair.Listed))
+	if verdict == entryChanged {
 		return p.keepUnchanged(ctx, p.look, p.ufs, dir, *pair.Listed, &p.asked)
 	}
 	return nil
@@ -127,7 +126,7 @@ func (p *pass) add(ctx context.Context, c *metastore.LoadEntries, dir metastore.
 
 // marksOrigin reports whether an unchanged file is to be loaded once more, since it is from before inodes had an origin. Without one it
 // is never forgotten.
-func (p *pass) marksOrigin(dir metastore.Resolution, pair diff.Pair) bool {
+func (p *pass) marksOrigin(dir metastore.Resolution, pair entryPair) bool {
 	n := pair.Stored
 	if p.background || n == nil || n.Origin != 0 || n.Dir || pair.Listed == nil || pair.Listed.Omitted != nil || len(n.ACL) > 0 {
 		return false
@@ -143,7 +142,7 @@ type treeDir struct {
 	*listedDir
 }
 
-type treePart = diff.Part[treeDir]
+type treePart = flatPart[treeDir]
 
 // applyTree calls apply for the parts of a page of a flat listing, level by level. It leaves out the folders that the namespace does not
 // have in that place, and those in which the listing has begun.
@@ -239,7 +238,7 @@ func (l *Syncer) lacksDescription(d description, info ufs.Info) bool {
 	if err != nil || r.Pending {
 		return false
 	}
-	return r.Inode == nil && !d.knownOnly || r.Inode != nil && diff.NeedsDescription(r.Inode, info, d.lookup)
+	return r.Inode == nil && !d.knownOnly || r.Inode != nil && needsDescription(r.Inode, info, d.lookup)
 }
 
 // omittedXattr is the extended attribute by which a directory says which of its entries in the under file system are not shown,

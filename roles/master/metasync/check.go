@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/diff"
 	"goosefs/roles/master/writeback"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
@@ -28,7 +27,7 @@ func (l *Syncer) Check(ctx context.Context, r metastore.Resolution, differs func
 	}
 	wrong := map[string]bool{} // directories, below which nothing is compared
 	err := l.runPass(ctx, scope{path: r.Path}, func(p *pass) error {
-		return p.check(ctx, func(pair diff.Pair, at string) error {
+		return p.check(ctx, func(pair entryPair, at string) error {
 			if pair.Stored != nil && pair.Stored.Dir {
 				wrong[at] = true
 			}
@@ -38,7 +37,7 @@ func (l *Syncer) Check(ctx context.Context, r metastore.Resolution, differs func
 	if err != nil && err != errNoDirectory && !Outdated(err) && (metastore.ErrnoOf(err) != syscall.ENOENT || !AwaitsKeys(l.store, r)) {
 		return err
 	}
-	for n, err := range diff.Children(l.store, r.Inode.ID, "") {
+	for n, err := range knownChildren(l.store, r.Inode.ID, "") {
 		if err != nil || ctx.Err() != nil {
 			return ctx.Err() // it was removed just now, or nobody waits any more
 		}
@@ -56,7 +55,7 @@ func (l *Syncer) Check(ctx context.Context, r metastore.Resolution, differs func
 }
 
 // check reports the differences in one directory that concern its names and bytes.
-func (p *pass) check(ctx context.Context, differs func(pair diff.Pair, at string) error) error {
+func (p *pass) check(ctx context.Context, differs func(pair entryPair, at string) error) error {
 	var dir *listedDir
 	return p.read(ctx, nil, func(ctx context.Context, page ufs.ListPage) error {
 		if dir == nil {
@@ -68,13 +67,13 @@ func (p *pass) check(ctx context.Context, differs func(pair diff.Pair, at string
 				return err
 			}
 			verdict, at := rules.Judge(pair), metastore.ChildPath(p.path, pair.Name())
-			if verdict == diff.Same || verdict == diff.Added && !p.root.Inode.ChildrenLoaded {
+			if verdict == entrySame || verdict == entryAdded && !p.root.Inode.ChildrenLoaded {
 				continue
 			}
 			r, err := p.store.Resolve(at)
 			switch {
 			case err != nil || r.Pending || AwaitsKeys(p.store, r):
-			case verdict != diff.Changed || r.Inode == nil || !sameBytes(ctx, p.ufs, r, *pair.Listed):
+			case verdict != entryChanged || r.Inode == nil || !sameBytes(ctx, p.ufs, r, *pair.Listed):
 				err = differs(pair, at)
 			}
 			if err != nil {
@@ -111,7 +110,7 @@ func sameBytes(ctx context.Context, u ufs.UFS, r metastore.Resolution, now ufs.I
 	_, bucket := u.(ufs.Flat)
 	comparer, able := u.(ufs.Comparer)
 	old := ufs.Info{Size: r.Inode.Length, Version: ufs.Version(r.Inode.Version)}
-	return diff.EntryOf(now).Same(r.Inode) || bucket && able && sameButVersion(r.Inode, now) && comparer.Unchanged(ctx, r.Rel, old, now)
+	return EntryOf(now).Same(r.Inode) || bucket && able && sameButVersion(r.Inode, now) && comparer.Unchanged(ctx, r.Rel, old, now)
 }
 
 // mostInVain is how many more files of one look may turn out to be changed than unchanged before no more are asked about. Where
@@ -180,13 +179,13 @@ func (l *Syncer) followMode(ctx context.Context, look *writeback.Look, dir metas
 	if err != nil || n == nil || r.Pending || !n.Dir || n.MountID != 0 || NotInUFS(*n) {
 		return err
 	}
-	mode, own := diff.FollowedMode(dir.Mount, n, now)
+	mode, own := followedMode(dir.Mount, n, now)
 	if mode == n.Mode {
 		return nil
 	}
-	set := metastore.SetAttribute{Header: l.leader.Header(), Path: at, IfID: n.ID, Mode: &mode, FromSource: true, RemoveXattr: []string{diff.OwnModeXattr}}
+	set := metastore.SetAttribute{Header: l.leader.Header(), Path: at, IfID: n.ID, Mode: &mode, FromSource: true, RemoveXattr: []string{OwnModeXattr}}
 	if own&^mode != 0 {
-		set.SetXattr, set.RemoveXattr = map[string][]byte{diff.OwnModeXattr: strconv.AppendUint(nil, uint64(own), 8)}, nil
+		set.SetXattr, set.RemoveXattr = map[string][]byte{OwnModeXattr: strconv.AppendUint(nil, uint64(own), 8)}, nil
 	}
 	return look.Tell(ctx, func(settled func(string) bool) (err error) {
 		if !settled(at) {
@@ -196,7 +195,7 @@ func (l *Syncer) followMode(ctx context.Context, look *writeback.Look, dir metas
 	})
 }
 
-// FollowTop gives the mount point of a local folder the rights of that folder, see [diff.TopRights].
+// FollowTop gives the mount point of a local folder the rights of that folder, see [TopRights].
 func (l *Syncer) FollowTop(ctx context.Context, m metastore.Mount) error {
 	if scheme.Folder(m.UFS) == "" {
 		return nil
@@ -218,12 +217,12 @@ func (l *Syncer) FollowTop(ctx context.Context, m metastore.Mount) error {
 	if err != nil || n == nil || n.MountID != m.ID {
 		return err
 	}
-	head, has := l.leader.Header(), diff.RightsOfTop(n)
-	gets, taken := diff.FollowedTop(has, diff.UnchangedTop(n, head.User, head.Group), folder)
+	head, has := l.leader.Header(), RightsOfTop(n)
+	gets, taken := followedTop(has, unchangedTop(n, head.User, head.Group), folder)
 	if gets == has {
 		return nil
 	}
-	set := metastore.SetAttribute{Header: head, Path: m.Path, IfID: n.ID, FromSource: true, SetXattr: map[string][]byte{diff.TopXattr: []byte(taken.String())}}
+	set := metastore.SetAttribute{Header: head, Path: m.Path, IfID: n.ID, FromSource: true, SetXattr: map[string][]byte{TopXattr: []byte(taken.String())}}
 	if gets.Mode != has.Mode {
 		set.Mode = &gets.Mode
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/diff"
 	"goosefs/roles/master/writeback"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
@@ -328,7 +327,7 @@ func (l *Syncer) statKey(ctx context.Context, r metastore.Resolution, marker boo
 			return syscall.ENOTSUP
 		}
 		began, attributed := time.Now(), false
-		if info, attributed, err = reader.StatKey(ctx, name); err != nil || !attributed || r.Inode != nil && diff.EntryOf(info).Same(r.Inode) {
+		if info, attributed, err = reader.StatKey(ctx, name); err != nil || !attributed || r.Inode != nil && EntryOf(info).Same(r.Inode) {
 			return err
 		}
 		found := []ufs.Info{info}
@@ -350,10 +349,10 @@ func (l *Syncer) enterKey(ctx context.Context, look *writeback.Look, top, p stri
 	}
 	info.Name = path.Base(p)
 	known, err := l.store.Resolve(p)
-	if err != nil || known.Inode != nil && (known.Inode.Dir || diff.EntryOf(info).Same(known.Inode)) {
+	if err != nil || known.Inode != nil && (known.Inode.Dir || EntryOf(info).Same(known.Inode)) {
 		return err
 	}
-	return l.loadOne(ctx, look, p, metastore.LoadEntries{Entries: []metastore.Entry{diff.EntryOf(info)}})
+	return l.loadOne(ctx, look, p, metastore.LoadEntries{Entries: []metastore.Entry{EntryOf(info)}})
 }
 
 // removeKey takes away what the namespace had of a key before it was found missing. Only a listing tells whether a directory that

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/diff"
 	"goosefs/ufs"
 )
 
@@ -187,7 +186,7 @@ func (p *pass) addDirectories(ctx context.Context, d *listedDir, page ufs.ListPa
 	}
 	command := metastore.LoadEntries{Header: p.header}
 	for i := range dirs {
-		if err := p.add(ctx, &command, d.at, diff.Pair{Listed: &dirs[i]}, diff.Added); err != nil {
+		if err := p.add(ctx, &command, d.at, entryPair{Listed: &dirs[i]}, entryAdded); err != nil {
 			return err
 		}
 	}

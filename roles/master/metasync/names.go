@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/diff"
 	"goosefs/ufs"
 )
 
@@ -87,7 +86,7 @@ func (l *Syncer) onlyInStore(r metastore.Resolution) bool {
 	if r.Inode.ChildrenLoaded || r.Pending || l.store.LastTouching(r.Mount.ID, r.Rel) != 0 {
 		return false
 	}
-	for n, err := range diff.Children(l.store, r.Inode.ID, "") {
+	for n, err := range knownChildren(l.store, r.Inode.ID, "") {
 		if err != nil || n.MountID != 0 || n.Persistence != metastore.Persisted || !n.Completed {
 			return false
 		}
@@ -141,7 +140,7 @@ func (n *nameList) fresh(max MaxAge, record uint64) bool {
 	return n.record >= record && !n.began.Before(age.since(time.Now()))
 }
 
-// add takes the next page, and returns the highest name. It fails with [diff.ErrOrder].
+// add takes the next page, and returns the highest name. It fails with [errOrder].
 func (n *nameList) add(page []ufs.Info) (highest string, err error) {
 	slices.SortFunc(page, func(a, b ufs.Info) int { return strings.Compare(a.Name, b.Name) })
 	n.mu.Lock()
@@ -151,7 +150,7 @@ func (n *nameList) add(page []ufs.Info) (highest string, err error) {
 			continue
 		}
 		if !n.cursor.Admit(info.Name) {
-			return "", diff.ErrOrder
+			return "", errOrder
 		}
 		at, _ := n.findLocked(info.Name)
 		n.names = slices.Insert(n.names, at, Name{strings.Clone(info.Name), info.Dir, !info.Dir && info.Size > 0 && info.Size <= longestLink})

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/diff"
 	"goosefs/roles/master/sources"
 	"goosefs/roles/master/writeback"
 	"goosefs/ufs"
@@ -96,7 +95,7 @@ func inSource(r metastore.Resolution) bool {
 // headAfter is the header of a listing of dir that begins now. Its time is later than that of the listing before.
 func (l *Syncer) headAfter(dir *metastore.Inode) metastore.Header {
 	h := l.leader.Header()
-	if !diff.InFuture(dir.SyncTime, l.now()) {
+	if !inFuture(dir.SyncTime, l.now()) {
 		h.Time = max(h.Time, dir.SyncTime+1)
 	}
 	return h
@@ -211,7 +210,7 @@ func (l *Syncer) loadDirectory(ctx context.Context, ld *load) error {
 		switch errno := metastore.ErrnoOf(err); {
 		case err == nil || err == errNoDirectory:
 			return nil
-		case errors.Is(err, diff.ErrOrder): // the source sorts the next listing
+		case errors.Is(err, errOrder): // the source sorts the next listing
 			l.disordered.Store(dir.Inode.ID, nil)
 		case Outdated(err):
 		case errno == syscall.ENOTSUP && s.after != "":
@@ -353,7 +352,7 @@ func (l *Syncer) countKnown(r metastore.Resolution, max MaxAge) (k knownTree, er
 	for todo := []int64{r.Inode.ID}; len(todo) > 0; {
 		dir := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
-		for n, err := range diff.Children(l.store, dir, "") {
+		for n, err := range knownChildren(l.store, dir, "") {
 			switch {
 			case metastore.ErrnoOf(err) == syscall.ENOENT: // it was removed meanwhile
 			case err != nil:
@@ -384,7 +383,7 @@ func (l *Syncer) loadTree(ctx context.Context, ld *load) error {
 
 // loadTreePages applies the pages of a flat listing, as the readers of a load want them.
 func (p *pass) loadTreePages(ctx context.Context, ld *load, apply func(context.Context, *listedDir, treePart) error) error {
-	var tree diff.Tree[treeDir]
+	var tree flatTree[treeDir]
 	var entries int64
 	return p.read(ctx, nil, func(ctx context.Context, page ufs.ListPage) error {
 		if entries += int64(len(page.Entries)); p.flatMost > 0 && entries >= p.flatMost {
@@ -415,7 +414,7 @@ func (l *Syncer) WalkTree(ctx context.Context, r metastore.Resolution, max MaxAg
 	if err != nil || r.Inode == nil || !r.Inode.Dir {
 		return err
 	}
-	for n, err := range diff.Children(l.store, r.Inode.ID, "") {
+	for n, err := range knownChildren(l.store, r.Inode.ID, "") {
 		if err != nil {
 			return err
 		}

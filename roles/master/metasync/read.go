@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/diff"
 	"goosefs/roles/master/sources"
 	"goosefs/ufs"
 )
@@ -125,7 +124,7 @@ func (l *Syncer) nextEntries(c coverage, cursor *ufs.Cursor) (entries []*metasto
 			take(r.Inode)
 		}
 	}
-	for n, err := range diff.Children(l.store, c.dir.Inode.ID, cursor.Highest()) {
+	for n, err := range knownChildren(l.store, c.dir.Inode.ID, cursor.Highest()) {
 		if err != nil || !c.done && n.Name > c.upTo {
 			return entries, false, err
 		}

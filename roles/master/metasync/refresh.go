@@ -11,7 +11,6 @@ import (
 
 	"goosefs/internal/retry"
 	"goosefs/metastore"
-	"goosefs/roles/master/diff"
 	"goosefs/ufs"
 	"goosefs/ufs/link"
 
@@ -241,7 +240,7 @@ func (l *Syncer) refreshListing(ctx context.Context, c refreshRequest) error {
 		return p.compare(ctx, c)
 	})
 	switch errno := metastore.ErrnoOf(err); {
-	case err == errEnough || err == errNoDirectory || Outdated(err) || errors.Is(err, diff.ErrOrder):
+	case err == errEnough || err == errNoDirectory || Outdated(err) || errors.Is(err, errOrder):
 	case errno != syscall.ENOENT && errno != syscall.ENOTDIR:
 		return err
 	case !c.Flat: // a load finds out what has become of it
@@ -258,7 +257,7 @@ func (p *pass) compare(ctx context.Context, c refreshRequest) error {
 		}
 		return err
 	}
-	var tree diff.Tree[treeDir]
+	var tree flatTree[treeDir]
 	var dir *listedDir
 	return p.read(ctx, nil, func(ctx context.Context, page ufs.ListPage) (err error) {
 		if p.flat {
@@ -376,7 +375,7 @@ func (c *comparison) compareNames(ctx context.Context, dir metastore.Resolution,
 		if err != nil {
 			return err
 		}
-		if exempt(r) || r.Inode != nil && r.Inode.SyncTime >= c.began.Add(-2*tick).UnixMilli() && !diff.InFuture(r.Inode.SyncTime, time.Now()) {
+		if exempt(r) || r.Inode != nil && r.Inode.SyncTime >= c.began.Add(-2*tick).UnixMilli() && !inFuture(r.Inode.SyncTime, time.Now()) {
 			continue
 		}
 		if err := c.syncer.refreshPath(ctx, r.Path); err != nil {

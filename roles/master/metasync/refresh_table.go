@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/diff"
 )
 
 // The names of a directory are followed one by one while that takes fewer requests than its listing, or they are few. With more, all of
@@ -112,7 +111,7 @@ func (t *RefreshTable) use(dir int64, name string, synced int64, age time.Durati
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	u := t.usageLocked(dir, age)
-	if diff.InFuture(synced, now) {
+	if inFuture(synced, now) {
 		synced = 0
 	}
 	known := latest(time.UnixMilli(synced), u.checked, u.names[name].checked)
@@ -369,7 +368,7 @@ func (t *RefreshTable) noteSize(tree string, entries int64) {
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
 // page is how many entries one request lists.
-const page = diff.PageSize
+const page = diffPage
 
 // directory is one that is in use.
 type directory struct {

@@ -11,13 +11,12 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/diff"
 	"goosefs/roles/master/sources"
 	"goosefs/roles/master/writeback"
 	"goosefs/ufs"
 )
 
-const listPage = diff.PageSize
+const listPage = diffPage
 
 // Tries is how often a look into an under file system is repeated because the namespace changed meanwhile.
 const Tries = 8
@@ -178,9 +177,9 @@ func (l *Syncer) trySyncPath(ctx context.Context, target string, background bool
 	})
 	load := metastore.LoadEntries{Header: l.leader.Header()}
 	switch {
-	case err == nil && background && (diff.Rules{Mount: parent.Mount}).Judge(diff.Pair{Listed: &info, Stored: before.Inode}) == diff.Same:
+	case err == nil && background && (diffRules{Mount: parent.Mount}).Judge(entryPair{Listed: &info, Stored: before.Inode}) == entrySame:
 	case err == nil:
-		load.Entries = []metastore.Entry{diff.EntryOf(info)}
+		load.Entries = []metastore.Entry{EntryOf(info)}
 	case metastore.ErrnoOf(err) != syscall.ENOENT && metastore.ErrnoOf(err) != syscall.ENOTDIR:
 		return err
 	case before.Inode != nil && before.Inode.Persistence == metastore.Persisted:
@@ -462,5 +461,5 @@ func (l *Syncer) tryUnfollow(ctx context.Context, p string) error {
 		return err
 	}
 	link.Described = time.Now()
-	return l.LoadEntries(ctx, look, parent, metastore.LoadEntries{Header: l.leader.Header(), Entries: []metastore.Entry{diff.EntryOf(link)}}, p)
+	return l.LoadEntries(ctx, look, parent, metastore.LoadEntries{Header: l.leader.Header(), Entries: []metastore.Entry{EntryOf(link)}}, p)
 }

@@ -1,10 +1,11 @@
 // Package metasync brings what an under file system holds into the namespace: lazily, when a path is first asked for, and again when what is
 // known is older than the caller allows. However many ask for one path, it is looked up once, and not again for a create that follows
-// (misses.go). What is in use does not get that old: see refresh.go.
+// (sync.go). What is in use does not get that old: see refresh.go. Bucket events have single keys looked at (events.go, hints.go), and
+// unused names are forgotten (forget.go).
 //
-// All listings are one mechanism. A pass (pass.go) reads the pages of a directory or a tree, and applies what package diff finds
-// (apply.go). A load (loads.go) shares a pass among readers, and runs only as far as they want (reach.go, read.go, read_keys.go), or as
-// their walks and lookups have earned (walks.go, list_ahead.go). All loads together have one bound on memory (memory.go).
+// All listings are one mechanism. A pass (pass.go) reads the pages of a directory or a tree, and applies (apply.go) what differs
+// (diff.go). A load (loads.go) shares a pass among readers, and runs only as far as they want (read.go), or as their walks and lookups
+// have earned (list_ahead.go). All loads together have one bound on memory.
 package metasync
 
 import (

@@ -1,5 +1,5 @@
 // Package objects is the masters' service for the S3 proxy: it shows files as S3 has them. What must be atomic, such as a conditional
-// write, is one command of the metastore. Each operation has a file of its name, and leader.go has all that the package gets of the master.
+// write, is one command of the metastore.
 package objects
 
 import (

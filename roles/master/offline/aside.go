@@ -15,7 +15,7 @@ import (
 	"goosefs/internal/host"
 	"goosefs/metastore"
 	"goosefs/roles/master/core"
-	"goosefs/roles/master/diff"
+	"goosefs/roles/master/metasync"
 
 	"github.com/gofrs/flock"
 )
@@ -127,8 +127,8 @@ func Unused(store *metastore.Store, user, rootUFS string) bool {
 	}
 	xattr := maps.Clone(root.Xattr)
 	delete(xattr, core.PermissionsXattr)
-	delete(xattr, diff.TopXattr)
-	followed := string(root.Xattr[diff.TopXattr]) == diff.RightsOfTop(root).String()
+	delete(xattr, metasync.TopXattr)
+	followed := string(root.Xattr[metasync.TopXattr]) == metasync.RightsOfTop(root).String()
 	return root.Children == 0 && stats.Files == 0 &&
 		(followed || root.Mode == 0o755 && (root.Owner == user && root.Group == user || root.Owner == "")) &&
 		len(xattr)+len(root.ACL)+len(root.DefaultACL) == 0 && // settings, quotas and revocations are extended attributes

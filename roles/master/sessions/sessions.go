@@ -1,20 +1,18 @@
 // Package sessions is what one leader knows of the mounts: which directories each caches, which files it has open or writes, and which
 // notices it has yet to acknowledge.
 //
-//	serve.go      a mount's stream
-//	audience.go   which mounts a change concerns
-//	push.go       invalidations, and the wait for their acknowledgements
-//	demand.go     what other writers of a file must publish before a patch
-//	delete.go     who has a file open that is about to be removed; keep.go keeps its bytes
-//	recall.go     the trees that mounts hold
-//	dropped.go    the writes that mounts could not publish
-//	delays.go     mounts that make others wait
+//	sessions.go   the table, and a mount's stream
+//	push.go       invalidations: which mounts a change concerns, and the wait for their acknowledgements
+//	demand.go     what other writers of a file must publish before a patch, and the writes that mounts could not publish
+//	keep.go       who has a file open that is about to be removed, and how its bytes are kept
+//	grants.go     the trees that mounts hold
+//	locks.go      the file locks that programs hold
 //
 // # Decisions
 //
 //   - What if a mount holds back a truncation? Before a change that it would collide with, the leader demands that the mount
 //     publish it. Mounts register before they write to a file, and only those are asked. If the mount is too late, its own change fails
-//     (demand.go, roles/master/patch_order.go, draft/yield.go, draft/overtaken.go).
+//     (demand.go, roles/master/patch.go, draft/yield.go, draft/overtaken.go).
 //
 // # Who waits for whom
 //

@@ -10,7 +10,7 @@
 //  3. It takes many commands to make. A directory counts as loaded only when it has all its entries, and the mount's own under file
 //     system fails every listing. So an incomplete snapshot shows no partial directory. The last command makes the mount read-only.
 //
-// Files with version ids share their records and cached bytes with other snapshots and with the live tree: see share.go.
+// Files with version ids share their records and cached bytes with other snapshots and with the live tree: see create.go.
 //
 // What is a snapshot? A read-only mount whose entries are all in the namespace, each with its version, and are never compared with a
 // source. Workers read its files from the mount of its tree. Files with version ids share their records, and the block ids of the live file

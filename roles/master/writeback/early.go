@@ -32,7 +32,7 @@ type earlyUpload struct {
 	sealed    map[int32]*earlyPart // nil: no patch has come
 	unwritten time.Time            // since when the file has had no writer
 	missing   time.Time            // since when the store has denied that it has the upload; zero: it does not
-	recalls   atomic.Int32         // changes that wait for it, see early_pin.go
+	recalls   atomic.Int32         // changes that wait for it, see [Log.recall]
 }
 
 // EarlyUploads owns the uploads of files that are still being written, and has workers send their parts.

@@ -16,7 +16,7 @@ import (
 // did, or this one before the mount's options changed, it cannot know. So the keys that it changes are logged with the steps of their
 // records ([metastore.RecentKey]), and its successor is told of them. That leaves the work of tries that never ended.
 // For as long as listings may lack that, a move or a removal of a directory tells the store the names that the namespace and
-// the log know, and a listing changes the namespace only if a lookup agrees (confirm_listing.go).
+// the log know, and a listing changes the namespace only if a lookup agrees ([Look.Confirm]).
 
 // firstUse is when a leadership first used one instance of the store of a mount.
 type firstUse struct {
@@ -161,7 +161,7 @@ func eachBelow(ns *metastore.Store, dir int64, name string, do func(name string)
 const mostInVain = 8
 
 // Confirm takes out of a command what a late listing of a directory wrongly says: that a known entry is gone, has an older version,
-// or that a removed one is back. It makes requests only while the store may lag behind a former leader: see known_names.go.
+// or that a removed one is back. It makes requests only while the store may lag behind a former leader: see [stores.lagging].
 func (k *Look) Confirm(ctx context.Context, dir metastore.Resolution, c *metastore.LoadEntries) error {
 	m := k.stores.mountOf(dir.Mount.ID)
 	if m.ID == 0 || k.stores.Store.LastRecord() == 0 {

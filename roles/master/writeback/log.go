@@ -23,7 +23,7 @@
 //   - What puts it into the bucket? The leader's write-back log. It waits a second for further changes of the file. Then it has a worker send
 //     one PUT, on the condition that the bucket still has the version that it knows. Bytes that are in the journal it sends itself (put.go).
 //   - Which pending change runs next? Those with a waiting caller, then the oldest. A bucket gets as many as fill the links of the
-//     workers (lanes.go).
+//     workers (dispatch.go).
 package writeback
 
 import (

@@ -264,7 +264,7 @@ func (l *Log) reconsider(seq uint64) {
 	l.wake()
 }
 
-// This file converts data that earlier releases have stored into records of the write-back log.
+// Data that earlier releases have stored is converted into records of the write-back log.
 
 const (
 	convertBatch  = 1000             // files or links in one command

@@ -1,8 +1,4 @@
-// Package diff compares a source's listing with the namespace, page by page. It changes nothing: loading and the refresh apply what it
-// finds, and the consistency check prints it.
-//
-// [Tree] groups a flat listing by directory, [Directory] pairs the entries of one with its inodes, and [Rules.Judge] decides each pair.
-package diff
+package metasync
 
 import (
 	"cmp"
@@ -23,23 +19,28 @@ import (
 	"goosefs/ufs/scheme"
 )
 
-// PageSize is how many entries a bucket lists at once, and how many are compared at once.
-const PageSize = 1000
+// A source's listing is compared with the namespace page by page. The comparison changes nothing: loading and the refresh apply what it
+// finds, and the consistency check prints it.
+//
+// [flatTree] groups a flat listing by directory, [dirDiff] pairs the entries of one with its inodes, and [diffRules.Judge] decides each pair.
 
-// ErrOrder says that a listing has left the order which it seemed to have. Names may have been taken for gone that are not.
-var ErrOrder = errors.New("the source lists in an unexpected order")
+// diffPage is how many entries a bucket lists at once, and how many are compared at once.
+const diffPage = 1000
 
-// Namespace is what is known.
-type Namespace interface {
+// errOrder says that a listing has left the order which it seemed to have. Names may have been taken for gone that are not.
+var errOrder = errors.New("the source lists in an unexpected order")
+
+// knownNames is what is known.
+type knownNames interface {
 	Resolve(path string) (metastore.Resolution, error)
 	List(dir int64, after string, limit int) ([]metastore.Inode, error)
 }
 
-// Children yields the known children of a directory after a name, by name. The directory may change meanwhile.
-func Children(ns Namespace, dir int64, after string) iter.Seq2[*metastore.Inode, error] {
+// knownChildren yields the known children of a directory after a name, by name. The directory may change meanwhile.
+func knownChildren(ns knownNames, dir int64, after string) iter.Seq2[*metastore.Inode, error] {
 	return func(yield func(*metastore.Inode, error) bool) {
 		for {
-			page, err := ns.List(dir, after, PageSize)
+			page, err := ns.List(dir, after, diffPage)
 			if err != nil {
 				yield(nil, err)
 				return
@@ -49,34 +50,34 @@ func Children(ns Namespace, dir int64, after string) iter.Seq2[*metastore.Inode,
 					return
 				}
 			}
-			if len(page) < PageSize {
+			if len(page) < diffPage {
 				return
 			}
-			after = page[PageSize-1].Name
+			after = page[diffPage-1].Name
 		}
 	}
 }
 
-// Pair is what the source and the namespace have of one name. One of them may be nil.
-type Pair struct {
+// entryPair is what the source and the namespace have of one name. One of them may be nil.
+type entryPair struct {
 	Listed *ufs.Info
 	Stored *metastore.Inode
 }
 
 // Name returns the name. It is empty for an entry that no path can name.
-func (p Pair) Name() string {
+func (p entryPair) Name() string {
 	if p.Listed != nil {
 		return p.Listed.Name
 	}
 	return p.Stored.Name
 }
 
-// Directory pairs the listing of one directory with its known children.
+// dirDiff pairs the listing of one directory with its known children.
 //
 // An inode is paired with nothing only inside a range that was listed completely. In a sorted listing that range grows with each page,
 // except for the names that may come late. Any other listing has to end first, and costs eight bytes for each name until then.
-type Directory struct {
-	ns     Namespace
+type dirDiff struct {
+	ns     knownNames
 	dir    metastore.Resolution
 	sorted bool
 	start  string
@@ -88,15 +89,15 @@ type Directory struct {
 	seen []uint64 // hashes of the names of a listing without order
 }
 
-// NewDirectory begins a comparison. A sorted listing is one of a [ufs.Pager], and may start after a name.
-func NewDirectory(ns Namespace, dir metastore.Resolution, sorted bool, after string) *Directory {
-	d := &Directory{ns: ns, dir: dir, sorted: sorted, start: after}
+// newDirDiff begins a comparison. A sorted listing is one of a [ufs.Pager], and may start after a name.
+func newDirDiff(ns knownNames, dir metastore.Resolution, sorted bool, after string) *dirDiff {
+	d := &dirDiff{ns: ns, dir: dir, sorted: sorted, start: after}
 	d.cursor.Admit(after)
 	return d
 }
 
 // Compared returns the name up to which the directory has been compared, and the known names below it that are still in doubt.
-func (d *Directory) Compared() (upTo string, except []string) {
+func (d *dirDiff) Compared() (upTo string, except []string) {
 	for _, n := range d.deferred {
 		except = append(except, n.Name)
 	}
@@ -104,42 +105,42 @@ func (d *Directory) Compared() (upTo string, except []string) {
 }
 
 // Pairs yields the pairs that the next page completes. It sorts the page. The caller may change the namespace between two pairs.
-func (d *Directory) Pairs(page ufs.ListPage) iter.Seq2[Pair, error] {
-	return func(yield func(Pair, error) bool) {
+func (d *dirDiff) Pairs(page ufs.ListPage) iter.Seq2[entryPair, error] {
+	return func(yield func(entryPair, error) bool) {
 		slices.SortFunc(page.Entries, func(a, b ufs.Info) int { return strings.Compare(a.Name, b.Name) })
 		stopped := false
-		emit := func(p Pair) bool {
+		emit := func(p entryPair) bool {
 			stopped = stopped || !yield(p, nil)
 			return !stopped
 		}
 		for ; len(page.Entries) > 0 && page.Entries[0].Name == ""; page.Entries = page.Entries[1:] {
-			emit(Pair{Listed: &page.Entries[0]})
+			emit(entryPair{Listed: &page.Entries[0]})
 		}
 		pair := d.lookUp
 		if d.sorted || page.Last && d.seen == nil {
 			pair = d.merge
 		}
 		if err := pair(page, emit); err != nil && !stopped {
-			yield(Pair{}, err)
+			yield(entryPair{}, err)
 		}
 	}
 }
 
 // merge pairs a page of a sorted listing with the range of children that it covers.
-func (d *Directory) merge(page ufs.ListPage, emit func(Pair) bool) error {
+func (d *dirDiff) merge(page ufs.ListPage, emit func(entryPair) bool) error {
 	from, ahead := d.cursor.Highest(), make([]*ufs.Info, 0, len(page.Entries))
 	for i := range page.Entries {
 		switch info := &page.Entries[i]; {
 		case !d.cursor.Admit(info.Name):
 			if info.Name < from && info.Name != d.start {
-				return ErrOrder
+				return errOrder
 			}
 		case info.Name > from:
 			ahead = append(ahead, info)
 		default:
 			d.deferred = slices.DeleteFunc(d.deferred, func(n *metastore.Inode) bool { return n.Name == info.Name })
 			stored, err := d.child(info.Name)
-			if err != nil || !emit(Pair{info, stored}) {
+			if err != nil || !emit(entryPair{info, stored}) {
 				return err
 			}
 		}
@@ -151,7 +152,7 @@ func (d *Directory) merge(page ufs.ListPage, emit func(Pair) bool) error {
 			d.deferred = append(d.deferred, n)
 			return true
 		}
-		return emit(Pair{Stored: n})
+		return emit(entryPair{Stored: n})
 	}
 	for _, n := range earlier {
 		unlisted(n)
@@ -164,11 +165,11 @@ func (d *Directory) merge(page ufs.ListPage, emit func(Pair) bool) error {
 			break
 		}
 		for ; len(ahead) > 0 && ahead[0].Name < n.Name; ahead = ahead[1:] {
-			emit(Pair{Listed: ahead[0]})
+			emit(entryPair{Listed: ahead[0]})
 		}
 		var more bool
 		if len(ahead) > 0 && ahead[0].Name == n.Name {
-			more, ahead = emit(Pair{ahead[0], n}), ahead[1:]
+			more, ahead = emit(entryPair{ahead[0], n}), ahead[1:]
 		} else {
 			more = unlisted(n)
 		}
@@ -177,18 +178,18 @@ func (d *Directory) merge(page ufs.ListPage, emit func(Pair) bool) error {
 		}
 	}
 	for _, info := range ahead {
-		emit(Pair{Listed: info})
+		emit(entryPair{Listed: info})
 	}
 	return nil
 }
 
 // lookUp pairs a page of a listing without order.
-func (d *Directory) lookUp(page ufs.ListPage, emit func(Pair) bool) error {
+func (d *dirDiff) lookUp(page ufs.ListPage, emit func(entryPair) bool) error {
 	if d.seen == nil {
 		d.seed, d.seen = maphash.MakeSeed(), []uint64{}
 	}
 	for i := range page.Entries {
-		pair := Pair{Listed: &page.Entries[i]}
+		pair := entryPair{Listed: &page.Entries[i]}
 		if d.dir.Inode.Children > 0 {
 			var err error
 			if pair.Stored, err = d.child(pair.Name()); err != nil {
@@ -208,7 +209,7 @@ func (d *Directory) lookUp(page ufs.ListPage, emit func(Pair) bool) error {
 		if err != nil {
 			return err
 		}
-		if _, listed := slices.BinarySearch(d.seen, maphash.String(d.seed, n.Name)); !listed && !emit(Pair{Stored: n}) {
+		if _, listed := slices.BinarySearch(d.seen, maphash.String(d.seed, n.Name)); !listed && !emit(entryPair{Stored: n}) {
 			break
 		}
 	}
@@ -216,80 +217,80 @@ func (d *Directory) lookUp(page ufs.ListPage, emit func(Pair) bool) error {
 }
 
 // children yields none if the directory began empty: what has come since cannot be gone.
-func (d *Directory) children(after string) iter.Seq2[*metastore.Inode, error] {
+func (d *dirDiff) children(after string) iter.Seq2[*metastore.Inode, error] {
 	if d.dir.Inode.Children == 0 {
 		return func(func(*metastore.Inode, error) bool) {}
 	}
-	return Children(d.ns, d.dir.Inode.ID, after)
+	return knownChildren(d.ns, d.dir.Inode.ID, after)
 }
 
-func (d *Directory) child(name string) (*metastore.Inode, error) {
+func (d *dirDiff) child(name string) (*metastore.Inode, error) {
 	r, err := d.ns.Resolve(metastore.ChildPath(d.dir.Path, name))
 	return r.Inode, err
 }
 
-// Verdict is what a listing says about a name.
-type Verdict int
+// verdict is what a listing says about a name.
+type verdict int
 
 // The verdicts.
 const (
-	Same    Verdict = iota // the namespace is right, or the source has no say
-	Added                  // only the source has it
-	Changed                // the source has it otherwise
-	Gone                   // the source no longer has it
+	entrySame    verdict = iota // the namespace is right, or the source has no say
+	entryAdded                  // only the source has it
+	entryChanged                // the source has it otherwise
+	entryGone                   // the source no longer has it
 )
 
-// Rules judge the pairs of one listing.
-type Rules struct {
+// diffRules judge the pairs of one listing.
+type diffRules struct {
 	Mount metastore.Mount
 	Began int64 // when the listing did, in milliseconds
 	Now   time.Time
 }
 
 // Judge decides a pair. It does not see whether a change of the name is pending: the metastore leaves such names alone.
-func (r Rules) Judge(p Pair) Verdict {
+func (r diffRules) Judge(p entryPair) verdict {
 	n, info := p.Stored, p.Listed
 	switch {
 	case n == nil && info.Omitted != nil:
-		return Same
+		return entrySame
 	case n == nil:
-		return Added
+		return entryAdded
 	case n.MountID != 0 || n.Persistence == metastore.NotPersisted || n.Persistence == metastore.ToBePersisted:
-		return Same
+		return entrySame
 	case info == nil, info.Omitted != nil && ufs.Errno(info.Omitted) == syscall.ENOENT && n.Symlink == "":
 		if n.Persistence == metastore.Persisted && r.earlier(n.CreateTime) && (n.Dir || r.earlier(n.SyncTime)) {
-			return Gone
+			return entryGone
 		}
-		return Same
+		return entrySame
 	case info.Omitted != nil || r.matches(n, *info):
-		return Same
+		return entrySame
 	}
-	return Changed
+	return entryChanged
 }
 
 // earlier reports whether a time of the namespace is from before the listing. Only what was known then can be gone.
-func (r Rules) earlier(ms int64) bool { return ms < r.Began || ms > r.Began && InFuture(ms, r.Now) }
+func (r diffRules) earlier(ms int64) bool { return ms < r.Began || ms > r.Began && inFuture(ms, r.Now) }
 
-// InFuture reports whether a time of the namespace is from a clock that was ahead. Such a time counts as long ago.
-func InFuture(ms int64, now time.Time) bool { return ms > now.Add(time.Second).UnixMilli() }
+// inFuture reports whether a time of the namespace is from a clock that was ahead. Such a time counts as long ago.
+func inFuture(ms int64, now time.Time) bool { return ms > now.Add(time.Second).UnixMilli() }
 
 // matches reports whether loading an entry would leave its inode as it is.
-func (r Rules) matches(n *metastore.Inode, info ufs.Info) bool {
+func (r diffRules) matches(n *metastore.Inode, info ufs.Info) bool {
 	_, archived := n.Xattr[metastore.ArchivedXattr]
 	switch {
 	case n.SyncTime == metastore.Unverified, !EntryOf(info).Same(n), !r.Mount.ReadOnly && n.FollowedLink != info.FollowedLink:
 		return false
-	case !info.Described.IsZero() && NeedsDescription(n, info, false):
+	case !info.Described.IsZero() && needsDescription(n, info, false):
 		return false
 	case n.Dir:
-		mode, _ := FollowedMode(r.Mount, n, info)
+		mode, _ := followedMode(r.Mount, n, info)
 		return mode == n.Mode
 	}
 	return r.Mount.ReadOnly || archived == info.Archived
 }
 
-// Folder is a directory of a flat listing. State is for the caller.
-type Folder[S any] struct {
+// flatFolder is a directory of a flat listing. State is for the caller.
+type flatFolder[S any] struct {
 	Rel        string // the path below the top
 	Depth      int
 	Own, Below int // entries so far: in it, and in its subdirectories
@@ -298,29 +299,29 @@ type Folder[S any] struct {
 	entries []ufs.Info // of the present page
 }
 
-// Part is the entries of one folder in one page of a flat listing.
-type Part[S any] struct {
-	Folder *Folder[S]
+// flatPart is the entries of one folder in one page of a flat listing.
+type flatPart[S any] struct {
+	Folder *flatFolder[S]
 	Page   ufs.ListPage
 }
 
-// Tree groups a flat listing by directory. Directories come one within the other, so it keeps only those that the listing is in.
+// flatTree groups a flat listing by directory. Directories come one within the other, so it keeps only those that the listing is in.
 // The zero value is before the first page.
-type Tree[S any] struct {
-	open []*Folder[S] // from the top on
+type flatTree[S any] struct {
+	open []*flatFolder[S] // from the top on
 }
 
 // Open returns the folders that the listing is in, from the top on.
-func (t *Tree[S]) Open() []*Folder[S] { return t.open }
+func (t *flatTree[S]) Open() []*flatFolder[S] { return t.open }
 
 // Add takes the next page, and returns its parts. Each comes after that of its parent: they are sorted by depth.
-func (t *Tree[S]) Add(page ufs.ListPage) (parts []Part[S]) {
+func (t *flatTree[S]) Add(page ufs.ListPage) (parts []flatPart[S]) {
 	if t.open == nil {
-		t.open = []*Folder[S]{{}}
+		t.open = []*flatFolder[S]{{}}
 	}
-	take := func(f *Folder[S], last bool) {
+	take := func(f *flatFolder[S], last bool) {
 		if last || len(f.entries) > 0 {
-			parts, f.entries = append(parts, Part[S]{f, ufs.ListPage{Entries: f.entries, Last: last}}), nil
+			parts, f.entries = append(parts, flatPart[S]{f, ufs.ListPage{Entries: f.entries, Last: last}}), nil
 		}
 	}
 	leave := func(depth int) {
@@ -342,7 +343,7 @@ func (t *Tree[S]) Add(page ufs.ListPage) (parts []Part[S]) {
 		info.Name = ufs.Base(rel)
 		parent.entries, parent.Own = append(parent.entries, info), parent.Own+1
 		if info.Dir && info.Omitted == nil {
-			t.open = append(t.open, &Folder[S]{Rel: rel, Depth: depth + 1})
+			t.open = append(t.open, &flatFolder[S]{Rel: rel, Depth: depth + 1})
 		}
 	}
 	if page.Last {
@@ -351,12 +352,12 @@ func (t *Tree[S]) Add(page ufs.ListPage) (parts []Part[S]) {
 	for _, f := range t.open {
 		take(f, false)
 	}
-	slices.SortStableFunc(parts, func(a, b Part[S]) int { return cmp.Compare(a.Folder.Depth, b.Folder.Depth) })
+	slices.SortStableFunc(parts, func(a, b flatPart[S]) int { return cmp.Compare(a.Folder.Depth, b.Folder.Depth) })
 	return parts
 }
 
-// NeedsDescription reports whether the store may have other attributes of an entry than its inode.
-func NeedsDescription(n *metastore.Inode, info ufs.Info, lookup bool) bool {
+// needsDescription reports whether the store may have other attributes of an entry than its inode.
+func needsDescription(n *metastore.Inode, info ufs.Info, lookup bool) bool {
 	switch {
 	case n.Persistence != metastore.Persisted || n.MountID != 0:
 		return false
@@ -420,8 +421,8 @@ func narrowed(own, folder uint32) uint32 {
 	return own&^(0o077&^folder) | folder&(syscall.S_ISVTX|syscall.S_ISGID)
 }
 
-// FollowedMode returns the mode that a directory gets by its entry in a source, and the mode that it would have without that.
-func FollowedMode(m metastore.Mount, n *metastore.Inode, now ufs.Info) (mode, own uint32) {
+// followedMode returns the mode that a directory gets by its entry in a source, and the mode that it would have without that.
+func followedMode(m metastore.Mount, n *metastore.Inode, now ufs.Info) (mode, own uint32) {
 	if own = n.Mode; scheme.Folder(m.UFS) == "" || n.ACL != nil {
 		return own, own
 	}
@@ -449,8 +450,8 @@ func (r TopRights) String() string { return fmt.Sprintf(topFormat, r.Mode, r.Own
 // RightsOfTop returns the rights that a mount point has.
 func RightsOfTop(n *metastore.Inode) TopRights { return TopRights{n.Mode, n.Owner, n.Group} }
 
-// UnchangedTop returns the rights that a mount point has unless somebody has changed them. user and group are those of the masters.
-func UnchangedTop(n *metastore.Inode, user, group string) (r TopRights) {
+// unchangedTop returns the rights that a mount point has unless somebody has changed them. user and group are those of the masters.
+func unchangedTop(n *metastore.Inode, user, group string) (r TopRights) {
 	if _, err := fmt.Sscanf(string(n.Xattr[TopXattr]), topFormat, &r.Mode, &r.Owner, &r.Group); err == nil {
 		return r
 	}
@@ -460,9 +461,9 @@ func UnchangedTop(n *metastore.Inode, user, group string) (r TopRights) {
 	return TopRights{0o755, user, group}
 }
 
-// FollowedTop returns the rights that a mount point gets by its folder, and what counts as unchanged from then on. A mode that somebody has
+// followedTop returns the rights that a mount point gets by its folder, and what counts as unchanged from then on. A mode that somebody has
 // set stays, but lets nobody read or enter whom the folder keeps out.
-func FollowedTop(has, unchanged TopRights, folder ufs.Info) (gets, taken TopRights) {
+func followedTop(has, unchanged TopRights, folder ufs.Info) (gets, taken TopRights) {
 	gets, taken = has, unchanged
 	mode := modeBitsOf(folder)
 	if has.Mode == unchanged.Mode {

@@ -1,4 +1,4 @@
-package diff
+package metasync
 
 import (
 	"fmt"
@@ -38,8 +38,8 @@ func (s stored) List(_ int64, after string, limit int) (page []metastore.Inode, 
 	return page, s.err
 }
 
-func (s stored) directory(sorted bool) *Directory {
-	return NewDirectory(s, metastore.Resolution{Path: "/d", Inode: &metastore.Inode{Children: int64(len(s.names))}}, sorted, "")
+func (s stored) directory(sorted bool) *dirDiff {
+	return newDirDiff(s, metastore.Resolution{Path: "/d", Inode: &metastore.Inode{Children: int64(len(s.names))}}, sorted, "")
 }
 
 func pageOf(last bool, names ...string) ufs.ListPage {
@@ -99,14 +99,14 @@ func TestPairsOfAnyPages(t *testing.T) {
 }
 
 func TestPairsFail(t *testing.T) {
-	lastError := func(d *Directory, pages ...ufs.ListPage) (err error) {
+	lastError := func(d *dirDiff, pages ...ufs.ListPage) (err error) {
 		for _, page := range pages {
 			for _, err = range d.Pairs(page) {
 			}
 		}
 		return err
 	}
-	if err := lastError(stored{}.directory(true), pageOf(false, "b", "c"), pageOf(true, "a")); err != ErrOrder {
+	if err := lastError(stored{}.directory(true), pageOf(false, "b", "c"), pageOf(true, "a")); err != errOrder {
 		t.Errorf("out of order: %v", err)
 	}
 	for _, sorted := range []bool{true, false} {
@@ -118,37 +118,37 @@ func TestPairsFail(t *testing.T) {
 
 func TestJudge(t *testing.T) {
 	now := time.Now()
-	rules := Rules{Began: now.Add(-time.Minute).UnixMilli(), Now: now}
+	rules := diffRules{Began: now.Add(-time.Minute).UnixMilli(), Now: now}
 	file := func(loaded time.Duration) *metastore.Inode {
 		at := now.Add(loaded).UnixMilli()
 		return &metastore.Inode{Persistence: metastore.Persisted, CreateTime: at, SyncTime: at, Version: "1"}
 	}
 	for name, c := range map[string]struct {
-		Pair
-		want Verdict
+		entryPair
+		want verdict
 	}{
-		"unchanged":                {Pair{&ufs.Info{Version: "1"}, file(-time.Hour)}, Same},
-		"another version":          {Pair{&ufs.Info{Version: "2"}, file(-time.Hour)}, Changed},
-		"archived":                 {Pair{&ufs.Info{Version: "1", Archived: true}, file(-time.Hour)}, Changed},
-		"a directory now":          {Pair{&ufs.Info{Dir: true}, file(-time.Hour)}, Changed},
-		"new":                      {Pair{&ufs.Info{}, nil}, Added},
-		"gone":                     {Pair{nil, file(-time.Hour)}, Gone},
-		"loaded with the listing":  {Pair{nil, file(-time.Minute)}, Same},
-		"loaded since":             {Pair{nil, file(0)}, Same},
-		"by a clock that is ahead": {Pair{nil, file(24 * time.Hour)}, Gone},
-		"not stored yet":           {Pair{nil, &metastore.Inode{Persistence: metastore.ToBePersisted}}, Same},
-		"a mount point":            {Pair{&ufs.Info{}, &metastore.Inode{Dir: true, MountID: 7, Persistence: metastore.Persisted}}, Same},
-		"unreadable":               {Pair{&ufs.Info{Omitted: syscall.EACCES}, file(-time.Hour)}, Same},
-		"leads nowhere":            {Pair{&ufs.Info{Omitted: syscall.ENOENT}, file(-time.Hour)}, Gone},
+		"unchanged":                {entryPair{&ufs.Info{Version: "1"}, file(-time.Hour)}, entrySame},
+		"another version":          {entryPair{&ufs.Info{Version: "2"}, file(-time.Hour)}, entryChanged},
+		"archived":                 {entryPair{&ufs.Info{Version: "1", Archived: true}, file(-time.Hour)}, entryChanged},
+		"a directory now":          {entryPair{&ufs.Info{Dir: true}, file(-time.Hour)}, entryChanged},
+		"new":                      {entryPair{&ufs.Info{}, nil}, entryAdded},
+		"gone":                     {entryPair{nil, file(-time.Hour)}, entryGone},
+		"loaded with the listing":  {entryPair{nil, file(-time.Minute)}, entrySame},
+		"loaded since":             {entryPair{nil, file(0)}, entrySame},
+		"by a clock that is ahead": {entryPair{nil, file(24 * time.Hour)}, entryGone},
+		"not stored yet":           {entryPair{nil, &metastore.Inode{Persistence: metastore.ToBePersisted}}, entrySame},
+		"a mount point":            {entryPair{&ufs.Info{}, &metastore.Inode{Dir: true, MountID: 7, Persistence: metastore.Persisted}}, entrySame},
+		"unreadable":               {entryPair{&ufs.Info{Omitted: syscall.EACCES}, file(-time.Hour)}, entrySame},
+		"leads nowhere":            {entryPair{&ufs.Info{Omitted: syscall.ENOENT}, file(-time.Hour)}, entryGone},
 	} {
-		if got := rules.Judge(c.Pair); got != c.want {
+		if got := rules.Judge(c.entryPair); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}
 }
 
 func TestTreeParts(t *testing.T) {
-	var tree Tree[struct{}]
+	var tree flatTree[struct{}]
 	add := func(last bool, paths ...string) (parts []string) {
 		page := ufs.ListPage{Last: last}
 		for _, p := range paths {
@@ -180,7 +180,7 @@ func TestFollowedTop(t *testing.T) {
 		"wide chmod": {metastore.Inode{Mode: 0o777, Owner: "root", Group: "root", ChangeTime: 1}, TopRights{0o2770, "ann", "payroll"}},
 	} {
 		folder := ufs.Info{Dir: true, Mode: 0o750 | fs.ModeSetgid, Owner: "ann", Group: "payroll"}
-		if got, _ := FollowedTop(RightsOfTop(&c.n), UnchangedTop(&c.n, "root", "root"), folder); got != c.want {
+		if got, _ := followedTop(RightsOfTop(&c.n), unchangedTop(&c.n, "root", "root"), folder); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}

@@ -35,9 +35,8 @@ import (
 
 // commands returns all commands of the program. Their order is that of the manual page.
 func commands(e daemon.Env) []*cli.Command {
-	load := func(c *cli.Context, role conf.Role) (*conf.Conf, error) { return e.Load(role, c.App.ErrWriter) }
 	ufsOptions := func(c *cli.Context) (map[string]string, error) { // those that the configuration has for all sources
-		cfg, err := load(c, conf.RoleMaster)
+		cfg, err := e.Load(conf.RoleMaster, c.App.ErrWriter)
 		if err != nil {
 			return nil, err
 		}
@@ -47,7 +46,7 @@ func commands(e daemon.Env) []*cli.Command {
 		[]*cli.Command{
 			up.Command(e.Version, e.Properties), up.GetCommand(), up.DownCommand(),
 			apply.Command(e.Open), apply.CreateCommand(e.Open),
-			systemd.Command(load),
+			systemd.Command(e),
 			certs.Command(e.Conf), certs.TokenCommand(e.Conf),
 			bench.Command(bench.Deps{Open: e.Open, Properties: e.Properties, Version: e.Version}),
 			csi.Command(e.Release),

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/fuse"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 
@@ -71,10 +72,8 @@ func (h *Holder) dial(ctx context.Context) (*net.UnixConn, error) {
 		if !said {
 			h.log.Info("waiting for the driver of the node", "err", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, dialEvery) {
 			return nil, err
-		case <-time.After(dialEvery):
 		}
 	}
 }
@@ -109,10 +108,7 @@ func (h *Holder) give(ctx context.Context) bool {
 		}
 		h.log.Warn("the driver does not take the mount", "err", err)
 		conn.Close()
-		select {
-		case <-ctx.Done():
-		case <-time.After(dialEvery):
-		}
+		retry.Sleep(ctx, dialEvery)
 	}
 	return false
 }

@@ -214,14 +214,12 @@ func linkTarget(fd int) (string, error) {
 	return string(target[:max(n, 0)]), err
 }
 
-// FORMERLY Package loop makes read-only block devices of files; see loop(4).
-
 const (
 	blockSize = 4096
 	tries     = 16 // for a free device, which other programs may take first
 )
 
-// openLoop returns a device that shows a file, and whose name is its path. A file that has one already gets the same, so that its mounts share
+// openLoop returns a read-only loop(4) device that shows a file, and whose name is its path. A file that has one already gets the same, so that its mounts share
 // their pages. The kernel frees the device when it is neither open nor mounted.
 //
 // With direct, the device bypasses the file's own pages if it can.

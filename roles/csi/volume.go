@@ -15,6 +15,7 @@ import (
 
 	"goosefs/internal/host"
 	"goosefs/internal/manifest"
+	"goosefs/internal/retry"
 	"goosefs/ufs/frozen"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -114,10 +115,8 @@ func (d *Driver) awaitGrant(ctx context.Context, r *spec.NodePublishVolumeReques
 		if dataset := manifest.VolumeGranted(string(text), volume, r.VolumeContext["csi.storage.k8s.io/pod.uid"]); dataset != "" {
 			return d.Namespace + "/" + dataset, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, grantEvery) {
 			return "", status.Errorf(codes.Unavailable, "the operator has not accepted the volume %s for this pod yet: if it runs, the events of the pod and its claim say why", volume)
-		case <-time.After(grantEvery):
 		}
 	}
 }

@@ -3,6 +3,7 @@ package daemon
 import (
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"os"
@@ -16,6 +17,15 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 )
+
+// NewClient returns a client with the options of the configuration. Its log goes to w.
+func NewClient(c *conf.Conf, w io.Writer) (*client.FS, error) {
+	o, err := ClientConfig(c, Logger(c, w))
+	if err != nil {
+		return nil, err
+	}
+	return client.New(o)
+}
 
 // ClientConfig reads the options of a client from the configuration.
 func ClientConfig(c *conf.Conf, log *slog.Logger) (client.Config, error) {
@@ -52,6 +62,7 @@ func ClientConfig(c *conf.Conf, log *slog.Logger) (client.Config, error) {
 	}, err
 }
 
+// WriteTypeProperty is the write type of new files.
 const WriteTypeProperty = "goosefs.user.file.writetype.default"
 
 // chosenWrites is the write type given on the command line, which takes precedence over those of namespaces; 0 if none is.
@@ -111,6 +122,7 @@ func Publish(role conf.Role, c *conf.Conf, log *slog.Logger) (stop func()) {
 	return stop
 }
 
+// RecordOf returns what a process with a configuration tells the commands of its host.
 func RecordOf(role conf.Role, c *conf.Conf) Record {
 	r := Record{Role: string(role), Masters: c.MasterAddresses(), Hosts: c.HostTable(), Properties: map[string]string{}, OwnerOnly: c.Bool(auth.OwnerOnlyProperty)}
 	switch role {

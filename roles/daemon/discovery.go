@@ -25,7 +25,7 @@ import (
 	"goosefs/ufs/hidden"
 )
 
-// FORMERLY Package discovery lets a command without configuration find the cluster of the processes that run on its host.
+// Discovery lets a command without configuration find the cluster of the processes that run on its host.
 //
 // A process serves its [Record] on an abstract Unix socket. Such a socket needs no writable folder, disappears with its process, and is
 // visible exactly in the network namespace in which the record's addresses are valid. The kernel tells a command which user listens, so
@@ -50,6 +50,11 @@ type Record struct {
 	// Only goosefs up has these.
 	StateDir string `json:"stateDir,omitempty"`
 	WorkDir  string `json:"workDir,omitempty"`
+}
+
+// HasAnyMaster reports whether the record lists one of the addresses, spelled the same way.
+func (r Record) HasAnyMaster(addresses []string) bool {
+	return slices.ContainsFunc(r.Masters, func(addr string) bool { return slices.Contains(addresses, addr) })
 }
 
 // A Registry is the prefix of the sockets' names. A full name is PREFIX/CHECKSUM OF THE MASTERS/RANDOM.

@@ -168,6 +168,7 @@ func SayTo(w io.Writer) func(format string, args ...any) {
 	return func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 }
 
+// Counted returns a number with its noun, which gets an s unless the number is 1.
 func Counted(n int, what string) string {
 	if n == 1 {
 		return "1 " + what

@@ -17,8 +17,10 @@ import (
 	"goosefs/internal/wire"
 )
 
+// MasterHostnameProperty says which master of the list a process is.
 const MasterHostnameProperty = "goosefs.master.hostname"
 
+// ErrNotListed is the error of [DetectMaster] on a host that is no master.
 var ErrNotListed = errors.New("this host is not in the list of masters")
 
 // DetectMaster finds this host in the list of masters, unless the configuration says which one it is.
@@ -72,6 +74,7 @@ func LookupHost(host string) []string {
 	return addresses
 }
 
+// IsOwnAddress reports whether an IP address is one of this host.
 func IsOwnAddress(address string) bool {
 	ip := net.ParseIP(address)
 	own, _ := net.InterfaceAddrs()

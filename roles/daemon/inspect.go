@@ -16,10 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// FORMERLY Package inspect lets administrators look at a process while it runs: its configuration, its host, and the level of its
-// log, which they can change.
-
-// RegisterInspection has a server answer about its process: its configuration, which may change, the name under which others reach it, its log
+// RegisterInspection lets administrators look at a running process, and change the level of its log.
+// It has a server answer about its process: its configuration, which may change, the name under which others reach it, its log
 // (see [WithLevel]) and, of a worker, the files that are read most.
 // ports checks the ports of other processes.
 func RegisterInspection(server *grpc.Server, c func() *conf.Conf, host string, log *slog.Logger, hot func() []*clusterpb.HotFile, ports portcheck.Prober) {

@@ -92,7 +92,7 @@ func LogSettings(role conf.Role, c *conf.Conf, log *slog.Logger) {
 	}()
 }
 
-// FORMERLY Package journald writes for systemd's journal, which reads stderr line by line: <3> before a line says that it is an error.
+// The journal of systemd reads stderr line by line. A prefix gives a line its priority: <3> says that it is an error.
 
 // Priorities of syslog(3).
 const (

@@ -20,6 +20,7 @@ import (
 	"goosefs/internal/wire/enroll"
 )
 
+// SocketsProperty is the folder of the Unix sockets by which the processes of a private cluster reach each other.
 const SocketsProperty = "goosefs.network.socket.folder"
 
 // network is how the processes of a cluster reach each other: by tcp, unless they are configured to use Unix sockets.
@@ -58,6 +59,7 @@ func Admitting(c *conf.Conf, tcp wire.Network) wire.Network {
 	return tcp
 }
 
+// TokenFileProperty is the file with the token by which a process gets its certificate.
 const TokenFileProperty = "goosefs.security.token.file"
 
 // AwaitCertificate returns when a process that was given a token has a certificate for its role.

@@ -17,9 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FORMERLY Package notify tells systemd how a service of Type=notify is doing: sd_notify(3) in Go.
-
-// Manager is the service manager that started this process. The zero value is none, and is told nothing.
+// Manager is the service manager that started this process. Its methods tell systemd how a service of Type=notify is doing, as
+// sd_notify(3) does. The zero value is no manager, and is told nothing.
 type Manager struct {
 	socket   string
 	watchdog time.Duration // it kills a process that is silent for so long; 0: it does not
@@ -246,7 +245,7 @@ func (r *NotifyRelay) Excuse(pause time.Duration) {
 	}
 }
 
-// Notifier tells systemd how a service is doing, if systemd runs it.
+// Notifier sends the messages about one [Service] to the [Manager] in order, and logs those that fail.
 type Notifier struct {
 	Manager
 	log *slog.Logger
@@ -255,6 +254,7 @@ type Notifier struct {
 	ready bool       // the manager was told so
 }
 
+// NewNotifier returns a notifier for this process's manager.
 func NewNotifier(log *slog.Logger) *Notifier {
 	return &Notifier{Manager: ManagerFromEnv(os.Getenv, os.Getpid()), log: log}
 }
@@ -321,6 +321,7 @@ func (m *Notifier) Stopping() {
 	m.Tell(m.Manager.Stopping())
 }
 
+// Tell logs the error of a message to the manager, if there is one.
 func (m *Notifier) Tell(err error) {
 	if err != nil {
 		m.log.Warn("cannot tell the service manager how the service is doing", "err", err)

@@ -12,10 +12,8 @@ import (
 	"goosefs/ufs/hidden"
 )
 
-// FORMERLY Package ownstate lists what the servers of a host keep on its disks, for package hidden.
-
-// OwnState returns the state of the server with a configuration, and of the other servers of its cluster that have run on its host. Without a
-// configuration it returns nil.
+// OwnState returns the places on this host's disks that no source may show: those of the server with a configuration, and of the other
+// servers of its cluster that have run here. Without a configuration it returns nil.
 func OwnState(c *conf.Conf) *hidden.Set { return newSet(c, HostRegistry) }
 
 func newSet(c *conf.Conf, registry Registry) *hidden.Set {
@@ -26,7 +24,7 @@ func newSet(c *conf.Conf, registry Registry) *hidden.Set {
 	return hidden.NewSet(func() []hidden.Place {
 		records, _ := registry.List(func(uid int) bool { return uid == 0 || uid == os.Geteuid() }) // a silent one is heard next time
 		for _, r := range records {
-			if slices.ContainsFunc(r.Masters, func(addr string) bool { return slices.Contains(masters, addr) }) {
+			if r.HasAnyMaster(masters) {
 				for _, p := range r.State {
 					others[p] = true
 				}
@@ -59,7 +57,7 @@ func OwnPlaces(c *conf.Conf) (places []hidden.Place) {
 	}
 	for _, folder := range []string{c.String("goosefs.security.tls.folder"), c.String("goosefs.proxy.tls.folder")} {
 		add(false, folder)
-		add(false, isWithin(folder, pki.KeyFile, pki.AuthorityKeyFile, pki.TokenKeyFile, pki.SecretsKeyFile)...) // they may be links
+		add(false, filesIn(folder, pki.KeyFile, pki.AuthorityKeyFile, pki.TokenKeyFile, pki.SecretsKeyFile)...) // they may be links
 	}
 	add(true, "/var/lib/goosefs")
 	for _, name := range []string{"goosefs.work.dir", "goosefs.conf.dir", "goosefs.master.backup.directory", "goosefs.fuse.drafts.folder"} {
@@ -74,7 +72,7 @@ func OwnPlaces(c *conf.Conf) (places []hidden.Place) {
 	}
 	for _, folder := range caches {
 		add(true, folder)
-		add(false, isWithin(folder, "blocks", "quarantine", "aside", "catalog", "history", "lock", "goosefs-worker.json")...)
+		add(false, filesIn(folder, "blocks", "quarantine", "aside", "catalog", "history", "lock", "goosefs-worker.json")...)
 	}
 	return places
 }
@@ -84,7 +82,7 @@ func isDescriptor(path string) bool {
 	return strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/dev/std") || strings.HasPrefix(path, "/proc/")
 }
 
-func isWithin(folder string, names ...string) (paths []string) {
+func filesIn(folder string, names ...string) (paths []string) {
 	for _, name := range names {
 		if folder != "" {
 			paths = append(paths, filepath.Join(folder, name))

@@ -23,8 +23,8 @@ import (
 	"goosefs/roles/daemon/metrics"
 )
 
-// FORMERLY Package web serves the pages of a process: metrics, whether it lives and does its job, and a page that links them or, on a master,
-// the console.
+// The web pages of a process are its metrics, whether it lives and does its job, and a front page that links them. On a master, the console
+// takes the place of the front page.
 
 // PageOptions are what is known of a process before its service has started.
 type PageOptions struct {

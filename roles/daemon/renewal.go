@@ -92,6 +92,7 @@ func RenewCertificate(ctx context.Context, network wire.Network, addresses []str
 	return pki.Files{pki.CertificateFile: text}.Write(n.Folder.Dir())
 }
 
+// AskRenewal asks the masters for a new certificate in place of the one that the caller shows.
 func AskRenewal(ctx context.Context, m Issuers) (renewed *x509.Certificate, err error) {
 	err = m.Ask(ctx, func(ctx context.Context, c clusterpb.CertificatesClient) error {
 		reply, err := c.Renew(ctx, &clusterpb.RenewCertificateRequest{})
@@ -107,7 +108,8 @@ func AskRenewal(ctx context.Context, m Issuers) (renewed *x509.Certificate, err 
 	return renewed, err
 }
 
-// Issuers are asked on a new connection each time, which shows the certificate that is in the folder now.
+// Issuers are the masters as the issuers of certificates.
+// They are asked on a new connection each time, which shows the certificate that is in the folder now.
 type Issuers struct {
 	Network   wire.Network
 	Addresses []string
@@ -179,6 +181,7 @@ type Witness struct {
 	kept      []byte // the statement; nil: none
 }
 
+// NewWitness returns a witness that begins with the statement in the network's folder.
 func NewWitness(n *wire.TLS, addresses []string, log *slog.Logger) *Witness {
 	w := &Witness{network: n, addresses: addresses, log: log}
 	if n.Folder.Dir() != "" {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"goosefs/internal/conf"
+	"goosefs/internal/host"
 	"goosefs/roles/systemd/units"
 )
 
@@ -136,12 +137,7 @@ func replace(path string, contents io.Reader, mode fs.FileMode, o units.Owner) e
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return dir.Sync()
+	return host.SyncDir(filepath.Dir(path))
 }
 
 // putSite writes the properties file. One that is there keeps its mode and owner, since it may hold secrets.
@@ -212,10 +208,16 @@ func show(unit string) (s unitState, err error) {
 
 func (s unitState) ready() bool { return s.active == "active" && !s.busy }
 
-// lastWarning returns the last warning or error that a unit's process has logged since a time.
-func lastWarning(unit string, since time.Time) string {
+// loggedWarnings returns the warnings and errors that a unit's process has logged since a time.
+func loggedWarnings(unit string, since time.Time) string {
 	run("journalctl", "--sync") // the process may have ended before the journal has read its last line
 	// With --since, --lines counts from the first line in some versions of systemd.
 	out, _ := run("journalctl", "--quiet", "--no-pager", "--output=cat", "--priority=warning", fmt.Sprintf("--since=@%d", since.Unix()), "_SYSTEMD_UNIT="+unit)
+	return out
+}
+
+// lastWarning returns the last line of [loggedWarnings].
+func lastWarning(unit string, since time.Time) string {
+	out := loggedWarnings(unit, since)
 	return out[strings.LastIndexByte(out, '\n')+1:]
 }

@@ -113,9 +113,7 @@ func (h *localHost) stopMount(r *record) (resume func() error, err error) {
 		h.say("It waits for open files, such as that of %s", users[0])
 	}
 	err = systemctl("stop", "--", name)
-	run("journalctl", "--sync")
-	logged, _ := run("journalctl", "--quiet", "--no-pager", "--output=cat", "--priority=warning", fmt.Sprintf("--since=@%d", began.Unix()), "_SYSTEMD_UNIT="+name)
-	for line := range strings.Lines(logged) { // such as writes that it could not publish
+	for line := range strings.Lines(loggedWarnings(name, began)) { // such as writes that it could not publish
 		h.say("warning: %s: %s", name, strings.TrimSpace(line))
 	}
 	return resume, err
@@ -141,7 +139,7 @@ func (s *setup) predecessors() (list []predecessor, err error) {
 		}
 		unit, _ := show(s.unit(role)) // a dry run needs no systemd
 		for _, r := range records {
-			ofCluster := slices.ContainsFunc(r.Masters, func(addr string) bool { return slices.Contains(c.MasterAddresses(), addr) })
+			ofCluster := r.HasAnyMaster(c.MasterAddresses())
 			managed := r.PID == unit.pid
 			if r.Role != string(role) || r.PID == 0 || !managed && (!ofCluster || role == conf.RoleFuse && !mountsAt(r.PID, s.Mount)) {
 				continue

@@ -239,6 +239,7 @@ func (c Cluster) stopProxy() {
 	}
 }
 
+// Stop ends the proxy, the workers and the master, in this order.
 func (c Cluster) Stop() error {
 	c.stopProxy()
 	for _, w := range slices.Backward(c.workers) {
@@ -252,6 +253,7 @@ func (c Cluster) Stop() error {
 	return c.Master.Close()
 }
 
+// Pages returns the web pages of all roles together. The cluster must have a master.
 func (c Cluster) Pages() daemon.PageService {
 	return daemon.PageService{Ready: c.Master.Ready, Leader: c.Master.Leader, Events: c.Master.Events(), Metrics: func(p *metrics.Page) {
 		c.Master.Metrics(p)
@@ -337,6 +339,7 @@ func awaitCluster(ctx context.Context, cfg *conf.Conf, n int) error {
 	return errors.Join(err, sameRoot(cfg, mounts))
 }
 
+// AwaitWorkers waits until n workers are live. It returns nil when ctx ends.
 func AwaitWorkers(ctx context.Context, masters *client.FS, n int) error {
 	for end := time.Now().Add(localLimit); ; {
 		workers, err := masters.Workers(ctx)
@@ -439,6 +442,7 @@ func restrictLocal(c *conf.Conf) error {
 // FailingFor is how long changes may fail before the stop of `goosefs local` no longer waits for them.
 const FailingFor = 10 * time.Second
 
+// Client returns a client of the local cluster with a configuration.
 func Client(cfg *conf.Conf) (*client.FS, error) { return ClientWithin(cfg, 0) }
 
 // ClientWithin is [Client] for one that gives up on the masters after a time; 0 is the default.

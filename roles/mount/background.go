@@ -105,12 +105,11 @@ func (s *Starter) Ready() {
 	})
 }
 
-// FORMERLY Package background starts this program again as a process that does not depend on the caller's terminal or descriptors. The process gets a
-// request on its standard input, since every user can read arguments, and files as its descriptors from 3 on.
-
 const passed = 3 // the descriptor of the first file
 
-// StartInBackground starts goosefs with args in a session of its own. The caller closes the files, and waits for the process.
+// StartInBackground starts goosefs with args in a session of its own, which does not depend on the caller's terminal or descriptors. The
+// process gets the request on its standard input, since every user can read arguments, and the files as its descriptors from 3 on. The caller
+// closes the files, and waits for the process.
 func StartInBackground(args []string, request any, files ...*os.File) (*exec.Cmd, error) {
 	program, err := os.Executable()
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 
 const mountUsage = "goosefs mount SOURCE MOUNTPOINT [--cache DIR] [--size SIZE] [--refresh TIME] [--write-through] [-o OPTIONS] [--foreground]"
 
+// Command is goosefs mount.
 func Command(e daemon.Env) *cli.Command {
 	return &cli.Command{
 		Name:      "mount",
@@ -84,6 +85,7 @@ func ServeSourceCommand(e daemon.Env) *cli.Command {
 	}
 }
 
+// UnmountCommand is goosefs umount.
 func UnmountCommand() *cli.Command {
 	return &cli.Command{
 		Name: "umount", Aliases: []string{"unmount"},

@@ -10,15 +10,13 @@ import (
 	"time"
 )
 
-// FORMERLY Package covered finds what was written into the folder that a mount covers. A process reaches that folder by a working directory or a
-// descriptor from before the mount, by another mount of its disk, or while the mount is away.
-
 const (
 	mostVisited = 100_000 // entries of a folder that was not empty
 	mostNamed   = 5
 )
 
-// CoveredFolder is a mount point as it was before the mount.
+// CoveredFolder is a mount point as it was before the mount. It finds what was written into that folder. A process reaches it by a working
+// directory or a descriptor from before the mount, by another mount of its disk, or while the mount is away.
 type CoveredFolder struct {
 	Point string
 	Dir   *os.File  // nil: a dead mount was in the way, so it can be checked only by its path

@@ -20,6 +20,7 @@ import (
 	"goosefs/internal/conf"
 	"goosefs/internal/host"
 	"goosefs/internal/proc"
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 
 	"golang.org/x/sys/unix"
@@ -427,10 +428,8 @@ func await(ctx context.Context, dir string, last Record, say func(format string,
 }
 
 func pause(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, lookEvery) {
 		return ctx.Err()
-	case <-time.After(lookEvery):
-		return nil
 	}
+	return nil
 }

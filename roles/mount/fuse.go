@@ -32,6 +32,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// FuseCommand is goosefs fuse.
 func FuseCommand(e daemon.Env) *cli.Command {
 	return &cli.Command{
 		Name:      "fuse",

@@ -181,7 +181,7 @@ func Roots(c *conf.Conf) map[string]string {
 	records, _ := daemon.MountRegistry.List(daemon.Trusted)
 	roots := map[string]string{}
 	for _, r := range records {
-		ofCluster := slices.ContainsFunc(r.Masters, func(addr string) bool { return slices.Contains(c.MasterAddresses(), addr) })
+		ofCluster := r.HasAnyMaster(c.MasterAddresses())
 		if m, mounted, _ := proc.MountAt(r.Point); ofCluster && mounted && m.Type == fuse.Type {
 			roots[r.Point] = r.Root
 		}

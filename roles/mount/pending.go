@@ -129,11 +129,7 @@ func (s *Server) recordDroppedInCluster(cfg *conf.Conf, ended error) error {
 
 // askDropped asks a cluster for the reports of this host's mount at a point.
 func askDropped(cfg *conf.Conf, root, point string) (wire.DroppedFiles, error) {
-	o, err := daemon.ClientConfig(cfg, daemon.Logger(cfg, io.Discard))
-	if err != nil {
-		return nil, err
-	}
-	masters, err := client.New(o)
+	masters, err := daemon.NewClient(cfg, io.Discard)
 	if err != nil {
 		return nil, err
 	}

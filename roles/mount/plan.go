@@ -126,7 +126,7 @@ func prepareFolder(dir string, properties []string, resumed bool) error {
 	return errors.Join(os.MkdirAll(takeDrafts(dir, resumed), 0o700), secrets.WriteFile(filepath.Join(dir, conf.SiteFile), []byte(text)))
 }
 
-// ServeSource runs the cluster of goosefs mount for one command: in a temporary folder, and without a mount. [daemon.Env.OpenFolder] reaches it.
+// ServeSource runs the cluster of goosefs mount for one command: in a temporary folder, and without a mount. [OpenFolder] reaches it.
 func ServeSource(ctx context.Context, e daemon.Env, source string) (folder string, stop func() error, err error) {
 	if folder, err = os.MkdirTemp("", "goosefs-"); err != nil {
 		return "", nil, err
@@ -187,9 +187,5 @@ func OpenFolder(e daemon.Env, dir string) (*client.FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	o, err := daemon.ClientConfig(cfg, daemon.Logger(cfg, io.Discard))
-	if err != nil {
-		return nil, err
-	}
-	return client.New(o)
+	return daemon.NewClient(cfg, io.Discard)
 }

@@ -1,5 +1,10 @@
-// Package mount has what `goosefs mount` needs beside a cluster and a mount: its options, the folder with its cache and state,
-// the start in the background, and the unmount that waits for pending changes.
+// Package mount is goosefs mount, umount and fuse.
+//
+// goosefs fuse mounts a directory of a cluster (fuse.go). Its process only holds the connection to the kernel, and starts a child that
+// serves, so that the mount outlives a crash or an upgrade (holder.go).
+//
+// goosefs mount parses a [Request], takes a [Folder] for its cache and state, and has a [Server] run a private cluster there beside such a
+// holder, usually in the background. goosefs umount waits until that server has stored its pending changes.
 package mount
 
 import (

@@ -35,7 +35,8 @@ const (
 	queueProperty  = "goosefs.fuse.queue.folder"
 )
 
-// Server is a request that is being served.
+// Server serves a [Request]: it takes a folder, runs the cluster in it, holds the mount, and waits for the pending changes. Package run takes
+// these steps one by one, on each host of a job.
 type Server struct {
 	Request
 	options  map[string]string // all those of the source
@@ -393,6 +394,7 @@ func (s *Server) Hold(ctx context.Context, e daemon.Env, defaults []string, read
 	return err
 }
 
+// Whereabouts tells the user where the mount has its folder and cache.
 func (s *Server) Whereabouts(cluster bool) string {
 	if cluster {
 		return "its folder is " + s.Folder.Dir

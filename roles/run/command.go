@@ -44,6 +44,7 @@ type runRequest struct {
 	Handover *Handover // of the server's predecessor; nil: it has none
 }
 
+// Command is goosefs run.
 func Command(e daemon.Env) *cli.Command {
 	command := cli.Command{
 		Name:      "run",
@@ -240,7 +241,7 @@ func ServeCommand(e daemon.Env) *cli.Command {
 	}
 }
 
-// askOf returns what runs must have in common to share a cache; see [job.Request]. Keys are no part of it: they are all the same user's.
+// askOf returns what runs must have in common to share a cache; see [Request]. Keys are no part of it: they are all the same user's.
 func askOf(r mount.Request, ownCache bool, at string) map[string]string {
 	fuse := slices.DeleteFunc(slices.Clone(r.Fuse), func(option string) bool { return option == "ro" || option == "rw" })
 	slices.Sort(fuse)

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// FORMERLY Package launcher reads from the variables of a launcher, such as srun, torchrun or mpirun, which job a task belongs to.
+// The variables of a launcher, such as srun, torchrun or mpirun, say which job a task belongs to. [DetectLauncher] reads them.
 
 // maxHosts bounds what is allocated for the lists in a launcher's variables, and maxSlots the size of a job.
 const (

@@ -164,7 +164,7 @@ func endpointOptions(e S3Endpoint) (o proxy.Options, err error) {
 	return o, nil
 }
 
-// FORMERLY Package s3env makes the variables that lead a program's S3 clients to the endpoint of goosefs run --s3, and no other client of AWS.
+// The AWS_* variables lead a program's S3 clients to the endpoint of goosefs run --s3, and no other client of AWS.
 //
 // All services take their keys from the same variables. So the program keeps the user's keys, and the endpoint accepts those.
 

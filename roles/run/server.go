@@ -158,7 +158,7 @@ func (h *jobHost) startRoles(ctx context.Context, e daemon.Env) (err error) {
 	return local.AwaitWorkers(ctx, h.masters, len(all))
 }
 
-// probeSource is [mount.Server.probe]. All hosts would give the same warnings, and make the same trial write, so only the first does.
+// probeSource is [mount.Server.Configure]. All hosts would give the same warnings, and make the same trial write, so only the first does.
 func (h *jobHost) probeSource(ctx context.Context, e daemon.Env) (daemon.Env, *conf.Conf, error) {
 	if p := h.request.Task.Placement; p.Slot > 0 && !p.ByRank || h.Resumed {
 		defer func(say func(string, ...any), writable bool) { h.Say, h.Writable = say, writable }(h.Say, h.Writable)
@@ -229,7 +229,7 @@ const masterGoneAfter = 10 * time.Second
 type masterInfo struct {
 	Address     string
 	Master      mount.Master
-	Root, Image string // see sourceMount
+	Root, Image string // see [mount.Server]
 }
 
 // journal is what a host has for the role of master.
@@ -270,11 +270,7 @@ func (h *jobHost) openCluster(ctx context.Context, e daemon.Env, cfg *conf.Conf)
 	if h.holder, err = h.PlanInCluster(ctx, e, cfg); err != nil {
 		return err
 	}
-	o, err := daemon.ClientConfig(cfg, daemon.Logger(cfg, os.Stderr))
-	if err != nil {
-		return err
-	}
-	if h.masters, err = client.New(o); err == nil {
+	if h.masters, err = daemon.NewClient(cfg, os.Stderr); err == nil {
 		h.atEnd(func() { h.masters.Close() })
 	}
 	return err
@@ -410,12 +406,12 @@ type succession struct {
 	successionState
 	lock, socket *os.File
 	connection   *fuse.Connection // nil: there is no mount
-	covered      *os.File         // see [covered.Folder]; may be nil
+	covered      *os.File         // see [mount.CoveredFolder]; may be nil
 }
 
 type successionState struct {
 	Folder string    // of the cache; empty: there was no predecessor
-	Since  time.Time // see [covered.Folder]
+	Since  time.Time // see [mount.CoveredFolder]
 }
 
 // newSuccession reads a [Launch]. Behind the lock and the socket come the two files of a connection, and the covered folder.

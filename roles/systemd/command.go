@@ -14,19 +14,20 @@ import (
 	"goosefs/internal/conf"
 	"goosefs/internal/host"
 	"goosefs/internal/manifest"
+	"goosefs/roles/daemon"
 	"goosefs/roles/systemd/units"
 
 	"github.com/urfave/cli/v2"
 )
 
-// Command is `goosefs systemd`. load reads the configuration of a process.
-func Command(load func(*cli.Context, conf.Role) (*conf.Conf, error)) *cli.Command {
+// Command is `goosefs systemd`.
+func Command(e daemon.Env) *cli.Command {
 	return &cli.Command{
 		Name:        "systemd",
 		Usage:       "run a cluster on several hosts by systemd",
 		UsageText:   "goosefs systemd render|units|folders|guard [options]",
 		Description: "Example:\n  goosefs systemd render -f dataset.yaml -f runtime.yaml --masters m1,m2,m3 --workers w1,w2,w3 --out cluster",
-		Subcommands: []*cli.Command{renderCommand(), unitsCommand(), foldersCommand(load), guardCommand()},
+		Subcommands: []*cli.Command{renderCommand(), unitsCommand(), foldersCommand(e), guardCommand()},
 	}
 }
 
@@ -195,7 +196,7 @@ func unitsCommand() *cli.Command {
 	}
 }
 
-func foldersCommand(load func(*cli.Context, conf.Role) (*conf.Conf, error)) *cli.Command {
+func foldersCommand(e daemon.Env) *cli.Command {
 	return &cli.Command{
 		Name:      "folders",
 		Usage:     "make the folders that the properties of a master or worker name, for the user that runs it",
@@ -208,7 +209,7 @@ func foldersCommand(load func(*cli.Context, conf.Role) (*conf.Conf, error)) *cli
 			if c.NArg() != 1 || role != conf.RoleMaster && role != conf.RoleWorker {
 				return cli.Exit("systemd folders: write master or worker", 2)
 			}
-			cfg, err := load(c, role)
+			cfg, err := e.Load(role, c.App.ErrWriter)
 			if err == nil {
 				err = makeFolders(cfg, role, c.String("user"))
 			}

@@ -10,19 +10,19 @@ import (
 	"path/filepath"
 	"slices"
 
+	"goosefs/fuse"
 	"goosefs/internal/proc"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
 )
 
-// FORMERLY Package guard keeps writes out of a mount point while its mount is away. They would fill the host's disk, and never reach the cluster.
+// The guard keeps writes out of a mount point while its mount is away. They would fill the host's disk, and never reach the cluster.
 //
 // The folder gets the immutable flag, which binds root too, and lasts through a reboot. Where that is not enough, an empty read-only file
 // system covers the folder until the next boot, and the mount goes on top of it. Nothing in the folder is ever changed.
 
 const (
-	mountType   = "fuse.goosefs-fuse"
 	coverSource = "goosefs-guard" // proves that a cover is ours
 )
 
@@ -43,7 +43,7 @@ func stackAt(point string) (stack, error) {
 }
 
 func isCover(m proc.Mount) bool   { return m.Type == "tmpfs" && m.Source == coverSource }
-func isMount(m proc.Mount) bool   { return m.Type == mountType }
+func isMount(m proc.Mount) bool   { return m.Type == fuse.Type }
 func isForeign(m proc.Mount) bool { return !isCover(m) && !isMount(m) }
 
 func (s stack) onTop(is func(proc.Mount) bool) bool { return len(s) > 0 && is(s[len(s)-1]) }

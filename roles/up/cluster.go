@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/fuse"
 	"goosefs/internal/client"
 	"goosefs/internal/proc"
 
@@ -106,7 +107,7 @@ func mountAnswers(ctx context.Context, mount string) error {
 	if err != nil {
 		return err
 	}
-	if mounted.Type != mountType {
+	if mounted.Type != fuse.Type {
 		return fmt.Errorf("%s is not mounted", mount)
 	}
 	ctx, cancel := context.WithTimeout(ctx, silent)
@@ -176,9 +177,6 @@ func self() string {
 	return path
 }
 
-// mountType is the type of our mount in /proc/self/mountinfo.
-const mountType = "fuse.goosefs-fuse"
-
 // errTaken says that the mount at a path is not one that an earlier `up` has left.
 var errTaken = errors.New("unmount it, or choose another place by --mount")
 
@@ -190,7 +188,7 @@ func clearMount(path string) (cleared bool, err error) {
 		if err != nil || !ok {
 			return cleared, err
 		}
-		if mounted.Type != mountType {
+		if mounted.Type != fuse.Type {
 			return cleared, fmt.Errorf("%s: a file system of type %s is mounted there; %w", path, mounted.Type, errTaken)
 		}
 		switch err := mountAnswers(context.Background(), path); {

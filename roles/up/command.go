@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/internal/conf"
+	"goosefs/roles/daemon"
 
 	"github.com/urfave/cli/v2"
 )
@@ -197,7 +198,7 @@ func runDown(l layout, out io.Writer, patience, grace time.Duration) error {
 		return err
 	}
 	defer lock.Unlock()
-	n, err := sweep(l, r, grace, func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) })
+	n, err := sweep(l, r, grace, daemon.SayTo(out))
 	if err == nil && n == 0 {
 		fmt.Fprintf(out, "no cluster runs in %s\n", short(l.Dir))
 	}

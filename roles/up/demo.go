@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/retry"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -174,10 +176,7 @@ func (u *session) settled(ctx context.Context, before traffic, p pass) int64 {
 		if after.source-before.source+after.cache-before.cache+max(p.kernel, 0) >= p.bytes {
 			break
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(200 * time.Millisecond):
-		}
+		retry.Sleep(ctx, 200*time.Millisecond)
 	}
 	return after.source
 }

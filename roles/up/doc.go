@@ -10,7 +10,7 @@
 // A stopped cluster holds no addresses, so commands know it by its id. Names are resolved by the host table in each pod's
 // properties, not by DNS.
 //
-// Ports, mount and folder are for the user of `up` and root alone, unless the runtime says otherwise: see package owneronly.
+// Ports, mount and folder are for the user of `up` and root alone, unless the runtime says otherwise: see [auth.OwnerOnlyProperty].
 //
 // All files are below one folder, ./.goosefs by default:
 //

@@ -1,6 +1,7 @@
 package up
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -249,10 +250,8 @@ func kinds() []kind {
 func findKind(name string) (kind, error) {
 	var known []string
 	for _, k := range kinds() {
-		for _, n := range k.names {
-			if n == strings.ToLower(name) {
-				return k, nil
-			}
+		if slices.Contains(k.names, strings.ToLower(name)) {
+			return k, nil
 		}
 		known = append(known, k.names[0])
 	}
@@ -281,15 +280,12 @@ func podRows(v view) []row {
 		if p.Ready {
 			ready = "1/1"
 		}
-		pid, port, last := "<none>", "<none>", "<none>"
+		pid, port, last := "<none>", "<none>", cmp.Or(p.LastExit, "<none>")
 		if p.Process != nil {
 			pid = strconv.Itoa(p.Process.PID)
 		}
 		if p.Port != 0 {
 			port = strconv.Itoa(p.Port)
-		}
-		if p.LastExit != "" {
-			last = p.LastExit
 		}
 		rows = append(rows, row{
 			name:   p.Name,
@@ -302,7 +298,7 @@ func podRows(v view) []row {
 }
 
 func runtimeRows(v view) []row {
-	n := func(i int) string { return strconv.Itoa(i) }
+	n := strconv.Itoa
 	return []row{{
 		name:  v.record.Name,
 		cells: []string{v.record.Name, v.masterPhase(), v.workerPhase(), v.fusePhase(), v.age(v.record.Created)},

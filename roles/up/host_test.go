@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"goosefs/fuse"
+	"goosefs/internal/host"
 	"goosefs/internal/proc"
 	"goosefs/test/program"
 )
@@ -71,10 +72,10 @@ func TestDisks(t *testing.T) {
 }
 
 func TestVolatile(t *testing.T) {
-	if volatile("/proc") || volatile("/none") {
+	if host.InMemory("/proc") || host.InMemory("/none") {
 		t.Error("neither is in memory")
 	}
-	if mounted, _, err := proc.MountAt("/dev/shm"); err == nil && mounted.Type == "tmpfs" && !volatile("/dev/shm") {
+	if mounted, _, err := proc.MountAt("/dev/shm"); err == nil && mounted.Type == "tmpfs" && !host.InMemory("/dev/shm") {
 		t.Error("/dev/shm is in memory")
 	}
 }

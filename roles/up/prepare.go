@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/internal/conf"
+	"goosefs/internal/host"
 	"goosefs/internal/host/memory"
 	"goosefs/internal/manifest"
 	"goosefs/internal/secrets"
@@ -274,7 +275,7 @@ func (u *session) writeFiles() error {
 			return err
 		}
 	}
-	if volatile(u.layout.Dir) {
+	if host.InMemory(u.layout.Dir) {
 		u.warn("%s is in memory: a restart of this machine deletes the namespace and the cache; choose another folder with --dir", short(u.layout.Dir))
 	}
 	if u.previous != nil {

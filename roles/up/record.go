@@ -1,6 +1,7 @@
 package up
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,9 +38,7 @@ func newLayout(dir, mount string) (layout, error) {
 	if i := strings.IndexAny(abs, ",\n"); i >= 0 || strings.Contains(abs, "${") {
 		return layout{}, usageError(fmt.Sprintf("--dir %q: this path must not contain a comma, a line end or ${; choose another folder", abs))
 	}
-	if mount == "" {
-		mount = filepath.Join(abs, "mnt")
-	}
+	mount = cmp.Or(mount, filepath.Join(abs, "mnt"))
 	at, err := filepath.Abs(mount)
 	if err != nil {
 		return layout{}, fmt.Errorf("--mount %s: %w", mount, err)
@@ -90,10 +89,7 @@ func acquire(l layout) (*flock.Flock, error) {
 	}
 	if !ok {
 		holder, _ := os.ReadFile(l.lock())
-		pid := strings.TrimSpace(string(holder))
-		if pid == "" {
-			pid = "unknown"
-		}
+		pid := cmp.Or(strings.TrimSpace(string(holder)), "unknown")
 		return nil, fmt.Errorf("a cluster already runs in %s (pid %s); stop it with `goosefs down --dir %s`, or choose another --dir", short(l.Dir), pid, short(l.Dir))
 	}
 	if err := os.WriteFile(l.lock(), []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644); err != nil {

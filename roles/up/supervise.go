@@ -15,6 +15,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"goosefs/internal/retry"
 )
 
 // supervisor carries a plan out: it keeps the pods alive until it stops them.
@@ -284,10 +286,8 @@ func (k *keeper) end(cmd *exec.Cmd, ended <-chan struct{}) {
 // awaitAnswer asks the pod until it answers for the first time in this life.
 func (k *keeper) awaitAnswer(ctx context.Context, begin time.Time) {
 	for k.s.probe(ctx, k.pod) != nil {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, k.s.poll) {
 			return
-		case <-time.After(k.s.poll):
 		}
 	}
 	if ctx.Err() != nil {

@@ -421,7 +421,7 @@ func beforeDown(ctx context.Context, l layout, wait bool, out io.Writer, dial fu
 	if err != nil || r == nil {
 		return err
 	}
-	say := func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) }
+	say := daemon.SayTo(out)
 	unknown := func(why any) { say("cannot tell whether changes are pending, so keep %s: %v", short(l.Dir), why) }
 	if !r.Up.alive() {
 		if r.Up != nil {

@@ -125,9 +125,7 @@ func (p *Page) Requests(byMount map[int64]link.RequestCounts) {
 	}
 }
 
-// FORMERLY Package usage puts into messages what masters and workers count of their requests to under file systems.
-
-// UsageRequests are the counts of all mounts, by the number of the mount.
+// UsageRequests converts what a master or a worker has counted of its requests to sources into messages, ordered by the mount's number.
 func UsageRequests(byMount map[int64]link.RequestCounts) (all []*clusterpb.SourceRequests) {
 	for _, mount := range slices.Sorted(maps.Keys(byMount)) {
 		c := byMount[mount]

@@ -2,7 +2,6 @@ package ufs
 
 import (
 	"context"
-	"errors"
 	"io"
 	"io/fs"
 	"syscall"
@@ -125,6 +124,10 @@ type Changer interface {
 	// anything, also what no listing shows. A directory that is gone is fine.
 	RemoveDirs(ctx context.Context, names []string) []error
 
+	// Remove removes whatever has a name: an object of any version, or an empty directory (ENOTEMPTY otherwise). It is for entries that
+	// have no version to compare, and for hidden files. So rules 1 and 4 do not hold: a name that is gone is ENOENT.
+	Remove(ctx context.Context, name string) error
+
 	// Copies says that a move is a copy and a later removal, object by object.
 	Copies() bool
 }
@@ -228,38 +231,4 @@ type LinkFollower interface {
 
 	// DeepestLink returns the longest part of a name that is a link, which may be all of it; "" if there is none.
 	DeepestLink(ctx context.Context, name string) (string, error)
-}
-
-// MkdirAll makes dir and what is above it, where missing, with permissions 0755.
-func MkdirAll(ctx context.Context, u UFS, dir string) error {
-	if dir == "." || dir == "" {
-		return nil
-	}
-	info, err := u.Stat(ctx, dir)
-	if err == nil && info.Dir {
-		return nil
-	}
-	if err == nil {
-		return &fs.PathError{Op: "mkdir", Path: dir, Err: syscall.ENOTDIR}
-	}
-	if Errno(err) != syscall.ENOENT {
-		return err
-	}
-	if err := MkdirAll(ctx, u, Parent(dir)); err != nil {
-		return err
-	}
-	return EnsureDir(ctx, u, dir, 0o755)
-}
-
-// EnsureDir makes one directory whose parent exists. If it is there already that is fine: somebody else made it.
-func EnsureDir(ctx context.Context, u UFS, name string, mode fs.FileMode) error {
-	err := u.Mkdir(ctx, name, mode)
-	if Errno(err) != syscall.EEXIST {
-		return err
-	}
-	info, there := u.Stat(ctx, name)
-	if there == nil && info.Dir {
-		return nil
-	}
-	return errors.Join(err, there)
 }

@@ -7,132 +7,95 @@ import (
 	"syscall"
 )
 
-// FORMERLY Package create implements [ufs.UFS.Create] for every kind of source, by the calls of [ufs.Changer].
+// Writer writes one file through a [Changer], in place of whatever version its name has at the end. It holds a short file of a bucket in
+// memory, and fills an upload otherwise. It is for one goroutine. Exactly one of Commit and Abort ends it; a second of either is harmless
+// and reports EBADF. The errors that it finds itself name the path below the base.
+type Writer struct {
+	u       UFS
+	changer Changer
+	ctx     context.Context // never ends: the bytes come after the call that began the file
+	draft   Draft
 
-// CreateSource is an under file system that files are created in.
-type CreateSource struct {
-	Changer
-	Stat  func(ctx context.Context, name string) (Info, error)
-	Path  func(name string) string // for errors
-	Whole int                      // bytes that are held in memory for one request; 0: every file is an upload
+	whole   int    // bytes that are held in memory for one request; 0: every file is an upload
+	content []byte // while there is no upload
+	upload  string
+	filler  Filler // nil: none is open
+	err     error  // of a write, after which bytes are missing
+	ended   bool
 }
 
-// commitTries is how often a file takes the place of another that is replaced at the same moment.
-const commitTries = 16
-
-// Create implements that method of [UFS].
-func (s CreateSource) Create(ctx context.Context, name string, mode fs.FileMode) (Writer, error) {
+// Create starts a file. Nothing is visible under name until [Writer.Commit]. The parent must exist.
+func Create(ctx context.Context, u UFS, name string, mode fs.FileMode) (w *Writer, err error) {
 	const op = "create"
-	clean, err := CleanName(name)
-	if err == nil && clean == "" {
-		err = syscall.EBUSY
+	w = &Writer{u: u, ctx: context.WithoutCancel(ctx), draft: Draft{Name: name, Token: rand.Text(), Size: -1, Mode: mode.Perm()}}
+	if w.changer, err = ChangerOf(u); err != nil {
+		return nil, w.failed(op, err)
 	}
-	if err != nil {
-		return nil, s.failed(op, name, err)
+	if name, err = CleanName(name); err != nil {
+		return nil, w.failed(op, err)
+	} else if name == "" {
+		return nil, w.failed(op, syscall.EBUSY)
 	}
-	over, err := s.replaced(ctx, op, clean)
-	if err != nil {
+	w.draft.Name = name
+	if w.draft.Over, err = w.replaced(ctx, op); err != nil {
 		return nil, err
 	}
-	return s.NewWriter(ctx, Draft{Name: clean, Over: over, Token: rand.Text(), Size: -1, Mode: mode.Perm()}, s.commit)
-}
-
-// commit replaces whichever version the name has by now.
-func (s CreateSource) commit(ctx context.Context, f createdFile) (info Info, err error) {
-	for range commitTries {
-		if f.Over, err = s.replaced(ctx, "commit", f.Name); err != nil {
-			break
-		}
-		if f.Upload == "" {
-			info, err = s.PutFile(ctx, f.Draft, f.Content)
-		} else {
-			info, err = s.Complete(ctx, f.Draft, f.Upload, f.Receipt)
-		}
-		if Errno(err) != syscall.EEXIST {
-			break
-		}
+	if bucket, is := u.(interface{ PartSize() int64 }); is {
+		w.whole = int(bucket.PartSize())
+	} else if err := w.begin(ctx); err != nil {
+		_ = w.Abort() // else Sweep does
+		return nil, err
 	}
-	return info, err
+	return w, nil
 }
 
-// replaced returns the version that a file of this name replaces, if any. Unlike a Changer, it wants the directory to exist.
-func (s CreateSource) replaced(ctx context.Context, op, name string) (Version, error) {
-	if follower, able := s.Changer.(LinkFollower); able {
+// replaced returns the version that the file replaces, if any. Unlike a Changer, it wants the directory to exist.
+func (w *Writer) replaced(ctx context.Context, op string) (Version, error) {
+	name := w.draft.Name
+	if follower, able := w.u.(LinkFollower); able {
 		if link, err := follower.ReadLink(ctx, name); err == nil {
 			return link.Version, nil
 		}
 	}
-	there, err := s.Stat(ctx, name)
+	there, err := w.u.Stat(ctx, name)
 	switch {
 	case err == nil && there.Dir:
-		return "", s.failed(op, name, syscall.EISDIR)
+		return "", w.failed(op, syscall.EISDIR)
 	case Errno(err) != syscall.ENOENT:
 		return there.Version, err
 	case Parent(name) == "":
 		return "", nil
 	}
-	dir, err := s.Stat(ctx, Parent(name))
+	dir, err := w.u.Stat(ctx, Parent(name))
 	if err == nil && !dir.Dir {
-		err = s.failed(op, name, syscall.ENOTDIR)
+		err = w.failed(op, syscall.ENOTDIR)
 	}
 	return "", err
 }
 
-func (s CreateSource) failed(op, name string, err error) error {
-	return &fs.PathError{Op: op, Path: s.Path(name), Err: err}
+func (w *Writer) failed(op string, err error) error {
+	return &fs.PathError{Op: op, Path: "/" + w.draft.Name, Err: err}
 }
 
-// createdFile has all its bytes, and no name yet.
-type createdFile struct {
-	Draft
-	Content         []byte // if there is no Upload
-	Upload, Receipt string
-}
-
-// writer holds bytes in memory until they are more than [CreateSource.Whole], and fills an upload from then on. It is for one goroutine.
-type writer struct {
-	source CreateSource
-	ctx    context.Context // never ends: the bytes come after the call that began the file
-	commit func(context.Context, createdFile) (Info, error)
-
-	file   createdFile
-	filler Filler // nil: none is open
-	err    error  // of a write, after which bytes are missing
-	ended  bool
-}
-
-// NewWriter starts the file of a draft. Its Commit calls commit, and cancels the upload if that fails.
-func (s CreateSource) NewWriter(ctx context.Context, d Draft, commit func(context.Context, createdFile) (Info, error)) (Writer, error) {
-	w := &writer{source: s, ctx: context.WithoutCancel(ctx), commit: commit, file: createdFile{Draft: d}}
-	if s.Whole == 0 {
-		if err := w.begin(ctx); err != nil {
-			_ = w.Abort() // else Sweep does
-			return nil, err
-		}
+func (w *Writer) begin(ctx context.Context) (err error) {
+	if w.upload, err = w.changer.Begin(ctx, w.draft); err == nil {
+		w.filler, err = w.changer.Fill(ctx, w.draft.Name, w.upload)
 	}
-	return w, nil
-}
-
-func (w *writer) begin(ctx context.Context) (err error) {
-	f := &w.file
-	if f.Upload, err = w.source.Begin(ctx, f.Draft); err == nil {
-		w.filler, err = w.source.Fill(ctx, f.Name, f.Upload)
+	if err == nil && len(w.content) > 0 {
+		_, err = w.filler.Write(w.content)
 	}
-	if err == nil && len(f.Content) > 0 {
-		_, err = w.filler.Write(f.Content)
-	}
-	f.Content = nil
+	w.content = nil
 	return err
 }
 
 // Write implements io.Writer.
-func (w *writer) Write(p []byte) (n int, err error) {
+func (w *Writer) Write(p []byte) (n int, err error) {
 	switch {
 	case w.ended:
-		return 0, w.source.failed("write", w.file.Name, syscall.EBADF)
+		return 0, w.failed("write", syscall.EBADF)
 	case w.err != nil || w.filler != nil:
-	case len(p) <= w.source.Whole-len(w.file.Content):
-		w.file.Content = append(w.file.Content, p...)
+	case len(p) <= w.whole-len(w.content):
+		w.content = append(w.content, p...)
 		return len(p), nil
 	default:
 		w.err = w.begin(w.ctx)
@@ -143,17 +106,19 @@ func (w *writer) Write(p []byte) (n int, err error) {
 	return n, w.err
 }
 
-// Commit implements [Writer].
-func (w *writer) Commit(ctx context.Context) (info Info, err error) {
+// Commit makes the file durable and then visible, and describes it. After an error the name means what it meant before; only if nothing
+// but the very last flush failed it may mean the new file, whole.
+func (w *Writer) Commit(ctx context.Context) (info Info, err error) {
 	if w.ended {
-		return info, w.source.failed("commit", w.file.Name, syscall.EBADF)
+		return info, w.failed("commit", syscall.EBADF)
 	}
+	var receipt string
 	if err = w.err; err == nil && w.filler != nil {
-		w.file.Receipt, err = w.filler.Finish(ctx)
+		receipt, err = w.filler.Finish(ctx)
 		w.filler = nil
 	}
 	if err == nil {
-		info, err = w.commit(ctx, w.file)
+		info, err = w.replace(ctx, receipt)
 	}
 	if err != nil {
 		_ = w.Abort() // else Sweep does
@@ -162,16 +127,38 @@ func (w *writer) Commit(ctx context.Context) (info Info, err error) {
 	return info, err
 }
 
-// Abort implements [Writer].
-func (w *writer) Abort() error {
+// commitTries is how often a file takes the place of another that is replaced at the same moment.
+const commitTries = 16
+
+// replace puts the file in place of whichever version the name has by now.
+func (w *Writer) replace(ctx context.Context, receipt string) (info Info, err error) {
+	d := w.draft
+	for range commitTries {
+		if d.Over, err = w.replaced(ctx, "commit"); err != nil {
+			break
+		}
+		if w.upload == "" {
+			info, err = w.changer.PutFile(ctx, d, w.content)
+		} else {
+			info, err = w.changer.Complete(ctx, d, w.upload, receipt)
+		}
+		if Errno(err) != syscall.EEXIST {
+			break
+		}
+	}
+	return info, err
+}
+
+// Abort forgets the bytes written.
+func (w *Writer) Abort() error {
 	if w.ended {
-		return w.source.failed("abort", w.file.Name, syscall.EBADF)
+		return w.failed("abort", syscall.EBADF)
 	}
 	if w.ended = true; w.filler != nil {
 		w.filler.Abort()
 	}
-	if w.file.Upload == "" {
+	if w.upload == "" {
 		return nil
 	}
-	return w.source.Cancel(w.ctx, w.file.Draft, w.file.Upload)
+	return w.changer.Cancel(w.ctx, w.draft, w.upload)
 }

@@ -51,12 +51,12 @@ func (p Part) hidden() (string, error) { return StagedFor(Draft{Token: p.Token})
 
 // FillUpload is [Changer.Fill] that also takes the handle of a part.
 func FillUpload(ctx context.Context, u UFS, name, handle string) (Filler, error) {
+	c, err := ChangerOf(u)
+	if err != nil {
+		return nil, err
+	}
 	p, is := ParsePart(handle)
 	if !is {
-		c, err := ChangerOf(u)
-		if err != nil {
-			return nil, err
-		}
 		return c.Fill(ctx, name, handle)
 	}
 	if taker, able := u.(PartTaker); able {
@@ -66,7 +66,7 @@ func FillUpload(ctx context.Context, u UFS, name, handle string) (Filler, error)
 	if err != nil {
 		return nil, err
 	}
-	w, err := u.Create(ctx, hidden, 0o600)
+	w, err := Create(ctx, u, hidden, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -75,12 +75,12 @@ func FillUpload(ctx context.Context, u UFS, name, handle string) (Filler, error)
 
 // CancelUpload is [Changer.Cancel] that also takes the handle of a part. Those of a [PartTaker] go with their upload.
 func CancelUpload(ctx context.Context, u UFS, d Draft, handle string) error {
+	c, err := ChangerOf(u)
+	if err != nil {
+		return err
+	}
 	p, is := ParsePart(handle)
 	if !is {
-		c, err := ChangerOf(u)
-		if err != nil {
-			return err
-		}
 		return c.Cancel(ctx, d, handle)
 	}
 	if _, able := u.(PartTaker); able {
@@ -88,7 +88,7 @@ func CancelUpload(ctx context.Context, u UFS, d Draft, handle string) error {
 	}
 	hidden, err := p.hidden()
 	if err == nil {
-		err = u.Remove(ctx, hidden)
+		err = c.Remove(ctx, hidden)
 	}
 	if Errno(err) == syscall.ENOENT {
 		return nil
@@ -104,7 +104,7 @@ type hiddenPart struct {
 }
 
 type hiddenFiller struct {
-	Writer
+	*Writer
 	name string
 }
 

@@ -80,7 +80,7 @@ type Info struct {
 	Omitted error
 }
 
-// UFS is an under file system.
+// UFS is an under file system, as far as it is read. One that can be written is also a [Changer].
 type UFS interface {
 	// Stat describes one object or directory.
 	Stat(ctx context.Context, name string) (Info, error)
@@ -97,33 +97,6 @@ type UFS interface {
 	// after exactly n bytes, all proven, or with an error instead of the last of
 	// them. Its reads stop when ctx ends. The caller closes it.
 	Open(ctx context.Context, name string, v Version, off, n int64) (io.ReadCloser, error)
-
-	// Create starts an object. Nothing is visible under name until the Writer's
-	// Commit, which replaces an older object in one step. The parent must exist.
-	Create(ctx context.Context, name string, mode fs.FileMode) (Writer, error)
-
-	// Mkdir makes one directory whose parent exists; EEXIST if the name is taken.
-	Mkdir(ctx context.Context, name string, mode fs.FileMode) error
-
-	// Remove removes an object or an empty directory (ENOTEMPTY otherwise).
-	Remove(ctx context.Context, name string) error
-
-	// Rename moves an object or a directory. It never replaces: EEXIST if to is taken.
-	Rename(ctx context.Context, from, to string) error
-}
-
-// Writer receives the bytes of a new object, in order. Exactly one of Commit and
-// Abort ends it; a second of either is harmless and reports EBADF.
-type Writer interface {
-	io.Writer
-
-	// Commit makes the object durable and then visible, and describes it. After
-	// an error the name means what it meant before; only if nothing but the very last
-	// flush failed it may mean the new object, whole.
-	Commit(ctx context.Context) (Info, error)
-
-	// Abort forgets the bytes written.
-	Abort() error
 }
 
 // Capacity is an ability of a UFS that knows its size, in bytes.
@@ -153,7 +126,7 @@ type Sequential interface {
 	Sequential() bool
 }
 
-// Sweeper is an ability of a UFS whose Create can leave remains behind when a
+// Sweeper is an ability of a UFS whose uploads can leave remains behind when a
 // process dies. Sweep removes those older than age below the whole base, and
 // says how many.
 type Sweeper interface {

@@ -16,8 +16,8 @@ import (
 
 	"goosefs/internal/secrets"
 	"goosefs/ufs"
+	"goosefs/ufs/contract"
 	"goosefs/ufs/link"
-	"goosefs/ufs/ufstest"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -40,6 +40,7 @@ type bucket interface {
 // get the checks that only read, and those that cannot delete leave one directory behind, and no more.
 type examination struct {
 	u      ufs.UFS
+	w      writable                          // u, once the directory is being made; nil: it cannot be changed
 	open   func(dir string) (ufs.UFS, error) // the same source, from one of its directories on
 	dir    string                            // that all writes go into
 	prober ufs.Prober                        // nil: the source is no bucket
@@ -66,7 +67,7 @@ func (e *examination) checks() []ufs.Check {
 		return judge(err, "files cannot be read")
 	}}}
 	for _, t := range tests() {
-		all = append(all, e.inDirectory(t.name, "such changes do not reach the source as they should", func(ctx context.Context, dir string) error { return t.run(ctx, e.u, dir) }))
+		all = append(all, e.inDirectory(t.name, "such changes do not reach the source as they should", func(ctx context.Context, dir string) error { return t.run(ctx, e.w, dir) }))
 	}
 	for _, t := range suiteTests() {
 		all = append(all, e.inDirectory(t.name, t.meaning, func(ctx context.Context, dir string) error {
@@ -77,7 +78,7 @@ func (e *examination) checks() []ufs.Check {
 			e.mu.Lock()
 			e.opened = append(e.opened, u)
 			e.mu.Unlock()
-			return ufstest.Try(ctx, t.test, u)
+			return contract.Try(ctx, t.test, u)
 		}))
 	}
 	if e.prober != nil {
@@ -108,7 +109,7 @@ func suiteTests() []suiteTest {
 // inDirectory makes a check of a test that has a directory to itself.
 func (e *examination) inDirectory(name, meaning string, test func(ctx context.Context, dir string) error) ufs.Check {
 	return ufs.Check{Name: name, Writes: true, Run: func(ctx context.Context) ufs.Finding {
-		err := e.u.Mkdir(ctx, e.dir+"/"+name, 0o755)
+		err := e.w.PutDir(ctx, e.dir+"/"+name, 0o755)
 		if err == nil {
 			err = test(ctx, e.dir+"/"+name)
 		}
@@ -166,7 +167,8 @@ func (e *examination) run(ctx context.Context, checks []ufs.Check) (findings []u
 	if !step("list", e.tryList(ctx)) {
 		return findings
 	}
-	err := e.u.Mkdir(ctx, e.dir, 0o755)
+	var err error
+	e.w, err = makeDir(ctx, e.u, e.dir)
 	writing, readOnly := judge(err, "the source can only be mounted read-only"), denied(err) || ufs.Errno(err) == syscall.EROFS
 	if readOnly {
 		writing.Status, writing.Detail = ufs.CheckWarning, "the source is read-only"
@@ -182,9 +184,9 @@ func (e *examination) run(ctx context.Context, checks []ufs.Check) (findings []u
 }
 
 func (e *examination) tryDelete(ctx context.Context) ufs.Finding {
-	err := e.u.Mkdir(ctx, e.dir+"/delete", 0o755)
+	err := e.w.PutDir(ctx, e.dir+"/delete", 0o755)
 	if err == nil {
-		err = e.u.Remove(ctx, e.dir+"/delete")
+		err = e.w.Remove(ctx, e.dir+"/delete")
 	}
 	if ufs.Errno(err) == syscall.ENOENT {
 		return ufs.Finding{Status: ufs.CheckFailed, Detail: "a new directory is not found", Meaning: "listings lag behind writes, or the store keeps no markers of directories", Remedy: "mount the source read-only"}
@@ -243,7 +245,7 @@ func (e *examination) cleanUp(ctx context.Context) ufs.Finding {
 	kept, err := "", error(nil)
 	if e.prober != nil {
 		kept, err = e.prober.Cleanup(ctx)
-	} else if err = removeAll(ctx, e.u, e.dir); ufs.Errno(err) == syscall.ENOENT {
+	} else if err = contract.RemoveAll(ctx, e.u, e.dir); ufs.Errno(err) == syscall.ENOENT {
 		err = nil
 	}
 	found := ufs.Finding{Name: "cleanup", Status: ufs.CheckPassed}

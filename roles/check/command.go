@@ -20,6 +20,7 @@ import (
 
 	"goosefs/internal/conf"
 	"goosefs/ufs"
+	"goosefs/ufs/contract"
 
 	"github.com/urfave/cli/v2"
 )
@@ -244,7 +245,7 @@ func (d Deps) within(c *cli.Context, do func(ctx context.Context, u ufs.UFS, dir
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	dir := ufs.CheckDirPrefix + rand.Text()
-	switch err := u.Mkdir(ctx, dir, 0o755); {
+	switch _, err := makeDir(ctx, u, dir); {
 	case ufs.Errno(err) == syscall.EROFS:
 		dir = ""
 	case err != nil:
@@ -252,32 +253,11 @@ func (d Deps) within(c *cli.Context, do func(ctx context.Context, u ufs.UFS, dir
 	}
 	err = do(ctx, u, dir)
 	if dir != "" {
-		err = errors.Join(err, removeAll(context.WithoutCancel(ctx), u, dir))
+		err = errors.Join(err, contract.RemoveAll(context.WithoutCancel(ctx), u, dir))
 	}
 	var coder cli.ExitCoder
 	if err == nil || errors.As(err, &coder) {
 		return err
 	}
 	return cli.Exit(err.Error(), 1)
-}
-
-// removeAll removes a folder with all that is in it.
-func removeAll(ctx context.Context, u ufs.UFS, dir string) error {
-	var below []ufs.Info
-	for info, err := range u.List(ctx, dir) {
-		if err != nil {
-			return err
-		}
-		below = append(below, info)
-	}
-	for _, info := range below {
-		remove := u.Remove
-		if info.Dir {
-			remove = func(ctx context.Context, name string) error { return removeAll(ctx, u, name) }
-		}
-		if err := remove(ctx, dir+"/"+info.Name); err != nil {
-			return err
-		}
-	}
-	return u.Remove(ctx, dir)
 }

@@ -97,7 +97,7 @@ func measure(ctx context.Context, u ufs.UFS, dir string, size int64, threads int
 
 // write makes a file of a size.
 func write(ctx context.Context, u ufs.UFS, name string, size int64) (ufs.Info, error) {
-	w, err := u.Create(ctx, name, 0o644)
+	w, err := ufs.Create(ctx, u, name, 0o644)
 	if err != nil {
 		return ufs.Info{}, err
 	}

@@ -6,19 +6,33 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"path"
 	"slices"
 	"strings"
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/contract"
 )
+
+// writable is a source that can be changed.
+type writable interface {
+	ufs.UFS
+	ufs.Changer
+}
+
+// makeDir makes the directory of a run. EROFS says that the source cannot be changed.
+func makeDir(ctx context.Context, u ufs.UFS, dir string) (writable, error) {
+	if w, able := u.(writable); able {
+		return w, w.PutDir(ctx, dir, 0o755)
+	}
+	return nil, syscall.EROFS
+}
 
 // A test is one thing that masters and workers need. It has the folder dir to itself.
 type test struct {
 	name string
-	run  func(ctx context.Context, u ufs.UFS, dir string) error
+	run  func(ctx context.Context, u writable, dir string) error
 }
 
 func tests() []test {
@@ -37,33 +51,13 @@ func content(seed byte) []byte {
 	return data
 }
 
-func put(ctx context.Context, u ufs.UFS, name string, data []byte) (ufs.Info, error) {
-	w, err := u.Create(ctx, name, 0o644)
-	if err != nil {
-		return ufs.Info{}, err
-	}
-	if _, err := w.Write(data); err != nil {
-		return ufs.Info{}, errors.Join(err, w.Abort())
-	}
-	return w.Commit(ctx)
-}
-
-func read(ctx context.Context, u ufs.UFS, name string, v ufs.Version, off, n int64) ([]byte, error) {
-	r, err := u.Open(ctx, name, v, off, n)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	return io.ReadAll(r)
-}
-
 // holds wants a file to be there and to hold data.
 func holds(ctx context.Context, u ufs.UFS, name string, data []byte) error {
 	info, err := u.Stat(ctx, name)
 	if err != nil {
 		return err
 	}
-	got, err := read(ctx, u, name, info.Version, 0, info.Size)
+	got, err := contract.Read(ctx, u, name, info.Version, 0, info.Size)
 	if err == nil && !bytes.Equal(got, data) {
 		err = fmt.Errorf("%s does not hold what was written", name)
 	}
@@ -87,52 +81,52 @@ func gone(ctx context.Context, u ufs.UFS, name string) error {
 	return refused("a name that is not there", err, syscall.ENOENT)
 }
 
-func createFile(ctx context.Context, u ufs.UFS, dir string) error {
-	if _, err := put(ctx, u, dir+"/a", content(1)); err != nil {
+func createFile(ctx context.Context, u writable, dir string) error {
+	if _, err := contract.Write(ctx, u, dir+"/a", content(1)); err != nil {
 		return err
 	}
 	return holds(ctx, u, dir+"/a", content(1))
 }
 
-func createEmptyFile(ctx context.Context, u ufs.UFS, dir string) error {
-	if _, err := put(ctx, u, dir+"/a", nil); err != nil {
+func createEmptyFile(ctx context.Context, u writable, dir string) error {
+	if _, err := contract.Write(ctx, u, dir+"/a", nil); err != nil {
 		return err
 	}
 	return holds(ctx, u, dir+"/a", nil)
 }
 
-func readPart(ctx context.Context, u ufs.UFS, dir string) error {
-	info, err := put(ctx, u, dir+"/a", content(1))
+func readPart(ctx context.Context, u writable, dir string) error {
+	info, err := contract.Write(ctx, u, dir+"/a", content(1))
 	if err != nil {
 		return err
 	}
-	got, err := read(ctx, u, dir+"/a", info.Version, 70_000, 500)
+	got, err := contract.Read(ctx, u, dir+"/a", info.Version, 70_000, 500)
 	if err == nil && !bytes.Equal(got, content(1)[70_000:70_500]) {
 		err = errors.New("a range holds other bytes than were written there")
 	}
 	return err
 }
 
-func replaceFile(ctx context.Context, u ufs.UFS, dir string) error {
-	old, err := put(ctx, u, dir+"/a", content(1))
+func replaceFile(ctx context.Context, u writable, dir string) error {
+	old, err := contract.Write(ctx, u, dir+"/a", content(1))
 	if err != nil {
 		return err
 	}
-	if _, err := put(ctx, u, dir+"/a", content(2)); err != nil {
+	if _, err := contract.Write(ctx, u, dir+"/a", content(2)); err != nil {
 		return err
 	}
 	if err := holds(ctx, u, dir+"/a", content(2)); err != nil {
 		return err
 	}
-	got, err := read(ctx, u, dir+"/a", old.Version, 0, old.Size)
+	got, err := contract.Read(ctx, u, dir+"/a", old.Version, 0, old.Size)
 	if err == nil && bytes.Equal(got, content(1)) {
 		return nil // it keeps versions
 	}
 	return refused("reading what was replaced", err, syscall.ESTALE)
 }
 
-func abandonFile(ctx context.Context, u ufs.UFS, dir string) error {
-	w, err := u.Create(ctx, dir+"/a", 0o644)
+func abandonFile(ctx context.Context, u writable, dir string) error {
+	w, err := ufs.Create(ctx, u, dir+"/a", 0o644)
 	if err != nil {
 		return err
 	}
@@ -145,12 +139,12 @@ func abandonFile(ctx context.Context, u ufs.UFS, dir string) error {
 	return gone(ctx, u, dir+"/a")
 }
 
-func listDirectory(ctx context.Context, u ufs.UFS, dir string) error {
-	if err := u.Mkdir(ctx, dir+"/c", 0o755); err != nil {
+func listDirectory(ctx context.Context, u writable, dir string) error {
+	if err := u.PutDir(ctx, dir+"/c", 0o755); err != nil {
 		return err
 	}
 	for _, name := range []string{"a", "b b"} {
-		if _, err := put(ctx, u, dir+"/"+name, content(1)); err != nil {
+		if _, err := contract.Write(ctx, u, dir+"/"+name, content(1)); err != nil {
 			return err
 		}
 	}
@@ -168,23 +162,30 @@ func listDirectory(ctx context.Context, u ufs.UFS, dir string) error {
 	return nil
 }
 
-func renameFile(ctx context.Context, u ufs.UFS, dir string) error {
-	for i, name := range []string{"a", "b"} {
-		if _, err := put(ctx, u, dir+"/"+name, content(byte(i))); err != nil {
-			return err
-		}
+func renameFile(ctx context.Context, u writable, dir string) error {
+	info, err := contract.Write(ctx, u, dir+"/a", content(0))
+	if err == nil {
+		_, err = contract.Write(ctx, u, dir+"/b", content(1))
 	}
-	if err := refused("a rename to a name that is taken", u.Rename(ctx, dir+"/a", dir+"/b"), syscall.EEXIST); err != nil {
+	if err != nil {
 		return err
 	}
-	if err := u.Rename(ctx, dir+"/a", dir+"/c"); err != nil {
+	old := ufs.Object{Name: dir + "/a", Version: info.Version}
+	_, err = u.MoveFile(ctx, old, ufs.Object{Name: dir + "/b"})
+	if err := refused("a rename to a name that is taken", err, syscall.EEXIST); err != nil {
+		return err
+	}
+	if _, err = u.MoveFile(ctx, old, ufs.Object{Name: dir + "/c"}); err == nil && u.Copies() {
+		err = u.RemoveFiles(ctx, []ufs.Object{old})[0]
+	}
+	if err != nil {
 		return err
 	}
 	return errors.Join(gone(ctx, u, dir+"/a"), holds(ctx, u, dir+"/c", content(0)))
 }
 
-func deleteFile(ctx context.Context, u ufs.UFS, dir string) error {
-	if _, err := put(ctx, u, dir+"/a", content(1)); err != nil {
+func deleteFile(ctx context.Context, u writable, dir string) error {
+	if _, err := contract.Write(ctx, u, dir+"/a", content(1)); err != nil {
 		return err
 	}
 	if err := u.Remove(ctx, dir+"/a"); err != nil {
@@ -193,11 +194,11 @@ func deleteFile(ctx context.Context, u ufs.UFS, dir string) error {
 	return gone(ctx, u, dir+"/a")
 }
 
-func deleteDirectory(ctx context.Context, u ufs.UFS, dir string) error {
-	if err := u.Mkdir(ctx, dir+"/a", 0o755); err != nil {
+func deleteDirectory(ctx context.Context, u writable, dir string) error {
+	if err := u.PutDir(ctx, dir+"/a", 0o755); err != nil {
 		return err
 	}
-	if _, err := put(ctx, u, dir+"/a/b", content(1)); err != nil {
+	if _, err := contract.Write(ctx, u, dir+"/a/b", content(1)); err != nil {
 		return err
 	}
 	if err := refused("removing a folder that is not empty", u.Remove(ctx, dir+"/a"), syscall.ENOTEMPTY); err != nil {
@@ -244,8 +245,8 @@ func readFile(ctx context.Context, u ufs.UFS) (found bool, err error) {
 					return true, err
 				}
 				if info.Size > 0 {
-					_, first := read(ctx, u, name, info.Version, 0, min(info.Size, 1<<20))
-					_, last := read(ctx, u, name, info.Version, info.Size-1, 1)
+					_, first := contract.Read(ctx, u, name, info.Version, 0, min(info.Size, 1<<20))
+					_, last := contract.Read(ctx, u, name, info.Version, info.Size-1, 1)
 					return true, cmp.Or(first, last)
 				}
 			}

@@ -19,8 +19,8 @@ import (
 	"goosefs/roles/master"
 	"goosefs/test/mem"
 	"goosefs/test/memnet"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"google.golang.org/grpc"
 )
@@ -98,7 +98,7 @@ func put(t *testing.T, u ufs.UFS, name, data string) {
 	if dir := ufs.Parent(name); dir != "" {
 		mkdirs(t, u, dir)
 	}
-	w, err := u.Create(t.Context(), name, 0o644)
+	w, err := ufs.Create(t.Context(), u, name, 0o644)
 	if err == nil {
 		_, err = w.Write([]byte(data))
 	}
@@ -115,7 +115,7 @@ func mkdirs(t *testing.T, u ufs.UFS, dir string) {
 	if dir := ufs.Parent(dir); dir != "" {
 		mkdirs(t, u, dir)
 	}
-	if err := u.Mkdir(t.Context(), dir, 0o755); err != nil && !errors.Is(err, syscall.EEXIST) {
+	if err := u.(ufs.Changer).PutDir(t.Context(), dir, 0o755); err != nil && !errors.Is(err, syscall.EEXIST) {
 		t.Fatal(err)
 	}
 }

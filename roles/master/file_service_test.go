@@ -16,9 +16,9 @@ import (
 	"goosefs/internal/wire/pb"
 	"goosefs/roles/master"
 	"goosefs/test/mem"
+	"goosefs/test/ufstest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"google.golang.org/protobuf/proto"
 )

@@ -15,8 +15,8 @@ import (
 	"goosefs/internal/wire/pb"
 	"goosefs/roles/master"
 	"goosefs/test/mem"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"google.golang.org/protobuf/proto"
 )

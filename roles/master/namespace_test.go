@@ -12,8 +12,8 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/pb"
 	"goosefs/test/mem"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"google.golang.org/protobuf/proto"
 )

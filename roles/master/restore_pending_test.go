@@ -10,8 +10,8 @@ import (
 	"goosefs/internal/client"
 	"goosefs/roles/master"
 	"goosefs/test/program"
+	"goosefs/test/ufstest"
 	"goosefs/test/wait"
-	"goosefs/ufs/ufstest"
 )
 
 // A restore names the pending files whose bytes only workers had, with the command that drops each. They are parked at once, long before

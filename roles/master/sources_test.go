@@ -18,11 +18,11 @@ import (
 	"goosefs/roles/master"
 	"goosefs/test/mem"
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 const syncInterval = "goosefs.user.file.metadata.sync.interval"

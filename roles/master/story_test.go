@@ -21,9 +21,9 @@ import (
 	"goosefs/test/mem"
 	"goosefs/test/need"
 	"goosefs/test/rolestest"
+	"goosefs/test/ufstest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"google.golang.org/protobuf/proto"
 )

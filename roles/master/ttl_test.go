@@ -15,9 +15,9 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/roles/master"
+	"goosefs/test/ufstest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 // told is a log that can be read while it is written.

@@ -12,9 +12,9 @@ import (
 	"goosefs/internal/client"
 	"goosefs/roles/master"
 	"goosefs/test/mem"
+	"goosefs/test/ufstest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 func quickRetries(o *master.Options) {

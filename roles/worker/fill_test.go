@@ -17,6 +17,7 @@ import (
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/roles/worker/fill"
+	"goosefs/test/ufstest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 )
@@ -222,7 +223,7 @@ func TestRenamed(t *testing.T) {
 	b := newTestFills(t, Options{}, blockcache.Options{})
 	data := b.put(1, "f", mib)
 	x := b.open(1)
-	if err := b.mem.Rename(t.Context(), "f", "g"); err != nil {
+	if err := ufstest.Rename(t.Context(), b.mem, "f", "g"); err != nil {
 		t.Fatal(err)
 	}
 	b.masters.fail(&fs.PathError{Op: "source", Path: "masters", Err: syscall.ETIMEDOUT})

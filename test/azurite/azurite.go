@@ -17,7 +17,7 @@ import (
 	"goosefs/internal/host"
 	"goosefs/test/need"
 	"goosefs/test/program"
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"

@@ -11,7 +11,7 @@ import (
 
 	"goosefs/test/azurite"
 	"goosefs/test/need"
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/sas"
 )

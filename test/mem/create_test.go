@@ -7,16 +7,26 @@ import (
 	"goosefs/ufs"
 )
 
-// Another program writes the name right after each of the first two looks at it.
+// contested is a source in which another program writes a name right after each of the first two looks at it.
+type contested struct {
+	*UFS
+	whole int64
+	looks int
+}
+
+func (c *contested) PartSize() int64 { return c.whole }
+
+func (c *contested) Stat(ctx context.Context, name string) (ufs.Info, error) {
+	if c.looks++; c.looks <= 2 {
+		defer c.Put(name, []byte("theirs"))
+	}
+	return c.UFS.Stat(ctx, name)
+}
+
 func TestCreateReplacesWhatCameMeanwhile(t *testing.T) {
-	for _, whole := range []int{0, 2, 100} {
-		u, looks := New(), 0
-		w, err := ufs.CreateSource{Changer: u, Whole: whole, Stat: func(ctx context.Context, name string) (ufs.Info, error) {
-			if looks++; looks <= 2 {
-				defer u.Put(name, []byte("theirs"))
-			}
-			return u.Stat(ctx, name)
-		}}.Create(t.Context(), "f", 0o644)
+	for _, whole := range []int64{0, 2, 100} {
+		u := &contested{UFS: New(), whole: whole}
+		w, err := ufs.Create(t.Context(), u, "f", 0o644)
 		for _, text := range []string{"ou", "rs"} {
 			if err == nil {
 				_, err = w.Write([]byte(text))

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"goosefs/test/mem"
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 )
 
 func fixture(u *mem.UFS) ufstest.Fixture {

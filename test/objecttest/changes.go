@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 // Changes runs the tests of a bucket as a [ufs.Changer]. open gives the options of a mount of an empty folder through the proxy, and the

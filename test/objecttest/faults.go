@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 func quiet() *log.Logger { return log.New(io.Discard, "", 0) }
@@ -135,7 +135,7 @@ func changeWhileRead(t *testing.T, f ufstest.Fixture, p *Proxy) {
 func lostAnswers(t *testing.T, f ufstest.Fixture, p *Proxy) {
 	ctx := t.Context()
 	defer p.Plan(0, nil)
-	w, err := f.UFS.Create(ctx, "created", 0o644)
+	w, err := ufs.Create(ctx, f.UFS, "created", 0o644)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,8 +20,8 @@ import (
 
 	"goosefs/internal/host"
 	"goosefs/test/need"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"

@@ -22,9 +22,9 @@ import (
 	"goosefs/test/program"
 	"goosefs/test/rolestest"
 	"goosefs/test/s3test"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
-	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"

@@ -15,9 +15,9 @@ import (
 	"goosefs/internal/wire/auth"
 	"goosefs/test/rolestest"
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 // copySite is a cluster on a bucket that has the file "a".

@@ -196,36 +196,10 @@ func (s store) Open(ctx context.Context, name string, v ufs.Version, off, n int6
 	})
 }
 
-// The write-back log makes the calls below only for what has no version to compare.
-
-func (s store) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	to, err := answer(ctx, s, asks(toWrite, name, "create %s", name), func(ctx context.Context) (ufs.Writer, error) { return s.inner.Create(ctx, name, mode) })
-	if err != nil {
-		return nil, err
-	}
-	return writer{to, s, name}, nil
-}
-
-type writer struct {
-	ufs.Writer
-	s    store
-	name string
-}
-
-func (w writer) Commit(ctx context.Context) (ufs.Info, error) {
-	return answer(ctx, w.s, asks(toWrite, w.name, "commit %s", w.name), w.Writer.Commit)
-}
-
-func (s store) Mkdir(ctx context.Context, name string, mode fs.FileMode) error {
-	return s.serve(ctx, asks(toWrite, name, "Mkdir %s", name), func(ctx context.Context) error { return s.inner.Mkdir(ctx, name, mode) })
-}
+// The write-back log calls Remove only for what has no version to compare.
 
 func (s store) Remove(ctx context.Context, name string) error {
-	return s.serve(ctx, asks(toDelete, name, "Remove %s", name), func(ctx context.Context) error { return s.inner.Remove(ctx, name) })
-}
-
-func (s store) Rename(ctx context.Context, from, to string) error {
-	return s.serve(ctx, asks(toWrite, to, "Rename %s to %s", from, to), func(ctx context.Context) error { return s.inner.Rename(ctx, from, to) })
+	return s.serve(ctx, asks(toDelete, name, "Remove %s", name), func(ctx context.Context) error { return s.inner.(ufs.Changer).Remove(ctx, name) })
 }
 
 func (b bucket) ListAll(ctx context.Context, name string) iter.Seq2[ufs.Info, error] {

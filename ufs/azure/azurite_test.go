@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"goosefs/test/azurite"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/streaming"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
@@ -187,7 +187,7 @@ func testBlobfuse(s *scene) {
 		s.Errorf("listed %+v", all)
 	}
 	must(s, s.u.RemoveDirs(s.Context(), []string{"empty", "slash"})...)
-	must(s, s.u.Rename(s.Context(), "theirs", "moved"), s.u.PutDir(s.Context(), "made", 0o755))
+	must(s, ufstest.Rename(s.Context(), s.u, "theirs", "moved"), s.u.PutDir(s.Context(), "made", 0o755))
 	s.wantBlobs("made moved ours")
 	for name, flag := range map[string]string{"made": "hdi_isfolder", "moved": "is_symlink", "ours": "is_symlink"} {
 		if s.owner.Blobs(s, name)[name].Metadata[flag] == nil {
@@ -241,13 +241,13 @@ func testForeignBlocks(s *scene) {
 func testHeaders(s *scene) {
 	want := ufs.Headers{Fields: map[string]string{"content-type": "text/csv", "x-amz-meta-a-b": "1", "x-amz-meta-a_b": "2", "x-amz-meta-hdi_isfolder": "true"}, Tags: map[string]string{"team": "a b"}}
 	info, err := s.u.PutFile(s.Context(), ufs.Draft{Name: "f", Token: "t", Headers: &want}, nil)
-	must(s, err, s.u.Rename(s.Context(), "f", "g"))
+	must(s, err, ufstest.Rename(s.Context(), s.u, "f", "g"))
 	got, err := s.u.Headers(s.Context(), ufs.Object{Name: "g", Version: info.Version})
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 		s.Errorf("%v, %v", got, err)
 	}
 	s.put("tmp", "{}", nil)
-	must(s, s.u.Rename(s.Context(), "tmp", "a.json"))
+	must(s, ufstest.Rename(s.Context(), s.u, "tmp", "a.json"))
 	if kind := *s.owner.Blobs(s, "a.json")["a.json"].Properties.ContentType; kind != "application/json" {
 		s.Errorf("a temporary file that has got its name has the type %s", kind)
 	}

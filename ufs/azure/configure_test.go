@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"goosefs/internal/conf"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
 	"goosefs/ufs/object/azstore"
 	"goosefs/ufs/object/keys"
-	"goosefs/ufs/ufstest"
 )
 
 // inMemory serves requests without a connection, whatever their address.

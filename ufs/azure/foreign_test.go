@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"goosefs/test/azurite"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/streaming"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
@@ -59,7 +59,7 @@ func TestMetadataOfOthers(t *testing.T) {
 		t.Errorf("a blob of release 0.6 has %v", old)
 	}
 
-	must(t, u.Rename(ctx, "renamed", "moved"), u.Rename(ctx, "old", "kept"), u.Rename(ctx, "d", "e"))
+	must(t, ufstest.Rename(ctx, u, "renamed", "moved"), ufstest.Rename(ctx, u, "old", "kept"), ufstest.Rename(ctx, u, "d", "e"))
 	for _, o := range []ufs.Object{objectAt(t, u, "chmod"), {Name: "e"}} {
 		_, err := u.ReplaceAttributes(ctx, o, ufs.Attributes{Mode: 0o750, HasMode: true})
 		must(t, err)

@@ -20,7 +20,7 @@ import (
 	"testing"
 
 	"goosefs/test/azurite"
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
 )

@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/link"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 // sparseContainer has the blobs "d/" and "f". Each listing begins with some empty pages, and each page takes 30 s.

@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 // These tests have a store in memory answer what Azurite never does.

@@ -20,9 +20,9 @@ import (
 	"goosefs/test/costest"
 	"goosefs/test/need"
 	"goosefs/test/objecttest"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 func succeed(t testing.TB, errs ...error) {

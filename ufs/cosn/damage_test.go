@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"goosefs/test/costest"
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 )
 
 // Bytes that change on their way to the store do not become the object: the store notices, and they are sent again.

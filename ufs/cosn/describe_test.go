@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
@@ -73,7 +73,7 @@ func TestObjectsKeepTheirDescription(t *testing.T) {
 			succeed(t, s.u.MoveDir(ctx, "first", "second", nil))
 			return s.u.MoveDir(ctx, "d", "e", nil)
 		},
-		"move by Rename": func(ctx context.Context, s *other, _ ufs.Object) error { return s.u.Rename(ctx, "d", "e") },
+		"move by Rename": func(ctx context.Context, s *other, _ ufs.Object) error { return ufstest.Rename(ctx, s.u, "d", "e") },
 		"put": func(ctx context.Context, s *other, o ufs.Object) error {
 			_, err := s.u.PutFile(ctx, edit(o), []byte("new"))
 			return err
@@ -168,7 +168,7 @@ func TestSlowCopies(t *testing.T) {
 		return false
 	})
 	renamed := make(chan error)
-	go func() { renamed <- u.Rename(t.Context(), "d", "e") }()
+	go func() { renamed <- ufstest.Rename(t.Context(), u, "d", "e") }()
 	_, err = u.MoveFile(t.Context(), from, ufs.Object{Name: "g"})
 	succeed(t, err, <-renamed)
 	s.want(t, "g", "bytes")
@@ -187,7 +187,7 @@ func TestCopyThatTheStoreRefuses(t *testing.T) {
 	})
 	text := string(ufstest.Bytes(2<<20 + 1))
 	write(t, s.u, "a.png", []byte(text))
-	succeed(t, s.u.Rename(ctx, "a.png", "b"))
+	succeed(t, ufstest.Rename(ctx, s.u, "a.png", "b"))
 	info, err := s.u.Stat(ctx, "b")
 	succeed(t, err)
 	_, err = s.u.MoveFile(ctx, ufs.Object{Name: "b", Version: info.Version}, ufs.Object{Name: "d/b"})

@@ -6,7 +6,7 @@ import (
 
 	"goosefs/test/costest"
 	"goosefs/test/objecttest"
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 )
 
 func TestFaults(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"goosefs/test/costest"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 // What a file system cannot show is left out, and hides nothing beside it.
@@ -92,7 +92,7 @@ func TestRequests(t *testing.T) {
 
 func write(t *testing.T, u ufs.UFS, name string, data []byte) {
 	t.Helper()
-	w, err := u.Create(t.Context(), name, 0o644)
+	w, err := ufs.Create(t.Context(), u, name, 0o644)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestRenameLarge(t *testing.T) {
 	for i := range 1500 {
 		s.Put(fmt.Sprintf("d/%04d/f", i), []byte{1})
 	}
-	if err := u.Rename(t.Context(), "d", "e"); err != nil {
+	if err := ufstest.Rename(t.Context(), u, "d", "e"); err != nil {
 		t.Fatal(err)
 	}
 	if all, err := ufstest.Collect(t.Context(), u, "e"); err != nil || len(all) != 1500 {
@@ -180,9 +180,9 @@ func TestSweep(t *testing.T) {
 }
 
 // begin writes enough that an upload is on its way.
-func begin(t *testing.T, u ufs.UFS) ufs.Writer {
+func begin(t *testing.T, u ufs.UFS) *ufs.Writer {
 	t.Helper()
-	w, err := u.Create(t.Context(), "f", 0o644)
+	w, err := ufs.Create(t.Context(), u, "f", 0o644)
 	if err != nil {
 		t.Fatal(err)
 	}

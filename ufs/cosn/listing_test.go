@@ -17,9 +17,9 @@ import (
 
 	"goosefs/test/costest"
 	"goosefs/test/objecttest"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 // lister answers ListObjectsV2 in a store's own way. It ignores start-after, and its tokens say nothing of keys.
@@ -229,7 +229,7 @@ func TestFolderMarkers(t *testing.T) {
 				}
 			}
 			succeed(t, s.u.RemoveDirs(ctx, []string{"q/last", "s/t", "s"})...)
-			succeed(t, s.u.Remove(ctx, "p/g"), s.u.Rename(ctx, "r", "o"))
+			succeed(t, s.u.Remove(ctx, "p/g"), ufstest.Rename(ctx, s.u, "r", "o"))
 			wantShown(t, s.u, append(strings.Fields("m/ m/x m/sub/ n/ o/"), rest...)...)
 			succeed(t, s.u.RemoveTree(ctx, "m", time.Time{}, false, func(int) error { return nil }))
 			wantShown(t, s.u, append(rest, "n/", "o/")...)

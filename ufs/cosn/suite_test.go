@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"goosefs/test/costest"
+	"goosefs/test/ufstest"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 // owners are the options of the owner of a test server's bucket.

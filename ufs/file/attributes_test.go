@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"goosefs/test/need"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
-	"goosefs/ufs/ufstest"
 
 	"golang.org/x/sys/unix"
 )

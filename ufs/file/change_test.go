@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"golang.org/x/sys/unix"
 )

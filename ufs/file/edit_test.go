@@ -15,9 +15,9 @@ import (
 	"testing"
 
 	"goosefs/test/need"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
-	"goosefs/ufs/ufstest"
 
 	"golang.org/x/sys/unix"
 )

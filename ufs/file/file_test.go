@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
-	"goosefs/ufs/ufstest"
 )
 
 func mount(t testing.TB, dir string) *file.UFS {
@@ -106,7 +106,7 @@ func TestSymlinks(t *testing.T) {
 	if _, err := os.Stat(outside + "/secret"); err != nil {
 		t.Error(err)
 	}
-	if _, err := u.Create(t.Context(), "outdir/new", 0o644); ufs.Errno(err) != syscall.EACCES {
+	if _, err := ufs.Create(t.Context(), u, "outdir/new", 0o644); ufs.Errno(err) != syscall.EACCES {
 		t.Errorf("a file was made outside: %v", err)
 	}
 }
@@ -346,7 +346,7 @@ func TestTemporaryNames(t *testing.T) {
 	}
 	_, err = u.Stat(t.Context(), ".goosefs-NEW.tmp")
 	ufstest.WantErrno(t, err, syscall.EINVAL)
-	_, err = u.Create(t.Context(), "sub/.goosefs-X.tmp", 0o644)
+	_, err = ufs.Create(t.Context(), u, "sub/.goosefs-X.tmp", 0o644)
 	ufstest.WantErrno(t, err, syscall.EINVAL)
 	n, err := u.Sweep(t.Context(), time.Hour)
 	if err != nil || n != 1 {
@@ -378,7 +378,7 @@ func TestDiskFull(t *testing.T) {
 	if err != nil || total != 64<<10 || used < 0 || used > total {
 		t.Errorf("capacity %d, used %d, %v", total, used, err)
 	}
-	w, err := u.Create(t.Context(), "f", 0o644)
+	w, err := ufs.Create(t.Context(), u, "f", 0o644)
 	must(t, err)
 	_, err = w.Write(make([]byte, 128<<10))
 	ufstest.WantErrno(t, err, syscall.ENOSPC)
@@ -391,7 +391,7 @@ func TestDiskFull(t *testing.T) {
 func TestCommitCanceled(t *testing.T) {
 	dir := t.TempDir()
 	u := mount(t, dir)
-	w, err := u.Create(t.Context(), "f", 0o644)
+	w, err := ufs.Create(t.Context(), u, "f", 0o644)
 	must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

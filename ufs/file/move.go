@@ -220,29 +220,6 @@ func unlink(root *tree, name string, flags int) error {
 	return unix.Unlinkat(int(dir.Fd()), ufs.Base(name), flags)
 }
 
-// Create implements [ufs.UFS].
-func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	return ufs.CreateSource{Changer: u, Stat: u.Stat, Path: u.path}.Create(ctx, name, mode)
-}
-
-// Mkdir makes a folder.
-func (u *UFS) Mkdir(ctx context.Context, name string, mode fs.FileMode) error {
-	const op = "mkdir"
-	name, err := u.cleanTarget(op, name)
-	if err != nil {
-		return err
-	}
-	return u.within(ctx, op, name, func(root *tree, local string) error {
-		if err := root.Mkdir(local, mode.Perm()); err != nil {
-			return err
-		}
-		if err := setPermissions(root, local, mode); err != nil { // whatever the umask
-			return err
-		}
-		return syncParent(root, name)
-	})
-}
-
 // Remove removes a file, a link, or an empty folder. Remains of unfinished objects
 // do not keep a folder from being empty: nobody can see them.
 func (u *UFS) Remove(ctx context.Context, name string) error {
@@ -285,24 +262,6 @@ func removeTemps(root *tree, local string) bool {
 		}
 	}
 	return true
-}
-
-// Rename moves a file, a link or a folder to a name that is free.
-func (u *UFS) Rename(ctx context.Context, from, to string) error {
-	return u.rename(ctx, from, to, unix.RENAME_NOREPLACE)
-}
-
-func (u *UFS) rename(ctx context.Context, from, to string, flags uint) error {
-	const op = "rename"
-	from, err := u.cleanTarget(op, from)
-	if err != nil {
-		return err
-	}
-	to, err = u.cleanTarget(op, to)
-	if err != nil {
-		return err
-	}
-	return u.within(ctx, op, from, func(root *tree, _ string) error { return renameIn(root, from, to, flags) })
 }
 
 // renameIn renames with the flags of renameat2, and flushes the folders.

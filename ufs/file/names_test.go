@@ -7,8 +7,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 // Names that are not UTF-8 are read and changed in their escaped form. Nothing that goes over the wire has their bytes.

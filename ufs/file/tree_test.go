@@ -70,6 +70,11 @@ func TestHiddenPlacesBelowASource(t *testing.T) {
 	}
 	must(t, os.Link(dir+"/var/token", dir+"/data/hard"))
 	put(t, dir+"/var/later/f", "made after the mount")
+	move := func(from, to string) error {
+		there, _ := u.Stat(ctx, from) // a hidden file has no version
+		_, err := u.MoveFile(ctx, ufs.Object{Name: from, Version: there.Version}, ufs.Object{Name: to})
+		return err
+	}
 	for _, name := range []string{
 		"var/tls", "var/tls/ca.key", "way/tls/ca.key", "data/relative/ca.key", "data/deep/f", "data/up/var/token", "data/hard", "var/later/f", "var/tier/data/f",
 		"data/goosefs-backup-1.gz",
@@ -79,8 +84,8 @@ func TestHiddenPlacesBelowASource(t *testing.T) {
 		_, write := u.PutFile(ctx, ufs.Draft{Name: name, Token: "t", Over: key.Version, Mode: 0o644}, []byte("x"))
 		_, change := u.SetAttributes(ctx, ufs.Object{Name: name, Version: key.Version}, new(os.FileMode(0o777)), key.ModTime)
 		for op, err := range map[string]error{
-			"stat": stat, "open": open, "write": write, "chmod": change, "remove": u.Remove(ctx, name), "mkdir": u.Mkdir(ctx, name+"/d", 0o755),
-			"move out": u.Rename(ctx, name, "data/out"), "move in": u.Rename(ctx, "data/f", name),
+			"stat": stat, "open": open, "write": write, "chmod": change, "remove": u.Remove(ctx, name), "mkdir": u.PutDir(ctx, name+"/d", 0o755),
+			"move out": move(name, "data/out"), "move in": move("data/f", name),
 		} {
 			if ufs.Errno(err) != syscall.EACCES {
 				t.Errorf("%s %s: %v", op, name, err)
@@ -90,7 +95,7 @@ func TestHiddenPlacesBelowASource(t *testing.T) {
 	if _, err := u.Open(ctx, "data/absolute", key.Version, 0, 1); ufs.Errno(err) != syscall.EACCES {
 		t.Errorf("an absolute link: %v", err)
 	}
-	for what, err := range map[string]error{"folder": u.Rename(ctx, "var", "moved"), "link": u.Rename(ctx, "way", "moved"), "removal": u.Remove(ctx, "way")} {
+	for what, err := range map[string]error{"folder": u.MoveDir(ctx, "var", "moved", nil), "link": u.MoveDir(ctx, "way", "moved", nil), "removal": u.Remove(ctx, "way")} {
 		if ufs.Errno(err) != syscall.EACCES {
 			t.Errorf("the %s on the way to the state: %v", what, err)
 		}
@@ -113,8 +118,8 @@ func TestHiddenPlacesBelowASource(t *testing.T) {
 	if swept, err := u.Sweep(ctx, 0); swept != 0 || err != nil {
 		t.Errorf("swept %d: %v", swept, err)
 	}
-	must(t, u.Mkdir(ctx, "var/mine", 0o755))
-	must(t, u.Rename(ctx, "data", "var/mine/data"))
+	must(t, u.PutDir(ctx, "var/mine", 0o755))
+	must(t, u.MoveDir(ctx, "data", "var/mine/data", nil))
 }
 
 func TestLinkThatChangesLeadsToNothingHidden(t *testing.T) {

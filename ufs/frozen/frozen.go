@@ -167,23 +167,3 @@ func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64
 	}
 	return u.compose(ctx, list, off, n), nil
 }
-
-// Create implements [ufs.UFS]: a state does not change.
-func (u *UFS) Create(_ context.Context, name string, _ fs.FileMode) (ufs.Writer, error) {
-	return nil, u.failed("create", name, syscall.EROFS)
-}
-
-// Mkdir implements [ufs.UFS].
-func (u *UFS) Mkdir(_ context.Context, name string, _ fs.FileMode) error {
-	return u.failed("mkdir", name, syscall.EROFS)
-}
-
-// Remove implements [ufs.UFS].
-func (u *UFS) Remove(_ context.Context, name string) error {
-	return u.failed("remove", name, syscall.EROFS)
-}
-
-// Rename implements [ufs.UFS].
-func (u *UFS) Rename(_ context.Context, from, _ string) error {
-	return u.failed("rename", from, syscall.EROFS)
-}

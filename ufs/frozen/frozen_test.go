@@ -236,7 +236,7 @@ func TestFailures(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := u.Create(t.Context(), "x", 0o644); ufs.Errno(err) != syscall.EROFS {
+	if _, err := ufs.Create(t.Context(), u, "x", 0o644); ufs.Errno(err) != syscall.EROFS {
 		t.Errorf("create: %v", err)
 	}
 }

@@ -18,10 +18,10 @@ import (
 	"testing"
 
 	"goosefs/test/costest"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
 	"goosefs/ufs/object/keys"
-	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 )

@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"goosefs/test/need"
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 )
 
 // cluster is Hadoop's own, in a process of its own, and its owner's hands.

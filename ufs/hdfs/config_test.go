@@ -16,10 +16,10 @@ import (
 
 	"goosefs/internal/host"
 	"goosefs/test/need"
+	"goosefs/test/ufstest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/options"
-	"goosefs/ufs/ufstest"
 )
 
 const site = `<?xml version="1.0"?>

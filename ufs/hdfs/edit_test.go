@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"github.com/colinmarc/hdfs/v2"
 )

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"goosefs/internal/host"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/link"
-	"goosefs/ufs/ufstest"
 )
 
 // impatient makes a mount give up at once.
@@ -27,7 +27,7 @@ func impatient(u *UFS) *UFS {
 
 func write(t testing.TB, u ufs.UFS, name string, data []byte) ufs.Info {
 	t.Helper()
-	w, err := u.Create(t.Context(), name, 0o644)
+	w, err := ufs.Create(t.Context(), u, name, 0o644)
 	must(t, err)
 	_, err = w.Write(data)
 	must(t, err)
@@ -49,7 +49,7 @@ func TestFailover(t *testing.T) {
 	if err != nil || !bytes.Equal(got, ufstest.Bytes(1000)) {
 		t.Fatalf("from the second name node: %d bytes, %v", len(got), err)
 	}
-	must(t, u.Rename(t.Context(), "f", "g"))
+	must(t, ufstest.Rename(t.Context(), u, "f", "g"))
 
 	c.do(t, "active", "none")
 	impatient(u)
@@ -58,7 +58,7 @@ func TestFailover(t *testing.T) {
 	if !ufs.Retryable(err) || !strings.Contains(err.Error(), "no name node is active") {
 		t.Error(err)
 	}
-	err = u.Mkdir(t.Context(), "d", 0o755)
+	err = u.PutDir(t.Context(), "d", 0o755)
 	ufstest.WantErrno(t, err, syscall.EAGAIN)
 
 	c.do(t, "active", "0")
@@ -87,12 +87,12 @@ func TestSafeMode(t *testing.T) {
 	u := impatient(f.UFS.(*UFS))
 	c.do(t, "safemode", "enter")
 	t.Cleanup(func() { c.do(t, "safemode", "leave") })
-	err := u.Mkdir(t.Context(), "d", 0o755)
+	err := u.PutDir(t.Context(), "d", 0o755)
 	ufstest.WantErrno(t, err, syscall.EAGAIN)
 	if !strings.Contains(err.Error(), "safe mode") {
 		t.Error(err)
 	}
-	_, err = u.Create(t.Context(), "g", 0o644)
+	_, err = ufs.Create(t.Context(), u, "g", 0o644)
 	ufstest.WantErrno(t, err, syscall.EAGAIN)
 	if _, err := u.Stat(t.Context(), "f"); err != nil {
 		t.Errorf("reading in safe mode: %v", err)
@@ -104,13 +104,13 @@ func TestQuota(t *testing.T) {
 	path, given := c.folder(t)
 	u := mount(t, "hdfs://pair"+path, given)
 	c.do(t, "quota", path, "3", fmt.Sprint(int64(1)<<40))
-	must(t, u.Mkdir(t.Context(), "a", 0o755))
-	must(t, u.Mkdir(t.Context(), "b", 0o755))
-	ufstest.WantErrno(t, u.Mkdir(t.Context(), "c", 0o755), syscall.EDQUOT)
+	must(t, u.PutDir(t.Context(), "a", 0o755))
+	must(t, u.PutDir(t.Context(), "b", 0o755))
+	ufstest.WantErrno(t, u.PutDir(t.Context(), "c", 0o755), syscall.EDQUOT)
 	must(t, u.Remove(t.Context(), "b"))
 
 	c.do(t, "quota", path, "9", "1000") // less than a block
-	w, err := u.Create(t.Context(), "f", 0o644)
+	w, err := ufs.Create(t.Context(), u, "f", 0o644)
 	must(t, err)
 	if _, err = w.Write(ufstest.Bytes(5000)); err == nil {
 		_, err = w.Commit(t.Context())
@@ -133,7 +133,7 @@ func TestPermission(t *testing.T) {
 	u := mount(t, "hdfs://pair"+path, given)
 	ctx := t.Context()
 
-	err := u.Mkdir(ctx, "d", 0o755)
+	err := u.PutDir(ctx, "d", 0o755)
 	ufstest.WantErrno(t, err, syscall.EACCES)
 	if !strings.Contains(err.Error(), "bob") {
 		t.Errorf("the error does not say who: %v", err)
@@ -146,10 +146,10 @@ func TestPermission(t *testing.T) {
 	ufstest.WantErrno(t, err, syscall.EACCES)
 	_, err = ufstest.Collect(ctx, u, "closed")
 	ufstest.WantErrno(t, err, syscall.EACCES)
-	_, err = u.Create(ctx, "f", 0o644)
+	_, err = ufs.Create(ctx, u, "f", 0o644)
 	ufstest.WantErrno(t, err, syscall.EACCES)
 	ufstest.WantErrno(t, u.Remove(ctx, "open/f"), syscall.EACCES)
-	ufstest.WantErrno(t, u.Rename(ctx, "open/f", "open/g"), syscall.EACCES)
+	ufstest.WantErrno(t, ufstest.Rename(ctx, u, "open/f", "open/g"), syscall.EACCES)
 }
 
 // What Hadoop says of a file is what we say, both ways.
@@ -261,7 +261,7 @@ func TestErasureCoded(t *testing.T) {
 	ufstest.WantErrno(t, err, syscall.ENOTSUP)
 	_, err = ufstest.Collect(t.Context(), u, "coded/f")
 	ufstest.WantErrno(t, err, syscall.ENOTDIR)
-	_, err = u.Create(t.Context(), "coded/g", 0o644)
+	_, err = ufs.Create(t.Context(), u, "coded/g", 0o644)
 	ufstest.WantErrno(t, err, syscall.ENOTSUP)
 }
 
@@ -278,7 +278,7 @@ func TestEncryptionZone(t *testing.T) {
 	must(t, err)
 	_, err = u.Open(t.Context(), "zone/f", info.Version, 0, info.Size)
 	ufstest.WantErrno(t, err, syscall.ENOTSUP)
-	if _, err = u.Create(t.Context(), "zone/g", 0o644); err == nil {
+	if _, err = ufs.Create(t.Context(), u, "zone/g", 0o644); err == nil {
 		t.Error("a file was begun in the zone")
 	}
 	if all, err := ufstest.Collect(t.Context(), u, "zone"); err != nil || len(all) != 1 {

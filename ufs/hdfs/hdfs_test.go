@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 
 	"github.com/colinmarc/hdfs/v2"
 )

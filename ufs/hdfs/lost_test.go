@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 // lossy passes connections on to a name node, and can lose an answer.

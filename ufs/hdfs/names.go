@@ -189,16 +189,6 @@ func (u *UFS) SetAttributes(ctx context.Context, o ufs.Object, mode *fs.FileMode
 	return info, err
 }
 
-// Mkdir makes a folder.
-func (u *UFS) Mkdir(ctx context.Context, name string, mode fs.FileMode) error {
-	const op = "mkdir"
-	name, err := u.cleanTarget(op, name)
-	if err != nil {
-		return err
-	}
-	return u.change(ctx, op, name, func(c *hdfs.Client) error { return c.Mkdir(u.path(name), mode.Perm()) })
-}
-
 // Remove removes a file or an empty folder. Remains of unfinished objects do not keep a
 // folder from being empty: nobody can see them.
 func (u *UFS) Remove(ctx context.Context, name string) error {
@@ -233,38 +223,6 @@ func (u *UFS) removeTemps(c *hdfs.Client, dir string) bool {
 		}
 	}
 	return true
-}
-
-// Rename moves a file or a folder to a name that is free.
-func (u *UFS) Rename(ctx context.Context, from, to string) error {
-	const op = "rename"
-	from, err := u.cleanTarget(op, from)
-	if err != nil {
-		return err
-	}
-	if to, err = u.cleanTarget(op, to); err != nil {
-		return err
-	}
-	info, err := u.Stat(ctx, from)
-	if err != nil {
-		return err
-	}
-	if strings.HasPrefix(to, from+"/") {
-		return &fs.PathError{Op: op, Path: u.uri(from), Err: &ufs.Reason{Errno: syscall.EINVAL, Text: "a folder cannot be moved into itself"}}
-	}
-	return u.move(ctx, op, from, to, info.Version, false)
-}
-
-// move renames. If the answer got lost, a file of version v under its new name is the answer.
-func (u *UFS) move(ctx context.Context, op, from, to string, v ufs.Version, replace bool) error {
-	err := u.change(ctx, op, to, func(c *hdfs.Client) error { return store{u, c}.rename(from, to, replace) })
-	if err == nil || !ufs.Retryable(err) || v == "" {
-		return err
-	}
-	if info, failure := u.Stat(ctx, to); failure == nil && info.Version == v {
-		return nil
-	}
-	return err
 }
 
 // Sweep removes unfinished objects that have not been written to for age.

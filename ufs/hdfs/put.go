@@ -366,11 +366,6 @@ func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, handle string) error {
 	})
 }
 
-// Create implements [ufs.UFS].
-func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	return ufs.CreateSource{Changer: u, Stat: u.Stat, Path: u.uri}.Create(ctx, name, mode)
-}
-
 func join(dir, element string) string {
 	if dir == "" {
 		return element

@@ -9,8 +9,8 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/test/rolestest"
+	"goosefs/test/ufstest"
 	"goosefs/ufs/hdfs"
-	"goosefs/ufs/ufstest"
 )
 
 // TestWholeCluster has a client read and write HDFS through masters and a worker.

@@ -11,8 +11,8 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/test/rolestest"
+	"goosefs/test/ufstest"
 	"goosefs/ufs/hf"
-	"goosefs/ufs/ufstest"
 )
 
 const commit, token = "goosefs.underfs.hf.commit", "goosefs.underfs.hf.token"

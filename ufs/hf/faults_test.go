@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/link"
-	"goosefs/ufs/ufstest"
 )
 
 const always = -1

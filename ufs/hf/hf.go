@@ -91,26 +91,6 @@ func (u *UFS) CountOn(m *link.RequestMeter) { u.Link().CountOn((*link.Meter)(m))
 // Link returns the link that carries all requests of the mount.
 func (u *UFS) Link() *link.Link { return u.client.Link }
 
-// Create fails: a commit cannot be written.
-func (u *UFS) Create(_ context.Context, name string, _ fs.FileMode) (ufs.Writer, error) {
-	return nil, u.fail("create", name, syscall.EROFS)
-}
-
-// Mkdir fails: a commit cannot be written.
-func (u *UFS) Mkdir(_ context.Context, name string, _ fs.FileMode) error {
-	return u.fail("mkdir", name, syscall.EROFS)
-}
-
-// Remove fails: a commit cannot be written.
-func (u *UFS) Remove(_ context.Context, name string) error {
-	return u.fail("remove", name, syscall.EROFS)
-}
-
-// Rename fails: a commit cannot be written.
-func (u *UFS) Rename(_ context.Context, from, _ string) error {
-	return u.fail("rename", from, syscall.EROFS)
-}
-
 // call is one call of a method, as its errors name it.
 type call struct {
 	op string

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs/link"
-	"goosefs/ufs/ufstest"
 )
 
 // newest is mounted anew after each commit.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 )
 
 // limitSecondPage gives the hub a folder of three pages, and refuses the second one once, for a time.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 )
 
 func TestWhereTheTokenIs(t *testing.T) {

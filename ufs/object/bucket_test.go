@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 // A worker of journal format 7 has left a short file, and the note of a long one, in a directory.

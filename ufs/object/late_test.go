@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 // lateBucket shows no request's change in a listing before the test is over.

@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7"
 )

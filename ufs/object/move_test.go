@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/link"
-	"goosefs/ufs/ufstest"
 )
 
 const roundTrip = 100 * time.Millisecond // of simulated time

@@ -217,61 +217,6 @@ func (u *uploader) SendPut(ctx context.Context, request []byte, read uploads.Rea
 	return encode(answer), err
 }
 
-// Create implements [ufs.UFS].
-func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	if _, err := u.enterNew(ctx, "create", name); err != nil {
-		return nil, err
-	}
-	return u.creator().Create(ctx, name, mode)
-}
-
-func (u *UFS) creator() ufs.CreateSource {
-	return ufs.CreateSource{Changer: u, Stat: u.Stat, Path: u.path, Whole: int(u.planParts(-1).Part)}
-}
-
-// wantParent is nil if the directory that name is in exists.
-func (u *UFS) wantParent(ctx context.Context, op, name string) error {
-	parent := ufs.Parent(name)
-	if parent == "" {
-		return nil
-	}
-	info, ok, err := u.find(ctx, op, parent)
-	switch {
-	case err != nil:
-		return err
-	case !ok:
-		return u.failed(op, name, syscall.ENOENT, "")
-	case !info.Dir:
-		return u.failed(op, name, syscall.ENOTDIR, "")
-	}
-	return nil
-}
-
-// wantFree is nil if nothing has the name.
-func (u *UFS) wantFree(ctx context.Context, op, name string) error {
-	_, taken, err := u.find(ctx, op, name)
-	if err == nil && taken {
-		err = u.failed(op, name, syscall.EEXIST, "")
-	}
-	return err
-}
-
-// Mkdir puts the marker of a directory.
-func (u *UFS) Mkdir(ctx context.Context, name string, _ fs.FileMode) error {
-	const op = "mkdir"
-	name, err := u.enterTarget(ctx, op, name)
-	if err != nil {
-		return err
-	}
-	if err := u.wantParent(ctx, op, name); err != nil {
-		return err
-	}
-	if err := u.wantFree(ctx, op, name); err != nil {
-		return err
-	}
-	return u.mark(ctx, name)
-}
-
 // written describes the object that the write of a draft has made or found. Another program's object with the same bytes has not got its attributes.
 func (u *uploader) written(name string, o store.Object, d ufs.Draft) ufs.Info {
 	info := u.info(name, o)

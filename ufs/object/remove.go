@@ -29,41 +29,41 @@ type remover struct {
 }
 
 // Remove removes an object or an empty directory. What waits in it for a name keeps no directory from being empty.
-func (u *UFS) Remove(ctx context.Context, name string) error {
+func (rm *remover) Remove(ctx context.Context, name string) error {
 	const op = "remove"
-	name, err := u.enterTarget(ctx, op, name)
+	name, err := rm.enterTarget(ctx, op, name)
 	if err != nil {
 		return err
 	}
 	if ufs.IsStaged(ufs.Base(name)) {
-		return u.discard(ctx, op, name)
+		return rm.discard(ctx, op, name)
 	}
-	info, ok, err := u.find(ctx, op, name)
+	info, ok, err := rm.lister.find(ctx, op, name)
 	switch {
 	case err != nil:
 		return err
 	case !ok:
-		return u.failed(op, name, syscall.ENOENT, "")
+		return rm.failed(op, name, syscall.ENOENT, "")
 	case info.Dir:
-		err = u.removeDir(ctx, op, name)
+		err = rm.removeDir(ctx, op, name)
 	default:
-		err = u.remove(ctx, op, name)
+		err = rm.remove(ctx, op, name)
 	}
 	if err != nil {
 		return err
 	}
-	return u.keepParent(ctx, op, name)
+	return rm.markers.keepParent(ctx, op, name)
 }
 
 // removeDir removes the marker of a directory that has nothing else.
-func (u *UFS) removeDir(ctx context.Context, op, name string) error {
-	folder := u.folder(name)
+func (rm *remover) removeDir(ctx context.Context, op, name string) error {
+	folder := rm.folder(name)
 	var staged []string
 	var marks []store.Object
 	for next, more := (query{prefix: folder}), true; more; {
 		var keys []store.Object
 		var err error
-		if keys, next, more, err = u.page(ctx, op, name, next); err != nil {
+		if keys, next, more, err = rm.lister.page(ctx, op, name, next); err != nil {
 			return err
 		}
 		for _, o := range keys {
@@ -74,23 +74,23 @@ func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 			case ufs.IsStaged(rest):
 				staged = append(staged, name+"/"+rest)
 			default:
-				return u.failed(op, name, syscall.ENOTEMPTY, "")
+				return rm.failed(op, name, syscall.ENOTEMPTY, "")
 			}
 		}
 	}
 	for _, one := range staged {
-		if err := u.discard(ctx, op, one); err != nil && ufs.Errno(err) != syscall.ENOENT {
+		if err := rm.discard(ctx, op, one); err != nil && ufs.Errno(err) != syscall.ENOENT {
 			return err
 		}
 	}
-	defer u.markings.forget(func(other string) bool { return other == folder })
-	if err := u.removeKeys(ctx, op, marks); err != nil {
+	defer rm.lister.markings.forget(func(other string) bool { return other == folder })
+	if err := rm.removeKeys(ctx, op, marks); err != nil {
 		return err
 	}
-	if err := u.removeFolderMarker(ctx, op, name); err != nil {
+	if err := rm.removeFolderMarker(ctx, op, name); err != nil {
 		return err
 	}
-	return u.remove(ctx, op, name+"/")
+	return rm.remove(ctx, op, name+"/")
 }
 
 // remove removes one key; that it is not there is fine.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/ufs/object/store"
-	"goosefs/ufs/ufstest"
 )
 
 // Options and FromFile were released with types of minio-go. All else goes through the store's interface.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"goosefs/test/need"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 func TestObjectsThatTheStoreUnpacks(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"goosefs/test/need"
 	"goosefs/test/standin"
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 )
 
 // TestSuiteOfEachProfile runs the common suites against the stand-in of each profile. They run in real time, so the interval between

@@ -80,6 +80,9 @@ func (u *uploader) newUpload(ctx context.Context, name string) *upload {
 	return &upload{u: u, name: name, token: rand.Text(), plan: u.planParts(-1), ctx: ctx, cancel: cancel, slots: newPartSlots(ctx, u.opt.Parallel)}
 }
 
+// PartSize is the length of the longest file that [ufs.Create] sends in one request.
+func (u *uploader) PartSize() int64 { return u.planParts(-1).Part }
+
 // planParts plans the upload of a file whose length may not be known.
 func (u *uploader) planParts(length int64) partPlan {
 	return planParts(u.opt.PartSize, length, u.opt.EqualParts || u.equalParts.Load())

@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object/store"
-	"goosefs/ufs/ufstest"
 	"goosefs/ufs/uploads"
 )
 

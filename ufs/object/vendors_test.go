@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 )

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"goosefs/test/costest"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 // alone keeps the keys and the endpoint of whoever runs the tests out of them.

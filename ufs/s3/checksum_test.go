@@ -12,7 +12,8 @@ import (
 
 	"goosefs/test/objecttest"
 	"goosefs/test/s3test"
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
+	"goosefs/ufs"
 )
 
 // Parts have the cheapest checksum that the store confirms, and a part that is damaged on its way is sent again.
@@ -53,7 +54,7 @@ func TestChecksumsOfParts(t *testing.T) {
 			bucket, data := g.Bucket(t), ufstest.Bytes(6<<20)
 			u := mount(t, g, "s3://"+bucket, map[string]string{endpoint: proxy.URL, partSize: "5MB"}).UFS
 			for _, key := range []string{"first", "second"} {
-				w, err := u.Create(t.Context(), key, 0o644)
+				w, err := ufs.Create(t.Context(), u, key, 0o644)
 				if err == nil {
 					_, err = w.Write(data)
 				}

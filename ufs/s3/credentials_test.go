@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"goosefs/test/costest"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
 	"goosefs/ufs/object/keys"
 	"goosefs/ufs/options"
-	"goosefs/ufs/ufstest"
 )
 
 // standIn is STS, the agent of a container and the metadata service, on loopback. The id of the keys that it gives says how they were got.

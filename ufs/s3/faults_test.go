@@ -5,8 +5,8 @@ import (
 
 	"goosefs/test/objecttest"
 	"goosefs/test/s3test"
+	"goosefs/test/ufstest"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 func TestFaults(t *testing.T) {

@@ -21,9 +21,9 @@ import (
 	"time"
 
 	"goosefs/test/costest"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 // certificates is the variable that tells the test below, in a process of its own, where its certificates are.
@@ -134,7 +134,7 @@ func useAll(t *testing.T, u *object.UFS) {
 	ctx := t.Context()
 	for name, size := range map[string]int{"small": 1000, "large": 5<<20 + 1000} { // large is written and copied in parts
 		data := ufstest.Bytes(size)
-		w, err := u.Create(ctx, name, 0o644)
+		w, err := ufs.Create(ctx, u, name, 0o644)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,9 +16,9 @@ import (
 
 	"goosefs/test/s3test"
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/tags"
@@ -225,11 +225,11 @@ func TestOwnOldTagCostsNoRight(t *testing.T) {
 	tagAs(t, g, bucket, "theirs", "team")
 	_, options := startPolicy(t, g, rightsInManual(t, "read", "write", "use snapshots")...)
 	u := mount(t, g, "s3://"+bucket, options).UFS
-	noFault(t, u.Rename(ctx, "ours", "moved"))
+	noFault(t, ufstest.Rename(ctx, u, "ours", "moved"))
 	if got, err := g.Get(ctx, bucket, "moved"); !bytes.Equal(got, []byte("text")) {
 		t.Errorf("the bucket has %q: %v", got, err)
 	}
-	if err := u.Rename(ctx, "theirs", "other"); !ufs.Refused(err) {
+	if err := ufstest.Rename(ctx, u, "theirs", "other"); !ufs.Refused(err) {
 		t.Errorf("another program's tag is dropped: %v", err)
 	}
 }

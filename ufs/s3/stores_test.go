@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"goosefs/test/s3test"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 
 	"golang.org/x/sync/errgroup"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"goosefs/test/s3test"
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 
 	"github.com/minio/minio-go/v7"
 )

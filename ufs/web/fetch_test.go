@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 )
 
 // copyOf serves a file as one mirror does: with an ETag of its own.

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 func page(body string) http.HandlerFunc {

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"goosefs/internal/host"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 // The object of these tests: 10,000 bytes, of which [1000,3000) are asked for.

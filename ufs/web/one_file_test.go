@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"goosefs/ufs/ufstest"
+	"goosefs/test/ufstest"
 )
 
 // site has a directory /d/ with files, one of which has a name in Latin-1.

@@ -18,9 +18,9 @@ import (
 
 	"goosefs/internal/host"
 	"goosefs/test/need"
+	"goosefs/test/ufstest"
 	"goosefs/test/wait"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 	"goosefs/ufs/web"
 )
 

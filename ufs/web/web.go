@@ -183,26 +183,6 @@ func (u *UFS) Link() *link.Link { return u.client.Link }
 // Sequential reports whether the server answered the last ranged request with the whole file.
 func (u *UFS) Sequential() bool { return u.rangeless.Load() }
 
-// Create fails: a web directory cannot be written.
-func (u *UFS) Create(_ context.Context, name string, _ fs.FileMode) (ufs.Writer, error) {
-	return nil, u.readOnly("create", name)
-}
-
-// Mkdir fails: a web directory cannot be written.
-func (u *UFS) Mkdir(_ context.Context, name string, _ fs.FileMode) error {
-	return u.readOnly("mkdir", name)
-}
-
-// Remove fails: a web directory cannot be written.
-func (u *UFS) Remove(_ context.Context, name string) error { return u.readOnly("remove", name) }
-
-// Rename fails: a web directory cannot be written.
-func (u *UFS) Rename(_ context.Context, from, _ string) error { return u.readOnly("rename", from) }
-
-func (u *UFS) readOnly(op, name string) error {
-	return &fs.PathError{Op: op, Path: u.urlOf(strings.Trim(name, "/"), false).String(), Err: syscall.EROFS}
-}
-
 // clean is CleanName with an error that names the URL.
 func (u *UFS) clean(op, name string) (string, error) {
 	cleaned, err := ufs.CleanName(name)

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	"goosefs/ufs/link"
-	"goosefs/ufs/ufstest"
 )
 
 func TestNewRefuses(t *testing.T) {

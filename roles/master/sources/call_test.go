@@ -13,8 +13,8 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/test/mem"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 func TestLongListingsStarveNobody(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/test/mem"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 // downSource is an error of a source that is out of reach.

@@ -10,9 +10,9 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/test/standin"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
 	objects "goosefs/ufs/object"
-	"goosefs/ufs/ufstest"
 )
 
 // reopening is a leader whose store can be opened anew, and then knows nothing of the changes so far.

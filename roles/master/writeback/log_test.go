@@ -15,8 +15,8 @@ import (
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
 	"goosefs/test/mem"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 // stand is a Log whose leader applies commands to its metastore directly. It has no workers, so its files are small.

@@ -206,7 +206,7 @@ func (x *treeRemoval) add(info ufs.Info, v ufs.Version, why error) error {
 		if err := x.confirm(x.task); err != nil {
 			return err
 		}
-		return x.note([]error{x.store.plain.Remove(x.ctx, name)})
+		return x.note([]error{x.store.Remove(x.ctx, name)})
 	case info.Dir:
 		x.dirs = append(x.dirs, name)
 	default:

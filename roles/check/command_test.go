@@ -22,7 +22,7 @@ import (
 
 // broken is an under file system that does not do what it says.
 type broken struct {
-	ufs.UFS
+	*mem.UFS
 	keeps, replaces, shut, full bool
 }
 
@@ -34,25 +34,25 @@ func (b *broken) Remove(ctx context.Context, name string) error {
 	return b.UFS.Remove(ctx, name)
 }
 
-func (b *broken) Rename(ctx context.Context, from, to string) error {
+func (b *broken) MoveFile(ctx context.Context, from, to ufs.Object) (ufs.Info, error) {
 	if b.replaces {
-		return nil
+		return ufs.Info{}, nil
 	}
-	return b.UFS.Rename(ctx, from, to)
+	return b.UFS.MoveFile(ctx, from, to)
 }
 
-func (b *broken) Mkdir(ctx context.Context, name string, mode fs.FileMode) error {
+func (b *broken) PutDir(ctx context.Context, name string, mode fs.FileMode) error {
 	if b.shut {
 		return &fs.PathError{Op: "mkdir", Path: name, Err: syscall.EROFS}
 	}
-	return b.UFS.Mkdir(ctx, name, mode)
+	return b.UFS.PutDir(ctx, name, mode)
 }
 
-func (b *broken) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
+func (b *broken) Begin(ctx context.Context, d ufs.Draft) (string, error) {
 	if b.full {
-		return nil, &fs.PathError{Op: "create", Path: name, Err: syscall.ENOSPC}
+		return "", &fs.PathError{Op: "create", Path: d.Name, Err: syscall.ENOSPC}
 	}
-	return b.UFS.Create(ctx, name, mode)
+	return b.UFS.Begin(ctx, d)
 }
 
 func run(u ufs.UFS, words ...string) (out string, code int) {

@@ -124,8 +124,8 @@ func (s scene) land(w *Splicing) ufs.Object {
 	must(s.t, w.Finish())
 	_, err := s.c.Landed(s.ctx, w.Draft, w.Receipt)
 	WantErrno(s.t, err, syscall.ENOENT)
-	made := s.complete(w.Draft, w.Upload, w.Receipt)
-	s.twice(made.Name, func() (ufs.Info, error) { return s.c.Landed(s.ctx, w.Draft, w.Receipt) })
+	made := s.Complete(w.Draft, w.Upload, w.Receipt)
+	s.Twice(made.Name, func() (ufs.Info, error) { return s.c.Landed(s.ctx, w.Draft, w.Receipt) })
 	w.Check(s.f.UFS)
 	return made
 }
@@ -133,7 +133,7 @@ func (s scene) land(w *Splicing) ufs.Object {
 func (s scene) splice() {
 	const name = "d/f ü%+?"
 	data, short := Bytes(longRange), Bytes(1000)
-	f, other := s.theirs(name, string(data)), s.theirs("other", string(short))
+	f, other := s.Theirs(name, string(data)), s.Theirs("other", string(short))
 
 	appended := s.splicing(name, f.Version).Splice(f, data, 0, len(data)).Write(short)
 	f, data = s.land(appended), appended.Want
@@ -151,7 +151,7 @@ func (s scene) splice() {
 // spliceMoved wants Splice to take the version from before a move if Open does.
 func (s scene) spliceMoved() {
 	w, data := s.splicing("g", ""), Bytes(longRange)
-	old := s.large("old", "", string(data))
+	old := s.Large("old", "", string(data))
 	_, err := s.c.MoveFile(s.ctx, old, ufs.Object{Name: "f"})
 	must(s.t, err)
 	w.Splice(ufs.Object{Name: "f", Version: old.Version}, data, 0, len(data))
@@ -164,8 +164,8 @@ func (s scene) spliceMoved() {
 
 func (s scene) spliceStale() {
 	data := []byte("the first")
-	f := s.theirs("f", string(data))
-	s.theirs("f", "the other")
+	f := s.Theirs("f", string(data))
+	s.Theirs("f", "the other")
 	if s.f.Kept {
 		s.land(s.splicing("g", "").Splice(f, data, 4, 5))
 		return
@@ -179,7 +179,7 @@ func (s scene) spliceStale() {
 func (s scene) spliceWhileChanged() {
 	data := Bytes(longRange)
 	for name, racing := range map[string]bool{"between": false, "beside": true} {
-		f := s.theirs(name, string(data))
+		f := s.Theirs(name, string(data))
 		w := s.splicing(name+".copy", "").Splice(f, data, 0, len(data))
 		var owner sync.WaitGroup
 		owner.Go(func() { s.f.Put(s.t, name, bytes.Repeat([]byte("x"), len(data))) })
@@ -193,13 +193,13 @@ func (s scene) spliceWhileChanged() {
 			continue
 		}
 		must(s.t, err)
-		s.complete(w.Draft, w.Upload, w.Receipt)
+		s.Complete(w.Draft, w.Upload, w.Receipt)
 		w.Check(s.f.UFS)
 	}
 }
 
 func (s scene) spliceRefused() {
-	f := s.theirs("f", "ten bytes.")
+	f := s.Theirs("f", "ten bytes.")
 	for _, bad := range []struct {
 		from   ufs.Object
 		off, n int64
@@ -225,7 +225,7 @@ func (s scene) spliceCanceled() {
 		s.t.Skip("does not apply: blocks cannot be canceled")
 	}
 	w, data := s.splicing("g", ""), Bytes(longRange)
-	f := s.theirs("f", string(data))
+	f := s.Theirs("f", string(data))
 	must(s.t, s.c.Cancel(s.ctx, w.Draft, w.Upload))
 	for range 7 { // more parts than go up at once
 		must(s.t, w.splicer.Splice(s.ctx, f, 0, longRange))

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"goosefs/test/mem"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 func TestFaultyByPlan(t *testing.T) {
@@ -52,9 +52,9 @@ func TestFaultyByPlan(t *testing.T) {
 	}
 	_, err := u.Open(ctx, "dir/g", "v", 0, 1)
 	ufstest.WantErrno(t, err, syscall.ESTALE)
-	_, err = u.Create(ctx, "no", 0o644)
+	_, err = ufs.Create(ctx, u, "no", 0o644)
 	ufstest.WantErrno(t, err, syscall.EACCES)
-	w, err := u.Create(ctx, "w", 0o644)
+	w, err := ufs.Create(ctx, u, "w", 0o644)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,9 +64,9 @@ func TestFaultyByPlan(t *testing.T) {
 	ufstest.WantErrno(t, err, syscall.ENOSPC)
 	_, err = u.Stat(ctx, "w")
 	ufstest.WantErrno(t, err, syscall.ENOENT)
-	ufstest.WantErrno(t, u.Mkdir(ctx, "d", 0o755), syscall.EROFS)
+	ufstest.WantErrno(t, u.PutDir(ctx, "d", 0o755), syscall.EROFS)
 	ufstest.WantErrno(t, u.Remove(ctx, "d"), syscall.EROFS)
-	ufstest.WantErrno(t, u.Rename(ctx, "d", "e"), syscall.EROFS)
+	ufstest.WantErrno(t, u.MoveDir(ctx, "d", "e", nil), syscall.EROFS)
 	if u.Calls("stat") != 5 || u.Calls("read") != 3 {
 		t.Errorf("%d stats, %d reads", u.Calls("stat"), u.Calls("read"))
 	}

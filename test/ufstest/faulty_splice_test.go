@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"goosefs/test/mem"
+	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/ufstest"
 )
 
 // wholeFiles is a source whose fillers do not splice.

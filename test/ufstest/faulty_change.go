@@ -9,7 +9,7 @@ import (
 	"goosefs/ufs"
 )
 
-// The calls of a [ufs.Changer] meet the faults of the calls that they stand for:
+// The calls of a [ufs.Changer] meet the faults of these operations:
 //
 //	PutFile                     create, write, commit
 //	Begin; Filler.Write         create; write
@@ -18,6 +18,7 @@ import (
 //	PutDir                      mkdir
 //	MoveFile, MoveDir           rename, by the old name
 //	RemoveFiles, RemoveDirs     remove, for each name
+//	Remove                      remove
 //	RemoveMoved                 remove, by the old name
 //	Landed, Moved               stat
 //	Fill, Cancel, SetAttributes fill, cancel, setattr
@@ -248,4 +249,13 @@ func (f *FaultyUFS) SetAttributes(ctx context.Context, o ufs.Object, mode *fs.Fi
 		return c.Moved(ctx, o.Name, o.Version)
 	}
 	return f.inner.Stat(ctx, o.Name)
+}
+
+// Remove implements [ufs.Changer].
+func (f *FaultyUFS) Remove(ctx context.Context, name string) error {
+	c, err := f.changer(name, "remove")
+	if err != nil {
+		return err
+	}
+	return c.Remove(ctx, name)
 }

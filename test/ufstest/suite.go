@@ -1,5 +1,6 @@
 // Package ufstest is the suite that every kind of under file system passes, and
 // under file systems that misbehave as planned (Faulty, Slow), for the tests of whoever uses one.
+// The part of the suite that goosefs check also runs is in package contract.
 //
 // A kind's test is one call:
 //
@@ -18,7 +19,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/contract"
 )
 
 // Fixture is one empty source, seen from both sides: through the UFS, and by its owner.
@@ -47,26 +48,21 @@ type Fixture struct {
 	Modeless bool // the source keeps no permissions
 	Kept     bool // the source keeps what was replaced or removed: it can be read by its version
 	Blocks   bool // uploads are blocks that are staged for a name: they cannot be canceled, and any write of the name ends them
+}
 
-	mayNotAbort bool // its credentials may lack the right to abort uploads, without which files are stored all the same
+// scene returns the fixture as the tests of package contract take it.
+func (f Fixture) scene(t testing.TB) contract.Scene {
+	changer, _ := f.UFS.(ufs.Changer)
+	return contract.Scene{T: t, UFS: f.UFS, Changer: changer, Kept: f.Kept, Owner: contract.Owner{
+		Put:    func(name string, data []byte) { f.Put(t, name, data) },
+		Mkdir:  func(name string) { f.Mkdir(t, name) },
+		Remove: func(name string) { f.Remove(t, name) },
+	}}
 }
 
 // wantMode is whether a mode is the one that was given.
 func (f Fixture) wantMode(got, given fs.FileMode) bool {
 	return got == given || f.Modeless && got == 0
-}
-
-// wantOld wants a range of a version that was replaced or removed to be refused or, where it is kept, to be what it was.
-func (f Fixture) wantOld(t testing.TB, name string, old ufs.Info, data []byte, off, n int64, errnos ...syscall.Errno) {
-	t.Helper()
-	got, err := Read(t.Context(), f.UFS, name, old.Version, off, n)
-	if f.Kept && err == nil {
-		if !bytes.Equal(got, data[off:off+n]) {
-			t.Errorf("the old version of %s: other bytes", name)
-		}
-		return
-	}
-	WantErrno(t, err, errnos...)
 }
 
 // Folder gives the owner's hands for sources that are served from a local folder.
@@ -117,11 +113,11 @@ type readTest struct {
 }
 
 func readTests() []readTest {
-	return []readTest{
-		{"Stat", testStat}, {"List", testList}, {"OddNames", testOddNames}, {"BadNames", testBadNames},
-		{"Ranges", testRanges}, {"Change", testChange}, {"Gone", testGone}, {"Cancel", testCancel},
-		{"Concurrent", testConcurrent},
+	tests := []readTest{{"List", testList}, {"OddNames", testOddNames}, {"BadNames", testBadNames}, {"Cancel", testCancel}, {"Concurrent", testConcurrent}}
+	for _, test := range contract.ReadTests() {
+		tests = append(tests, readTest{test.Name, func(t testing.TB, f Fixture) { test.Run(f.scene(t)) }})
 	}
+	return tests
 }
 
 // Run runs the suite; open makes a fresh, empty source each time.
@@ -138,7 +134,7 @@ func Run(t *testing.T, open func(t *testing.T) Fixture) {
 	for _, test := range readTests() {
 		run(test.name, func(t *testing.T, f Fixture) { test.run(t, f) })
 	}
-	if w, err := open(t).UFS.Create(t.Context(), "probe", 0o644); ufs.Errno(err) == syscall.EROFS {
+	if w, err := ufs.Create(t.Context(), open(t).UFS, "probe", 0o644); ufs.Errno(err) == syscall.EROFS {
 		t.Run("ReadOnly", func(t *testing.T) { testReadOnly(t, open(t)) })
 		return
 	} else if err == nil {
@@ -149,78 +145,11 @@ func Run(t *testing.T, open func(t *testing.T) Fixture) {
 	}
 }
 
-// WantErrno fails the test unless err is a PathError with one of the errnos and a full path.
-func WantErrno(t testing.TB, err error, want ...syscall.Errno) {
-	t.Helper()
-	var path *fs.PathError
-	switch {
-	case err == nil:
-		t.Fatalf("no error, want %v", want)
-	case !errors.As(err, &path):
-		t.Fatalf("%T is not a PathError: %v", err, err)
-	case !slices.Contains(want, ufs.Errno(err)):
-		t.Fatalf("errno %d (%v), want %v: %v", ufs.Errno(err), ufs.Errno(err), want, err)
-	case !strings.Contains(path.Path, "/"):
-		t.Fatalf("the error does not name the full path: %v", err)
-	}
-}
-
-// Collect lists a directory by name.
-func Collect(ctx context.Context, u ufs.UFS, name string) (map[string]ufs.Info, error) {
-	all := map[string]ufs.Info{}
-	for info, err := range u.List(ctx, name) {
-		if err != nil {
-			return all, err
-		}
-		if info.Omitted != nil {
-			continue
-		}
-		if _, twice := all[info.Name]; twice {
-			return all, fmt.Errorf("%q was listed twice", info.Name)
-		}
-		all[info.Name] = info
-	}
-	return all, nil
-}
-
-// Read reads a range of one version.
-func Read(ctx context.Context, u ufs.UFS, name string, v ufs.Version, off, n int64) ([]byte, error) {
-	r, err := u.Open(ctx, name, v, off, n)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	return io.ReadAll(r)
-}
-
 func stat(t testing.TB, u ufs.UFS, name string) ufs.Info {
 	t.Helper()
 	info, err := u.Stat(t.Context(), name)
 	must(t, err)
 	return info
-}
-
-func testStat(t testing.TB, f Fixture) {
-	f.Put(t, "dir/file.bin", Bytes(1234))
-	f.Mkdir(t, "dir/sub")
-	if info := stat(t, f.UFS, "dir/file.bin"); info.Dir || info.Size != 1234 || info.Name != "file.bin" || info.Version == "" {
-		t.Errorf("a file: %+v", info)
-	}
-	if info := stat(t, f.UFS, "dir/sub"); !info.Dir || info.Name != "sub" || info.Version != "" {
-		t.Errorf("a folder: %+v", info)
-	}
-	if info := stat(t, f.UFS, ""); !info.Dir || info.Name != "" {
-		t.Errorf("the base: %+v", info)
-	}
-	if a, b := stat(t, f.UFS, "dir/file.bin"), stat(t, f.UFS, "/dir/file.bin/"); a.Version != b.Version {
-		t.Errorf("two looks at one file: versions %q and %q", a.Version, b.Version)
-	}
-	for _, name := range []string{"none", "none/deeper", "dir/none"} {
-		_, err := f.UFS.Stat(t.Context(), name)
-		WantErrno(t, err, syscall.ENOENT)
-	}
-	_, err := f.UFS.Stat(t.Context(), "dir/file.bin/below")
-	WantErrno(t, err, syscall.ENOENT, syscall.ENOTDIR, syscall.EACCES)
 }
 
 func testList(t testing.TB, f Fixture) {
@@ -313,89 +242,6 @@ func testBadNames(t testing.TB, f Fixture) {
 	WantErrno(t, err, syscall.ENAMETOOLONG)
 }
 
-func testRanges(t testing.TB, f Fixture) {
-	const size = 300_000
-	data := Bytes(size)
-	f.Put(t, "data.bin", data)
-	f.Put(t, "zero", nil)
-	v := stat(t, f.UFS, "data.bin").Version
-	for _, r := range [][2]int64{{0, size}, {0, 1}, {size - 1, 1}, {1, size - 1}, {0, size - 1}, {65536, 65536}, {12345, 1}, {size, 0}, {0, 0}, {100, 0}} {
-		got, err := Read(t.Context(), f.UFS, "data.bin", v, r[0], r[1])
-		if err != nil || !bytes.Equal(got, data[r[0]:r[0]+r[1]]) {
-			t.Errorf("%d bytes from %d: got %d bytes, %v", r[1], r[0], len(got), err)
-		}
-	}
-	for _, r := range [][2]int64{{-1, 1}, {0, -1}, {0, size + 1}, {size, 1}, {size + 1, 0}, {1 << 62, 1 << 62}} {
-		_, err := Read(t.Context(), f.UFS, "data.bin", v, r[0], r[1])
-		WantErrno(t, err, syscall.EINVAL)
-	}
-	_, err := Read(t.Context(), f.UFS, "data.bin", "", 0, 1)
-	WantErrno(t, err, syscall.EINVAL)
-	zero := stat(t, f.UFS, "zero")
-	if got, err := Read(t.Context(), f.UFS, "zero", zero.Version, 0, 0); err != nil || len(got) != 0 || zero.Size != 0 {
-		t.Errorf("an empty file: %d bytes, %v, %+v", len(got), err, zero)
-	}
-	for off := int64(0); off < size; off += 50_000 { // in order, as a fill does
-		got, err := Read(t.Context(), f.UFS, "data.bin", v, off, 50_000)
-		if err != nil || !bytes.Equal(got, data[off:off+50_000]) {
-			t.Errorf("in order from %d: got %d bytes, %v", off, len(got), err)
-		}
-	}
-	r, err := f.UFS.Open(t.Context(), "data.bin", v, 0, size) // abandoned halfway
-	must(t, err)
-	_, err = io.ReadFull(r, make([]byte, 1000))
-	must(t, err)
-	r.Close()
-	if _, err := r.Read(make([]byte, 1)); err == nil || err == io.EOF {
-		t.Errorf("a read after Close: %v", err)
-	}
-}
-
-func testChange(t testing.TB, f Fixture) {
-	was := Bytes(5000)
-	f.Put(t, "f", was)
-	old := stat(t, f.UFS, "f")
-	next := Bytes(6000)
-	f.Put(t, "f", next)
-	now := stat(t, f.UFS, "f")
-	if now.Version == old.Version || now.Size != 6000 {
-		t.Fatalf("after the change %+v, before %+v", now, old)
-	}
-	for _, r := range [][2]int64{{0, 5000}, {0, 10}, {4990, 10}} {
-		f.wantOld(t, "f", old, was, r[0], r[1], syscall.ESTALE)
-	}
-	got, err := Read(t.Context(), f.UFS, "f", now.Version, 10, 5990)
-	if err != nil || !bytes.Equal(got, next[10:]) {
-		t.Errorf("the new version: %d bytes, %v", len(got), err)
-	}
-	if now.Weak {
-		return // a change that keeps the length is not promised to be seen
-	}
-	f.Put(t, "f", slices.Repeat([]byte{1}, 6000))
-	f.wantOld(t, "f", now, next, 0, 6000, syscall.ESTALE)
-	f.wantOld(t, "f", now, next, 100, 200, syscall.ESTALE)
-}
-
-func testGone(t testing.TB, f Fixture) {
-	data := Bytes(5000)
-	f.Put(t, "dir/f", data)
-	f.Put(t, "dir/g", Bytes(10))
-	info := stat(t, f.UFS, "dir/f")
-	f.Remove(t, "dir/f")
-	f.wantOld(t, "dir/f", info, data, 0, 5000, syscall.ENOENT, syscall.ESTALE)
-	_, err := f.UFS.Stat(t.Context(), "dir/f")
-	WantErrno(t, err, syscall.ENOENT)
-	all, err := Collect(t.Context(), f.UFS, "dir")
-	if err != nil || len(all) != 1 {
-		t.Errorf("listed %v, %v", all, err)
-	}
-	f.Remove(t, "dir")
-	_, err = Collect(t.Context(), f.UFS, "dir")
-	WantErrno(t, err, syscall.ENOENT)
-	f.Mkdir(t, "dir/f") // a folder under the name of a file
-	f.wantOld(t, "dir/f", info, data, 0, 5000, syscall.EISDIR, syscall.ESTALE, syscall.ENOENT)
-}
-
 func testCancel(t testing.TB, f Fixture) {
 	f.Put(t, "f", Bytes(1<<20))
 	info := stat(t, f.UFS, "f")
@@ -440,12 +286,44 @@ func testConcurrent(t testing.TB, f Fixture) {
 	wait.Wait()
 }
 
-// Bytes are n bytes in which no two ranges of 8 look alike.
-func Bytes(n int) []byte {
-	random := rand.New(rand.NewPCG(uint64(n), 99))
-	b := make([]byte, n)
-	for i := range b {
-		b[i] = byte(random.Uint32())
+// Rename moves a file or a directory to a name that is free, by all the calls that this takes.
+func Rename(ctx context.Context, u ufs.UFS, from, to string) error {
+	c := u.(ufs.Changer)
+	info, err := u.Stat(ctx, from)
+	if err != nil {
+		return err
 	}
-	return b
+	if info.Dir {
+		if err = c.MoveDir(ctx, from, to, nil); err == nil {
+			_, err = c.RemoveMoved(ctx, from, to, nil)
+		}
+		return err
+	}
+	old := ufs.Object{Name: from, Version: info.Version}
+	if _, err = c.MoveFile(ctx, old, ufs.Object{Name: to}); err == nil && c.Copies() {
+		err = c.RemoveFiles(ctx, []ufs.Object{old})[0]
+	}
+	return err
 }
+
+// WantErrno is [contract.WantErrno]. It and the next four spare tests a second import.
+func WantErrno(t testing.TB, err error, want ...syscall.Errno) {
+	t.Helper()
+	contract.WantErrno(t, err, want...)
+}
+
+// Collect is [contract.Collect].
+func Collect(ctx context.Context, u ufs.UFS, name string) (map[string]ufs.Info, error) {
+	return contract.Collect(ctx, u, name)
+}
+
+// Read is [contract.Read].
+func Read(ctx context.Context, u ufs.UFS, name string, v ufs.Version, off, n int64) ([]byte, error) {
+	return contract.Read(ctx, u, name, v, off, n)
+}
+
+// Bytes is [contract.Bytes].
+func Bytes(n int) []byte { return contract.Bytes(n) }
+
+// Draft is [contract.Draft].
+func Draft(name string, over ufs.Version) ufs.Draft { return contract.Draft(name, over) }

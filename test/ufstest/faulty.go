@@ -14,7 +14,7 @@ import (
 
 // Fault is one planned misbehaviour.
 type Fault struct {
-	Op    string // stat, list, open, read (of an opened body), create, write, commit, mkdir, remove, rename, or see faulty_change.go; "" any
+	Op    string // stat, list, open, read (of an opened body), or one of those in faulty_change.go; "" any
 	Name  string // a pattern of path.Match; "" any
 	Skip  int    // calls of that kind that go well first
 	Times int    // calls that fail then; 0: all
@@ -154,65 +154,6 @@ func (b *brokenBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p[:min(int64(len(p)), b.left)])
 	b.left -= int64(n)
 	return n, err
-}
-
-// Create implements ufs.UFS.
-func (f *FaultyUFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	if err := f.fail("create", name); err != nil {
-		return nil, err
-	}
-	w, err := f.inner.Create(ctx, name, mode)
-	if err != nil {
-		return nil, err
-	}
-	return &faultyWriter{Writer: w, f: f, name: name}, nil
-}
-
-type faultyWriter struct {
-	ufs.Writer
-	f    *FaultyUFS
-	name string
-}
-
-// Write implements io.Writer.
-func (w *faultyWriter) Write(p []byte) (int, error) {
-	if err := w.f.fail("write", w.name); err != nil {
-		return 0, err
-	}
-	return w.Writer.Write(p)
-}
-
-// Commit implements ufs.Writer. When it fails, the object is forgotten.
-func (w *faultyWriter) Commit(ctx context.Context) (ufs.Info, error) {
-	if err := w.f.fail("commit", w.name); err != nil {
-		w.Abort()
-		return ufs.Info{}, err
-	}
-	return w.Writer.Commit(ctx)
-}
-
-// Mkdir implements ufs.UFS.
-func (f *FaultyUFS) Mkdir(ctx context.Context, name string, mode fs.FileMode) error {
-	if err := f.fail("mkdir", name); err != nil {
-		return err
-	}
-	return f.inner.Mkdir(ctx, name, mode)
-}
-
-// Remove implements ufs.UFS.
-func (f *FaultyUFS) Remove(ctx context.Context, name string) error {
-	if err := f.fail("remove", name); err != nil {
-		return err
-	}
-	return f.inner.Remove(ctx, name)
-}
-
-// Rename implements ufs.UFS.
-func (f *FaultyUFS) Rename(ctx context.Context, from, to string) error {
-	if err := f.fail("rename", from); err != nil {
-		return err
-	}
-	return f.inner.Rename(ctx, from, to)
 }
 
 // Slowness is how a source is slow.

@@ -2,10 +2,12 @@ package ufstest
 
 import (
 	"bytes"
+	"errors"
 	"io/fs"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"goosefs/ufs"
 )
@@ -17,24 +19,21 @@ type writeTest struct {
 
 func writeTests() []writeTest {
 	return []writeTest{
-		{"Create", testCreate}, {"Abort", testAbort}, {"Replace", testReplace}, {"MkdirRemove", testMkdirRemove}, {"Rename", testRename},
+		{"Create", testCreate}, {"Abort", testAbort}, {"Replace", testReplace}, {"MkdirRemove", testMkdirRemove},
 		{"Staged", testStaged}, {"ListAll", testListAll}, {"Trees", testTrees},
 	}
 }
 
 func testReadOnly(t *testing.T, f Fixture) {
 	f.Put(t, "f", []byte("x"))
-	_, err := f.UFS.Create(t.Context(), "new", 0o644)
+	_, err := ufs.Create(t.Context(), f.UFS, "new", 0o644)
 	WantErrno(t, err, syscall.EROFS)
-	WantErrno(t, f.UFS.Mkdir(t.Context(), "new", 0o755), syscall.EROFS)
-	WantErrno(t, f.UFS.Remove(t.Context(), "f"), syscall.EROFS)
-	WantErrno(t, f.UFS.Rename(t.Context(), "f", "g"), syscall.EROFS)
 }
 
 // write makes an object through the UFS.
 func write(t testing.TB, u ufs.UFS, name string, data []byte, mode fs.FileMode) ufs.Info {
 	t.Helper()
-	w, err := u.Create(t.Context(), name, mode)
+	w, err := ufs.Create(t.Context(), u, name, mode)
 	must(t, err)
 	for len(data) > 0 {
 		n := min(len(data), 1000)
@@ -49,7 +48,7 @@ func write(t testing.TB, u ufs.UFS, name string, data []byte, mode fs.FileMode) 
 
 func testCreate(t *testing.T, f Fixture) {
 	data := Bytes(10_000)
-	w, err := f.UFS.Create(t.Context(), "f", 0o640)
+	w, err := ufs.Create(t.Context(), f.UFS, "f", 0o640)
 	must(t, err)
 	_, err = w.Write(data)
 	must(t, err)
@@ -76,21 +75,21 @@ func testCreate(t *testing.T, f Fixture) {
 	if empty := write(t, f.UFS, "empty", nil, 0o644); empty.Size != 0 {
 		t.Errorf("an empty object: %+v", empty)
 	}
-	_, err = f.UFS.Create(t.Context(), "none/f", 0o644)
+	_, err = ufs.Create(t.Context(), f.UFS, "none/f", 0o644)
 	WantErrno(t, err, syscall.ENOENT)
-	_, err = f.UFS.Create(t.Context(), "f/below", 0o644)
+	_, err = ufs.Create(t.Context(), f.UFS, "f/below", 0o644)
 	WantErrno(t, err, syscall.ENOTDIR)
-	_, err = f.UFS.Create(t.Context(), "", 0o644)
+	_, err = ufs.Create(t.Context(), f.UFS, "", 0o644)
 	WantErrno(t, err, syscall.EBUSY)
 	f.Mkdir(t, "dir")
-	_, err = f.UFS.Create(t.Context(), "dir", 0o644)
+	_, err = ufs.Create(t.Context(), f.UFS, "dir", 0o644)
 	WantErrno(t, err, syscall.EISDIR)
 }
 
 func testAbort(t *testing.T, f Fixture) {
 	f.Put(t, "kept", []byte("old"))
 	for _, name := range []string{"new", "kept"} {
-		w, err := f.UFS.Create(t.Context(), name, 0o644)
+		w, err := ufs.Create(t.Context(), f.UFS, name, 0o644)
 		must(t, err)
 		_, err = w.Write([]byte("half"))
 		must(t, err)
@@ -103,7 +102,7 @@ func testAbort(t *testing.T, f Fixture) {
 		t.Errorf("after two Aborts: %v, %v", all, err)
 	}
 	f.Mkdir(t, "dir")
-	w, err := f.UFS.Create(t.Context(), "dir/f", 0o644)
+	w, err := ufs.Create(t.Context(), f.UFS, "dir/f", 0o644)
 	must(t, err)
 	f.Remove(t, "dir") // the folder goes away under the writer
 	_, err = w.Commit(t.Context())
@@ -116,55 +115,30 @@ func testReplace(t *testing.T, f Fixture) {
 	if first.Version == second.Version || stat(t, f.UFS, "f").Size != 200 {
 		t.Errorf("first %+v, second %+v", first, second)
 	}
-	f.wantOld(t, "f", first, Bytes(100), 0, 100, syscall.ESTALE)
+	f.scene(t).WantOld("f", first, Bytes(100), 0, 100, syscall.ESTALE)
 }
 
 func testMkdirRemove(t *testing.T, f Fixture) {
-	u, ctx := f.UFS, t.Context()
-	must(t, u.Mkdir(ctx, "d", 0o750))
+	u, c, ctx := f.UFS, f.UFS.(ufs.Changer), t.Context()
+	must(t, c.PutDir(ctx, "d", 0o750))
 	if info := stat(t, u, "d"); !info.Dir || !f.wantMode(info.Mode, 0o750) {
 		t.Errorf("the new folder: %+v", info)
 	}
-	WantErrno(t, u.Mkdir(ctx, "d", 0o755), syscall.EEXIST)
-	WantErrno(t, u.Mkdir(ctx, "none/d", 0o755), syscall.ENOENT)
 	write(t, u, "d/f", []byte("x"), 0o644)
-	WantErrno(t, u.Mkdir(ctx, "d/f", 0o755), syscall.EEXIST)
-	WantErrno(t, u.Mkdir(ctx, "d/f/g", 0o755), syscall.ENOTDIR)
-	WantErrno(t, u.Remove(ctx, "d"), syscall.ENOTEMPTY)
-	must(t, u.Remove(ctx, "d/f"))
-	WantErrno(t, u.Remove(ctx, "d/f"), syscall.ENOENT)
-	must(t, u.Remove(ctx, "d"))
+	WantErrno(t, c.Remove(ctx, "d"), syscall.ENOTEMPTY)
+	must(t, c.Remove(ctx, "d/f"))
+	WantErrno(t, c.Remove(ctx, "d/f"), syscall.ENOENT)
+	must(t, c.Remove(ctx, "d"))
 	_, err := u.Stat(ctx, "d")
 	WantErrno(t, err, syscall.ENOENT)
-	WantErrno(t, u.Remove(ctx, ""), syscall.EBUSY)
-}
-
-func testRename(t *testing.T, f Fixture) {
-	u, ctx := f.UFS, t.Context()
-	data := Bytes(300)
-	write(t, u, "a", data, 0o644)
-	write(t, u, "b", []byte("b"), 0o644)
-	must(t, u.Mkdir(ctx, "d", 0o755))
-	WantErrno(t, u.Rename(ctx, "a", "b"), syscall.EEXIST)
-	WantErrno(t, u.Rename(ctx, "none", "c"), syscall.ENOENT)
-	WantErrno(t, u.Rename(ctx, "a", "none/c"), syscall.ENOENT)
-	WantErrno(t, u.Rename(ctx, "d", "d/e"), syscall.EINVAL)
-	must(t, u.Rename(ctx, "a", "d/c"))
-	must(t, u.Rename(ctx, "d", "e"))
-	info := stat(t, u, "e/c")
-	got, err := Read(ctx, u, "e/c", info.Version, 0, info.Size)
-	if err != nil || !bytes.Equal(got, data) {
-		t.Errorf("after two renames: %d bytes, %v", len(got), err)
-	}
-	_, err = u.Stat(ctx, "a")
-	WantErrno(t, err, syscall.ENOENT)
+	WantErrno(t, c.Remove(ctx, ""), syscall.EBUSY)
 }
 
 // What waits under a staged name is no part of a listing, and in nobody's way.
 func testStaged(t *testing.T, f Fixture) {
-	u, ctx := f.UFS, t.Context()
-	must(t, ufs.MkdirAll(ctx, u, "a/b"))
-	must(t, ufs.MkdirAll(ctx, u, "a/b"))
+	u, c, ctx := f.UFS, f.UFS.(ufs.Changer), t.Context()
+	must(t, c.PutDir(ctx, "a/b", 0o755))
+	must(t, c.PutDir(ctx, "a/b", 0o755))
 	staged := ufs.Staged("a/b/f", 0x1ffffff)
 	data := Bytes(500)
 	write(t, u, staged, data, 0o644)
@@ -175,9 +149,8 @@ func testStaged(t *testing.T, f Fixture) {
 		t.Errorf("staged: %+v", info)
 	}
 	write(t, u, "a/b/f", data, 0o644)
-	WantErrno(t, ufs.MkdirAll(ctx, u, "a/b/f/g"), syscall.ENOTDIR)
-	must(t, u.Remove(ctx, "a/b/f"))
-	must(t, u.Remove(ctx, "a/b"))
+	must(t, c.Remove(ctx, "a/b/f"))
+	must(t, c.Remove(ctx, "a/b"))
 	_, err := u.Stat(ctx, "a/b")
 	WantErrno(t, err, syscall.ENOENT)
 }
@@ -218,4 +191,58 @@ func testListAll(t *testing.T, f Fixture) {
 	for _, err := range u.ListAll(t.Context(), "none") {
 		WantErrno(t, err, syscall.ENOENT)
 	}
+}
+
+// testTrees removes a directory by [ufs.Trees], which is interrupted and repeated.
+func testTrees(t *testing.T, f Fixture) {
+	u, c := f.UFS, f.UFS.(ufs.Changer)
+	trees, able := u.(ufs.Trees)
+	if !able {
+		return
+	}
+	ctx := t.Context()
+	interrupted := errors.New("interrupted")
+	must(t, c.PutDir(ctx, "top/a/b", 0o755))
+	must(t, c.PutDir(ctx, "top/empty", 0o755))
+	write(t, u, "top/a/b/f", Bytes(10), 0o644)
+	write(t, u, "top/a.txt", Bytes(20), 0o644)
+	if err := trees.RemoveTree(ctx, "top", time.Time{}, true, func(int) error { return interrupted }); !errors.Is(err, interrupted) {
+		t.Fatalf("the removal was not interrupted: %v", err)
+	}
+	goOn := func(int) error { return nil }
+	must(t, trees.RemoveTree(ctx, "top", stat(t, u, "top/a.txt").ModTime.Add(-time.Hour), false, goOn))
+	stat(t, u, "top/a.txt") // it is newer
+	for _, hidden := range []bool{false, true} {
+		must(t, trees.RemoveTree(ctx, "top", time.Time{}, hidden, goOn))
+		_, err := u.Stat(ctx, "top/a.txt")
+		WantErrno(t, err, syscall.ENOENT)
+	}
+	if !f.Kept {
+		_, err := u.Stat(ctx, "top")
+		WantErrno(t, err, syscall.ENOENT)
+	}
+}
+
+// Tree lists all that is below a directory, by path. It wants each entry once, and each directory right before all that is below it.
+func Tree(t testing.TB, u ufs.Flat, dir string) map[string]ufs.Info {
+	t.Helper()
+	all := map[string]ufs.Info{}
+	in := "" // the deepest directory that the listing has not left
+	for info, err := range u.ListAll(t.Context(), dir) {
+		must(t, err)
+		if ufs.Errno(info.Omitted) == syscall.EILSEQ {
+			continue
+		}
+		parent := ufs.Parent(info.Name)
+		for in != "" && in != parent {
+			in = ufs.Parent(in)
+		}
+		if _, twice := all[info.Name]; twice || in != parent {
+			t.Fatalf("%s comes twice (%v), or not within its directory", info.Name, twice)
+		}
+		if all[info.Name] = info; info.Dir {
+			in = info.Name
+		}
+	}
+	return all
 }

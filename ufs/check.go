@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// FORMERLY Package proof is what goosefs check and the sources that it examines say to each other.
+// goosefs check and the sources that it examines talk to each other in a [Check] and its [Finding].
 
 // CheckDirPrefix begins the name of the directory that a run writes into.
 const CheckDirPrefix = "goosefs-test-"

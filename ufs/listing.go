@@ -18,7 +18,7 @@ type ListPage struct {
 	Last    bool
 }
 
-// Pager is an ability of a source whose listings are sorted, as the package describes.
+// Pager is an ability of a source whose listings are sorted, as described at [Cursor].
 type Pager interface {
 	// ListPages is [UFS.List], or with flat [Flat.ListAll], as its pages arrive. It leaves out the keys up to after, which is a path
 	// below the directory. The directories that contain after are then incomplete. It fails with ENOTSUP if it cannot start there.
@@ -28,13 +28,13 @@ type Pager interface {
 type inPages struct{}
 
 // InPages returns a context in which a client lists a directory page by page. The first names then come before the source has sent the
-// last, and the cost ends with the reading. In return, a large listing is not of one instant, and has the order of this package.
+// last, and the cost ends with the reading. In return, a large listing is not of one instant, and has the order of a [Cursor].
 func InPages(ctx context.Context) context.Context { return context.WithValue(ctx, inPages{}, true) }
 
 // WantsPages reports whether a context comes from [InPages].
 func WantsPages(ctx context.Context) bool { return ctx.Value(inPages{}) != nil }
 
-// FORMERLY Package listing is what sources, masters and clients agree on about a listing that comes in pages.
+// Sources, masters and clients agree on the order of a listing that comes in pages.
 //
 // Such a listing is sorted by name, with one exception. A bucket sorts the directory "a" as "a/", behind "a-1" and "a.txt", and a million of
 // those may come first. So a name may come late, but only while it is a prefix of the highest name so far.
@@ -143,9 +143,7 @@ type LateLister interface {
 	Exists(ctx context.Context, name string, dir bool) (bool, error)
 }
 
-// FORMERLY Package pagebudget limits how many pages several listings together request before their readers want them.
-
-// PageBudget counts the pages that listings hold ahead of their readers. A nil Budget has no limit.
+// PageBudget limits how many pages several listings together request before their readers want them. A nil PageBudget has no limit.
 type PageBudget struct {
 	most int
 	held atomic.Int64

@@ -63,8 +63,6 @@ func Parent(name string) string {
 	return name[:max(strings.LastIndexByte(name, '/'), 0)]
 }
 
-// FORMERLY Package shorthand translates short options, such as endpoint and region, to those of each kind of source.
-
 // ExpandShortOptions translates a short option, such as endpoint, to the options of a source. ok is false if name is no short option.
 func ExpandShortOptions(source, name, value string) (options map[string]string, ok bool, err error) {
 	scheme := SchemeOf(source)
@@ -133,7 +131,7 @@ func SchemeOf(source string) string {
 	return scheme
 }
 
-// FORMERLY Package escape shows names that are not UTF-8, which the wire cannot carry. Each run of bytes that is not UTF-8 is shown in
+// Names that are not UTF-8 are escaped, since the wire cannot carry them. Each run of bytes that is not UTF-8 is shown in
 // hexadecimal between %{ and }: the Latin-1 name "caf\xe9.txt" is caf%{E9}.txt. All other names are shown as they are.
 
 // EscapeElement is how one element of a source's name is shown. If it cannot be, why says so, as in "its name is too long".

@@ -18,9 +18,8 @@
 //	file   a folder of this host
 //	s3     a bucket of S3
 //	cosn   a bucket of COS
-//	mem    a folder in memory, for tests
 //
-// and every kind passes the one suite in ufstest. What buckets have in common is in object. scheme chooses a kind by URI.
+// and every kind passes the one suite in test/ufstest. What buckets have in common is in object. scheme chooses a kind by URI.
 //
 // # Rules for every kind
 //

@@ -20,7 +20,6 @@ import (
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 	"goosefs/ufs/link"
-	"goosefs/ufs/pool"
 
 	"golang.org/x/sync/singleflight"
 )
@@ -271,7 +270,7 @@ func (s *sources) epoch() int {
 
 // mounted is an open under file system, for as long as its mount stays as it is.
 type mounted struct {
-	pool.Source
+	ufs.Shared
 	uri     string
 	options map[string]string
 

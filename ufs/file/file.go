@@ -3,7 +3,7 @@
 //
 // Nothing outside the folder can be reached: every name is resolved by a tree (tree.go), which follows
 // symbolic links only as long as they stay inside, and keeps out of the state of the host's servers. Absolute links into
-// the folder are followed, too (links.go). Fifos, devices and
+// the folder are followed, too (tree.go). Fifos, devices and
 // sockets are EACCES, and opening one never blocks or touches it.
 //
 // A version is the inode, the length, and the times of the last change of content
@@ -235,7 +235,7 @@ func (u *UFS) explain(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: u.path(name), Err: errno}
 }
 
-// clean checks a name, and returns it as the folder has it (see package escape). Those of unfinished objects are not to be had.
+// clean checks a name, and returns it as the folder has it (see [ufs.Unescape]). Those of unfinished objects are not to be had.
 func (u *UFS) clean(op, name string) (string, error) {
 	cleaned, err := ufs.CleanName(name)
 	if err == nil && isTemp(ufs.Base(cleaned)) {

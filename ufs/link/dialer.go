@@ -191,8 +191,7 @@ func hasBetter(now time.Time, a netip.Addr, resolved []netip.Addr, failed failur
 	})
 }
 
-// FORMERLY Package address decides to which IP addresses an under file system may connect, and keeps it from those that answer with
-// a host's credentials.
+// An under file system must not connect to the IP addresses that answer with a host's credentials.
 
 // AddressRule says what one mount may connect to: all but the reserved addresses and those that Deny names, and in any case what
 // Allow names. It is asked at each dial, for the address that is really dialled, so neither a redirect nor a name that

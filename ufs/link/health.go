@@ -98,7 +98,7 @@ func (h *health) refusal() error {
 	return &ufs.Reason{Errno: errno, Text: strings.TrimSuffix(text, ": "+errno.Error()), Temporary: true, Cause: errDown}
 }
 
-// FORMERLY Package outage decides when the failures of a source are worth reporting, and logs when that begins and ends.
+// An outage is a run of failures that is worth reporting. An [OutageLog] logs when one begins and ends.
 
 // reportAfter is longer than the retries of a single stall or error take.
 const reportAfter = 3 * time.Second
@@ -132,7 +132,7 @@ func (l *OutageLog) Observe(log *slog.Logger, uri string, s Status) {
 	}
 }
 
-// FORMERLY Package ping tells a source that is down from one that lists slowly. A bucket shows its top only by a listing, and a page of that may take
+// A [Ping] tells a source that is down from one that lists slowly. A bucket shows its top only by a listing, and a page of that may take
 // half a minute. It answers a request for one key at once.
 
 const (

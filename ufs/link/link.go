@@ -2,12 +2,12 @@
 //
 // The decisions are pure, and take the time as an argument:
 //
-//   - window.go: how much work may be in flight, from the throughput and delay that capacity.go measures
-//   - throttle.go: how many requests a source that refuses some will take
-//   - stall.go: how long a request may be silent
-//   - policy.go: whether and when a failed request is repeated
+//   - window.go: how much work may be in flight, from the throughput and delay that it measures, and
+//     how many requests a source that refuses some will take
+//   - transfer.go: how long a request may be silent
+//   - call.go: whether and when a failed request is repeated
 //   - health.go: whether the source is down
-//   - addresses.go: which of its addresses to avoid
+//   - dialer.go: which of its addresses to avoid
 //
 // A call ([Link.Do], [Link.Resume]) makes attempts, and each request of an attempt is a [Transfer] with a place in a window. Sources that
 // speak HTTP get their transfers from a [Transport]. The caller's [Priority] and [Patience] travel in the context.

@@ -10,8 +10,7 @@ import (
 	"goosefs/ufs/options"
 )
 
-// FORMERLY Package limit reads the [Limits] that a mount's options set, and counts its requests on a [Meter]. The sources keep to those limits
-// by a link (internal/link).
+// The options of a mount may set limits, which [ReadLimits] reads. A source keeps to them by its [Link].
 
 // MountLimits are what one process may ask of one source. 0: no limit.
 type MountLimits struct {

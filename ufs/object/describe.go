@@ -25,7 +25,7 @@ type describer struct {
 }
 
 // A store gives an object only what the request that makes it says. So a copy, and the next version of a file, repeat what the object
-// before has: what a HEAD shows, and what carried.go reads. The mount's encryption, storage class and ACL are for new files.
+// before has: what a HEAD shows, and what [describer.withCarried] reads. The mount's encryption, storage class and ACL are for new files.
 //
 // Where metadata has no room, goosefs leaves out its own that it can do without. It drops no other: the store refuses the write then.
 

@@ -1,7 +1,8 @@
 // Package object is what the kinds of under file systems that keep objects in buckets have in common: everything but
 // their addresses, credentials and options, which are in s3 and cosn. What each vendor's store can do is in [Profiles].
 //
-// All requests go through the interface of ufs/internal/store, one attempt for each call. ufs/internal/s3store and azstore implement it.
+// All requests go through the interface of package store, one attempt for each call. s3store and azstore implement it.
+// [UFS] names the parts of a mount.
 //
 // # Keys and names
 //
@@ -13,7 +14,7 @@
 //   - an empty element ("a//b"), "." and "..", control characters, bytes that are not UTF-8, elements above 255 bytes;
 //   - the content of a marker.
 //
-// An empty object "d_$folder$" is a marker, too: see folder_marker.go. scan.go says how listings come into order,
+// An empty object "d_$folder$" is a marker, too: see list.go. scan.go says how listings come into order,
 // late.go how they are corrected where they lag.
 //
 // A directory that only other keys made would vanish with the last of them: removals and renames leave a marker then.
@@ -26,14 +27,14 @@
 //
 // # Writing
 //
-// Parts go up while a file is written, several at once, and become the object in one step at Commit. Nothing is visible
-// before. Rename copies within the store and then deletes. condition.go says how a [ufs.Changer] spares what other programs wrote.
+// Parts go up while a file is written, several at once, and become the object in one step at Complete. Nothing is visible
+// before. A move copies within the store and then deletes. condition.go says how a [ufs.Changer] spares what other programs wrote.
 // splice.go says how an upload takes ranges of objects, describe.go what a copy and a new version keep of an object.
 //
 // # Decisions
 //
 //   - Where does another cluster find links and modes? In the metadata of objects. It reads that only in directories that a listing shows
-//     to be marked (marks.go, roles/master/internal/metasync/entries.go, roles/master/internal/writeback/attributes.go).
+//     to be marked (marks.go, roles/master/metasync, roles/master/writeback/attributes.go).
 //
 // # Listings that lag
 //

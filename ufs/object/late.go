@@ -13,7 +13,7 @@ import (
 )
 
 // Some stores answer a HEAD with the present state of a key, but list it as it was a while ago. A mount of such a store notes each
-// key that it changes (recent.go), and compares every page of a listing with these notes (correct.go). Where the two differ, a HEAD
+// key that it changes ([recentKeys]), and compares every page of a listing with these notes. Where the two differ, a HEAD
 // decides, since another program may have changed the key again. So a listing that is up to date costs no further request, and the
 // rest of this package sees its own changes as if the store were consistent.
 
@@ -266,7 +266,7 @@ func (r *recentKeys) get(key string, revision uint64) (k recentKey, ok bool) {
 	return k, ok && k.key == key && k.first <= revision
 }
 
-// correction is how far one listing has been compared with the recent keys. See late.go.
+// correction is how far one listing has been compared with the recent keys.
 type correction struct {
 	revision uint64          // of the recent keys when the listing began; what was first changed later need not be shown
 	passed   string          // the highest entry of the pages so far

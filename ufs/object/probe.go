@@ -22,10 +22,10 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// FORMERLY Package probe finds out what an object store does, for goosefs check. It makes the requests of a [store.Store] directly, without the fallbacks
-// of package object, and judges each difference by what that package does about it: a warning if it has a fallback, and else a failure.
+// A prober finds out what an object store does, for goosefs check. It makes the requests of a [store.Store] directly, without the
+// fallbacks of a [UFS], and judges each difference by what a UFS does about it: a warning if it has a fallback, and else a failure.
 //
-// Each check has a directory of its own, and a file named after its subject.
+// Each check has a directory of its own. The checks are in probe_objects.go and probe_uploads.go.
 
 // probedBucket is a store as one mount has it.
 type probedBucket struct {

@@ -12,7 +12,7 @@ import (
 	"goosefs/ufs/link"
 )
 
-// FORMERLY Package ranges reads a long listing of keys faster than its pages can follow each other: it guesses where later pages begin, and asks
+// listInRanges reads a long listing of keys faster than its pages can follow each other: it guesses where later pages begin, and asks
 // for several ranges at once. The reader gets the items of one plain listing, in its order.
 
 const (

@@ -14,8 +14,8 @@ import (
 	"goosefs/ufs/uploads"
 )
 
-// A spliced range becomes parts that the store copies (copy_part.go), as far as the bounds of parts allow (layout.go). The rest becomes
-// gaps in written parts, which are read right before those go up (gaps.go). Both happen in the background, several parts at once.
+// A spliced range becomes parts that the store copies ([source]), as far as the bounds of parts allow ([layout]). The rest becomes
+// gaps in written parts, which are read right before those go up. Both happen in the background, several parts at once.
 
 var _ ufs.Splicer = (*filler)(nil)
 

@@ -35,7 +35,7 @@
 //
 // Redirects to another host or above the base (but those of files to Options.Mirrors), to plain HTTP from HTTPS, or more than
 // five; compressed answers; connections to link-local and cloud metadata
-// addresses (see package address). Loopback and private networks are allowed, because
+// addresses (see [link.AddressRule]). Loopback and private networks are allowed, because
 // datasets of bare hosts live there; Options.Deny closes them.
 package web
 

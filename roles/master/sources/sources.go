@@ -20,7 +20,6 @@ import (
 	"goosefs/metastore"
 	"goosefs/ufs"
 	"goosefs/ufs/link"
-	"goosefs/ufs/pool"
 )
 
 // Options are the master's options of the same names.
@@ -59,7 +58,7 @@ type Source struct {
 	listings listingSlots
 	Connect  func() error // opens it, once
 	Kind     string       // web, local; once connected
-	Shared   pool.Source
+	Shared   ufs.Shared
 	link     atomic.Pointer[link.Link] // once connected
 	builtIn  bool                      // the under file system uses the link by itself; set before link
 	probed   atomic.Int64              // when an optional lookup was last made during an outage, in Unix nanoseconds

@@ -3,11 +3,11 @@
 //
 // It translates what differs from a bucket of S3:
 //
-//   - The marker of a directory, the key "d/", is the folder blob "d": folders.go, and list.go for its place in a listing.
-//   - Names of metadata must be identifiers, and keep their case: metadata.go, spelling.go.
-//   - There are no uploads, only blocks that are staged for a name: blocks.go. Some names take none: aside.go.
-//   - A copy may end after its response: copy.go.
-//   - Listings show metadata, which saves HEADs: listed.go.
+//   - The marker of a directory, the key "d/", is the folder blob "d": write.go, and list.go for its place in a listing.
+//   - Names of metadata must be identifiers, and keep their case: metadata.go.
+//   - There are no uploads, only blocks that are staged for a name, and some names take none: blocks.go.
+//   - A copy may end after its response: write.go.
+//   - Listings show metadata, which saves HEADs: list.go.
 //
 // So a call may take several requests. It never repeats a failed one.
 package azstore

@@ -95,9 +95,7 @@ func CloudOf(sys fs.FS) Cloud {
 	return Elsewhere
 }
 
-// FORMERLY Package profile is what the profiles of the object store, oss, gs and azure, have in common.
-
-// OptionNames are what a kind calls the options about transfers. A store without uploads has no CleanAge.
+// OptionNames are what oss, gs and azure call the options about transfers. A store without uploads has no CleanAge.
 type OptionNames struct{ PartSize, Uploads, CleanAge, Connections string }
 
 // Options are the rows of these options.

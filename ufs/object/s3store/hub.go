@@ -15,12 +15,12 @@ import (
 	"goosefs/ufs/object/store"
 )
 
-// FORMERLY Package hubstore implements [store.Store] for the buckets of the Hugging Face hub, over its S3 gateway. It follows the hub's page
+// A [HubStore] implements [store.Store] for the buckets of the Hugging Face hub, over its S3 gateway. It follows the hub's page
 // "S3 Compatibility", and has not run against the hub itself.
 //
 // The gateway takes no key that ends in a slash, so a directory gets the marker that Hadoop's older clients make. It ignores the parameters
 // of what it lacks, so a request about tags or versions would be one about the object or the bucket, and none is sent. It redirects reads:
-// see redirect.go. It keeps no metadata: see parts.go.
+// see [following]. It keeps no metadata: see [HubStore.IsMadeOf].
 
 // HubConfig describes a bucket. It implements [store.Backend].
 type HubConfig struct{ Config }

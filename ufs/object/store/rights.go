@@ -7,7 +7,7 @@ import (
 	"goosefs/ufs"
 )
 
-// FORMERLY Package rights says which rights the requests to a store need, in the words of its maker.
+// A refusal tells the user which rights the request needs, in the words of the store's maker.
 
 // Right is what credentials may do in a store.
 type Right int

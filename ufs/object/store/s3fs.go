@@ -13,7 +13,7 @@ import (
 	"goosefs/ufs"
 )
 
-// FORMERLY Package s3fs encodes the attributes of a file as the metadata of an object, in the convention of s3fs-fuse:
+// The attributes of a file are encoded as the metadata of an object, in the convention of s3fs-fuse:
 //
 //	x-amz-meta-mode   st_mode, with the type of the file. The content of a symbolic link is its target
 //	x-amz-meta-mtime  seconds since 1970, a dot, and nine digits. rclone reads and writes this one too

@@ -1,4 +1,4 @@
-package pool
+package ufs_test
 
 import (
 	"testing"
@@ -22,7 +22,7 @@ func (c *closable) Close() error {
 
 func TestRetiredSourceClosesAfterItsLastCall(t *testing.T) {
 	u := &closable{UFS: mem.New()}
-	var s Source
+	var s ufs.Shared
 	s.Open(u)
 	for range 2 {
 		if !s.Acquire() {
@@ -46,7 +46,7 @@ func TestRetiredSourceClosesAfterItsLastCall(t *testing.T) {
 
 func TestSourceRetiredBeforeItOpens(t *testing.T) {
 	u := &closable{UFS: mem.New()}
-	var s Source
+	var s ufs.Shared
 	s.Retire()
 	s.Open(u)
 	if u.closed != 1 || s.Acquire() {
@@ -56,7 +56,7 @@ func TestSourceRetiredBeforeItOpens(t *testing.T) {
 
 func TestIdleSince(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s Source
+		var s ufs.Shared
 		s.Open(mem.New())
 		s.Acquire()
 		time.Sleep(time.Hour)

@@ -1,21 +1,17 @@
-// Package pool shares open under file systems between calls. A master and a worker each keep one open for every mount. When
-// the mount changes, calls that run finish on the old one, and the last of them closes it.
-package pool
+package ufs
 
 import (
 	"io"
 	"sync"
 	"time"
-
-	"goosefs/ufs"
 )
 
-// Source counts the calls that use an under file system, and closes it after Retire, when the last call has ended. The zero
-// Source is not open yet.
-type Source struct {
+// Shared is an open under file system that calls share. A master and a worker each keep one for every mount. When the mount changes, it
+// is retired: calls that run finish on it, and the last of them closes it. The zero value is not open yet.
+type Shared struct {
 	mu struct {
 		sync.Mutex
-		ufs     ufs.UFS
+		ufs     UFS
 		calls   int
 		used    time.Time // last
 		retired bool
@@ -23,7 +19,7 @@ type Source struct {
 }
 
 // Open gives the source its under file system. A source that is retired by now closes it at once.
-func (s *Source) Open(u ufs.UFS) {
+func (s *Shared) Open(u UFS) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.ufs, s.mu.used = u, time.Now()
@@ -31,14 +27,14 @@ func (s *Source) Open(u ufs.UFS) {
 }
 
 // UFS is the under file system. Only calls between Acquire and Release may do I/O on it.
-func (s *Source) UFS() ufs.UFS {
+func (s *Shared) UFS() UFS {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.ufs
 }
 
 // Acquire begins a call, and Release ends it. It is false for a retired source.
-func (s *Source) Acquire() bool {
+func (s *Shared) Acquire() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.retired {
@@ -49,7 +45,7 @@ func (s *Source) Acquire() bool {
 }
 
 // Release ends a call that Acquire began.
-func (s *Source) Release() {
+func (s *Shared) Release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.calls--
@@ -58,14 +54,14 @@ func (s *Source) Release() {
 }
 
 // IdleSince says that no call runs, and that none has ended since t.
-func (s *Source) IdleSince(t time.Time) bool {
+func (s *Shared) IdleSince(t time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.calls == 0 && s.mu.used.Before(t)
 }
 
 // Retire refuses new calls.
-func (s *Source) Retire() {
+func (s *Shared) Retire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.mu.retired {
@@ -74,7 +70,7 @@ func (s *Source) Retire() {
 	}
 }
 
-func (s *Source) closeUnusedLocked() {
+func (s *Shared) closeUnusedLocked() {
 	if !s.mu.retired || s.mu.calls > 0 {
 		return
 	}

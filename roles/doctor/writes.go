@@ -68,7 +68,7 @@ func diagnoseBacklog(m client.MountBacklog) (trouble, remedy string, hint bool) 
 	return "", "", false
 }
 
-// Backlog is [client.FS.Backlog] for reports. Only superusers get names.
+// Backlog is [client.WriteBack.Backlog] for reports. Only superusers get names.
 func Backlog(ctx context.Context, c Cluster, path string, most int) (client.Backlog, error) {
 	b, err := c.Backlog(ctx, path, most)
 	if most > 0 && errors.Is(err, fs.ErrPermission) {

@@ -124,7 +124,7 @@ func whatIsLeft(left client.MountBacklog) string {
 	return ": " + cmdline.Changes(left.Changes, left.Bytes) + " left: " + left.Reason
 }
 
-// drain is [client.FS.Drain] that shows how far it is on standard error. It returns what was left when it last asked.
+// drain is [client.WriteBack.Drain] that shows how far it is on standard error. It returns what was left when it last asked.
 func (s *session) drain(ctx context.Context, c cluster, path string, patience time.Duration) (left client.MountBacklog, err error) {
 	m := s.startMeter("Storing "+cmdline.Shown(path), 0, inBytes)
 	lines := client.ProgressLines(func(format string, args ...any) {

@@ -424,7 +424,7 @@ func extraEntries(want, have entryMap) (extra []restoreStep) {
 }
 
 // checkExtra returns the reasons not to delete the extra files of a plan: an error for each that the snapshot should have, or one if that
-// cannot be checked. findOmitted is [client.FS.FindOmittedOrExpired]. force accepts that versions may have expired.
+// cannot be checked. findOmitted is [client.Admin.FindOmittedOrExpired]. force accepts that versions may have expired.
 func checkExtra(ctx context.Context, one snapshot, plan restorePlan, force bool, findOmitted func(context.Context, string, []string) ([]string, string, error)) (conflicts []error) {
 	var names []string
 	for _, step := range plan.extra {

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/secrets"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
@@ -162,11 +163,7 @@ func (s *readThrough) sendPiece(to readStream, src *clusterpb.FileSource, off, n
 
 // fetch waits for the rate, and fills p. It looks once more for a file that is gone, because that may have been renamed.
 func (s *readThrough) fetch(ctx context.Context, src *clusterpb.FileSource, p []byte, off int64) error {
-	turn := time.NewTimer(s.reserve(len(p)))
-	defer turn.Stop()
-	select {
-	case <-turn.C:
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, s.reserve(len(p))) {
 		return ctx.Err()
 	}
 	gone := func(err error) bool { return errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ESTALE) }

@@ -242,16 +242,16 @@ func (q EventQueues) subscribe(ctx context.Context, mount, uri string, options m
 }
 
 func (q EventQueues) keepReceiving(ctx context.Context, queue ufs.EventQueue, state *queueState, log *slog.Logger) {
-	for wait := leastPause; ctx.Err() == nil; {
+	backoff := retry.Backoff{First: leastPause, Most: mostPause}
+	for ctx.Err() == nil {
 		began := time.Now()
 		n, err := q.receive(ctx, queue, state, log)
 		if err != nil && ctx.Err() == nil {
 			log.Warn("cannot receive bucket events", "err", err)
-			retry.Sleep(ctx, wait)
-			wait = min(2*wait, mostPause)
+			backoff.Wait(ctx)
 			continue
 		}
-		if wait = leastPause; n == 0 {
+		if backoff.Reset(); n == 0 {
 			retry.Sleep(ctx, emptyEvery-time.Since(began))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/retry"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/metastore"
@@ -347,12 +348,7 @@ func chooseAborted(stalled []idleUpload, limit time.Duration, workers []*cluster
 // Collect aborts the uploads that their clients have abandoned, until ctx ends. Their parts would fill the cache.
 func (s *Service) Collect(ctx context.Context) {
 	limit := s.abandonedAfter
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(limit / stalledShare / 4):
-		}
+	for retry.Sleep(ctx, limit/stalledShare/4) {
 		var stalled []idleUpload
 		for u := range multiparts(s.core.Store, "/", metastore.Multipart{}) {
 			if idle := s.core.Now().Sub(time.UnixMilli(u.Touched)); idle > limit/stalledShare {

@@ -92,13 +92,21 @@ func (l *lone) open(uri string, _ map[string]string) (ufs.UFS, string, error) {
 	return nil, "", &fs.PathError{Op: "open", Path: uri, Err: syscall.ENOENT}
 }
 
+// behind returns a source as another program has it: without the faults, counts and gates that a test has put in front.
+func behind(u ufs.UFS) ufs.UFS {
+	if wrapper, is := u.(interface{ Unwrapped() ufs.UFS }); is {
+		return wrapper.Unwrapped()
+	}
+	return u
+}
+
 // put makes a file in a source, and the folders above it.
 func put(t *testing.T, u ufs.UFS, name, data string) {
 	t.Helper()
 	if dir := ufs.Parent(name); dir != "" {
 		mkdirs(t, u, dir)
 	}
-	w, err := ufs.Create(t.Context(), u, name, 0o644)
+	w, err := ufs.Create(t.Context(), behind(u), name, 0o644)
 	if err == nil {
 		_, err = w.Write([]byte(data))
 	}
@@ -112,10 +120,7 @@ func put(t *testing.T, u ufs.UFS, name, data string) {
 
 func mkdirs(t *testing.T, u ufs.UFS, dir string) {
 	t.Helper()
-	if dir := ufs.Parent(dir); dir != "" {
-		mkdirs(t, u, dir)
-	}
-	if err := u.(ufs.Changer).PutDir(t.Context(), dir, 0o755); err != nil && !errors.Is(err, syscall.EEXIST) {
+	if err := behind(u).(ufs.Changer).PutDir(t.Context(), dir, 0o755); err != nil && !errors.Is(err, syscall.EEXIST) {
 		t.Fatal(err)
 	}
 }

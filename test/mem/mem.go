@@ -54,6 +54,9 @@ func New() *UFS {
 	return u
 }
 
+// Unwrapped returns the source itself, also when it is called through a type that embeds it.
+func (u *UFS) Unwrapped() ufs.UFS { return u }
+
 // Put makes a file, and the directories above it, or gives it a new version. It
 // copies data.
 func (u *UFS) Put(name string, data []byte) {

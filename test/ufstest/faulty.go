@@ -45,6 +45,9 @@ type FaultyUFS struct {
 
 var _ ufs.UFS = (*FaultyUFS)(nil)
 
+// Unwrapped returns the inner source, whose calls neither fail nor count.
+func (f *FaultyUFS) Unwrapped() ufs.UFS { return f.inner }
+
 // SetPlan replaces the plan; counts of its faults begin anew.
 func (f *FaultyUFS) SetPlan(plan ...Fault) {
 	f.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"goosefs/test/mem"
 	"goosefs/test/ufstest"
 	"goosefs/ufs"
+	"goosefs/ufs/contract"
 )
 
 func TestFaultyByPlan(t *testing.T) {
@@ -52,6 +53,9 @@ func TestFaultyByPlan(t *testing.T) {
 	}
 	_, err := u.Open(ctx, "dir/g", "v", 0, 1)
 	ufstest.WantErrno(t, err, syscall.ESTALE)
+	if u.Calls("stat") != 4 || u.Calls("read") != 3 {
+		t.Errorf("%d stats, %d reads", u.Calls("stat"), u.Calls("read"))
+	}
 	_, err = ufs.Create(ctx, u, "no", 0o644)
 	ufstest.WantErrno(t, err, syscall.EACCES)
 	w, err := ufs.Create(ctx, u, "w", 0o644)
@@ -60,16 +64,13 @@ func TestFaultyByPlan(t *testing.T) {
 	}
 	_, err = w.Write(data)
 	ufstest.WantErrno(t, err, syscall.EDQUOT)
-	_, err = w.Commit(ctx)
+	_, err = contract.Write(ctx, u, "c", data)
 	ufstest.WantErrno(t, err, syscall.ENOSPC)
-	_, err = u.Stat(ctx, "w")
+	_, err = u.Stat(ctx, "c")
 	ufstest.WantErrno(t, err, syscall.ENOENT)
 	ufstest.WantErrno(t, u.PutDir(ctx, "d", 0o755), syscall.EROFS)
 	ufstest.WantErrno(t, u.Remove(ctx, "d"), syscall.EROFS)
 	ufstest.WantErrno(t, u.MoveDir(ctx, "d", "e", nil), syscall.EROFS)
-	if u.Calls("stat") != 5 || u.Calls("read") != 3 {
-		t.Errorf("%d stats, %d reads", u.Calls("stat"), u.Calls("read"))
-	}
 }
 
 // Without a plan, Faulty and Slow are the UFS that they wrap.

@@ -184,7 +184,10 @@ func (e *examination) run(ctx context.Context, checks []ufs.Check) (findings []u
 }
 
 func (e *examination) tryDelete(ctx context.Context) ufs.Finding {
-	err := e.w.PutDir(ctx, e.dir+"/delete", 0o755)
+	_, err := e.u.Stat(ctx, e.dir) // a store that does not list it would hide the next one from the cleanup
+	if err == nil {
+		err = e.w.PutDir(ctx, e.dir+"/delete", 0o755)
+	}
 	if err == nil {
 		err = e.w.Remove(ctx, e.dir+"/delete")
 	}

@@ -301,7 +301,9 @@ func Rename(ctx context.Context, u ufs.UFS, from, to string) error {
 	}
 	old := ufs.Object{Name: from, Version: info.Version}
 	if _, err = c.MoveFile(ctx, old, ufs.Object{Name: to}); err == nil && c.Copies() {
-		err = c.RemoveFiles(ctx, []ufs.Object{old})[0]
+		if err = c.RemoveFiles(ctx, []ufs.Object{old})[0]; ufs.Errno(err) == syscall.ESTALE {
+			return nil // another program's new object stays
+		}
 	}
 	return err
 }

@@ -3,17 +3,26 @@ package operator
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
+	"sync"
+	"time"
 
 	"goosefs/kubernetes/internal/defaults"
 	"goosefs/kubernetes/plan"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
@@ -130,4 +139,229 @@ func ignoreForbidden(err error) error {
 		return nil
 	}
 	return err
+}
+
+// applier brings the objects of a plan about: it tries them first, and replaces or resizes those that cannot be edited.
+type applier struct {
+	*api
+	events  *events
+	written written
+}
+
+// tryAll changes nothing. It refuses objects whose names others use, or that the API server would not accept, so that an edit takes
+// effect as a whole or not at all.
+func (ap *applier) tryAll(ctx context.Context, runtime client.Object, objects ...plan.Object) error {
+	found := make([]client.Object, len(objects))
+	for i, object := range objects {
+		var err error
+		if found[i], err = ap.findOwn(ctx, runtime, object); err != nil {
+			return err
+		}
+		if set, ok := object.(*appsv1.StatefulSet); ok {
+			old, _ := found[i].(*appsv1.StatefulSet)
+			if err := ap.membersAreFree(ctx, old, set); err != nil {
+				return err
+			}
+		}
+	}
+	for i, object := range objects {
+		if err := ap.try(ctx, runtime, found[i], object); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// try is put as a dry run. there is the runtime's object of that name, or nil.
+func (ap *applier) try(ctx context.Context, runtime, there client.Object, object plan.Object) (err error) {
+	if ap.written.has(there, object) {
+		return nil
+	}
+	wanted := object.DeepCopyObject().(client.Object)
+	_, isClaim := there.(*corev1.PersistentVolumeClaim)
+	if old, set, ok := resized(runtime, there, wanted); ok {
+		if err := ap.resizeClaims(ctx, old, set, client.DryRunAll); err != nil {
+			return err
+		}
+		err = ap.validate(ctx, wanted)
+	} else if there != nil && plan.MakerOf(there, runtime) == plan.ByFluid && (madeAnew(there) || isClaim) {
+		if plan.TakesClaimsAlong(there) {
+			return takesClaimsAlong(there)
+		}
+		err = ap.validate(ctx, wanted)
+	} else {
+		err = ap.apply(ctx, there, wanted, client.DryRunAll)
+	}
+	if err != nil || plan.TemplateOf(object) == nil {
+		return refusedBy(object, err)
+	}
+	if there != nil && equality.Semantic.DeepEqual(plan.TemplateOf(there), plan.TemplateOf(wanted)) {
+		return nil
+	}
+	// A StatefulSet accepts a template that is no valid pod, and deletes a running pod before it finds that out.
+	if why := ap.whyNoPod(ctx, object); why != "" && !strings.Contains(why, "exceeded quota") { // a replaced pod frees its share
+		return refusal(why)
+	}
+	return nil
+}
+
+// put makes an object as it is to be, and says whether the next round has more to do about it. If the API server refuses, the object
+// stays as it is.
+func (ap *applier) put(ctx context.Context, runtime client.Object, object plan.Object) (replaced bool, err error) {
+	there, err := ap.findOwn(ctx, runtime, object)
+	if err != nil || ap.written.has(there, object) {
+		return false, err
+	}
+	wanted := object.DeepCopyObject().(client.Object)
+	if set, ok := wanted.(*appsv1.StatefulSet); ok && there == nil {
+		return false, ap.createSet(ctx, set)
+	}
+	if there != nil && plan.TemplateOf(there) != nil && !there.GetDeletionTimestamp().IsZero() {
+		return true, nil
+	}
+	if old, set, ok := resized(runtime, there, wanted); ok {
+		return true, ap.resize(ctx, old, set)
+	}
+	if there != nil && plan.MakerOf(there, runtime) == plan.ByFluid && madeAnew(there) {
+		err = ap.replace(ctx, runtime, there, wanted)
+		return err == nil, refusedBy(object, err)
+	}
+	if there != nil && plan.IsBudget(there) {
+		if stale, err := ap.holdsChanged(ctx, runtime); stale || err != nil {
+			return true, err
+		}
+		wanted.SetResourceVersion(there.GetResourceVersion())
+	}
+	if err = ap.apply(ctx, there, wanted); err == nil {
+		ap.written.note(wanted, object)
+	}
+	if apierrors.IsConflict(err) && there != nil && plan.IsBudget(there) {
+		return true, nil
+	}
+	return false, refusedBy(object, err)
+}
+
+// applyPatch is a server-side apply of a whole object. Client.Apply takes only apply configurations, and plans consist of typed objects.
+type applyPatch struct{}
+
+func (applyPatch) Type() types.PatchType { return types.ApplyPatchType }
+
+func (applyPatch) Data(object client.Object) ([]byte, error) { return json.Marshal(object) }
+
+// apply writes over there, or creates if that is nil. It fails if another object has taken the name meanwhile.
+func (a *api) apply(ctx context.Context, there, wanted client.Object, options ...client.PatchOption) error {
+	if there == nil {
+		wanted.SetResourceVersion("1") // a creation ignores it, and no stored object has it
+	} else {
+		wanted.SetUID(there.GetUID())
+		options = append(options, client.ForceOwnership)
+	}
+	err := a.Patch(ctx, wanted, applyPatch{}, append(options, client.FieldOwner(owner))...)
+	if there == nil && err != nil && strings.Contains(err.Error(), "resourceVersion should not be set") { // a Service, on old servers such as 1.18
+		wanted.SetResourceVersion("")
+		return a.Create(ctx, wanted, &client.CreateOptions{FieldManager: owner, DryRun: new(client.PatchOptions).ApplyOptions(options).DryRun})
+	}
+	return err
+}
+
+// validate asks whether an object could be created once its name is free. The API server looks at the name last.
+func (a *api) validate(ctx context.Context, object client.Object) error {
+	err := a.Create(ctx, object, client.DryRunAll)
+	if apierrors.IsForbidden(err) && strings.Contains(err.Error(), "exceeded quota") { // the old one still counts
+		return nil
+	}
+	return client.IgnoreAlreadyExists(err)
+}
+
+// refusedBy turns an answer of the API server into a refusal, if asking again would not change it.
+func refusedBy(object plan.Object, err error) error {
+	if apierrors.IsInvalid(err) || apierrors.IsForbidden(err) || apierrors.IsBadRequest(err) ||
+		err != nil && strings.Contains(err.Error(), "failed to create typed patch object") { // such as two volumes of one name
+		text := fmt.Sprintf("Kubernetes refuses %s %s, so nothing of it has changed: %s", kindOf(object), object.GetName(), err)
+		if strings.Contains(text, "updates to statefulset spec") {
+			text += ". After the first start, only the sizes in volumeClaimTemplates can change: take the edit back"
+		}
+		return refusal(text)
+	}
+	return err
+}
+
+// madeAnew says whether an object of Fluid cannot be taken over: its containers would stay beside the new ones, or its driver is fixed.
+func madeAnew(object client.Object) bool {
+	switch object.(type) {
+	case *appsv1.StatefulSet, *appsv1.DaemonSet, *corev1.PersistentVolume:
+		return true
+	}
+	return false
+}
+
+func takesClaimsAlong(set client.Object) refusal {
+	return refusal(fmt.Sprintf("StatefulSet %s of Fluid has to be made anew, and its claims would go with it: set its persistentVolumeClaimRetentionPolicy.whenDeleted to Retain",
+		set.GetName()))
+}
+
+// replace deletes an object of Fluid, if no claim goes with it and the API server would accept its successor.
+func (ap *applier) replace(ctx context.Context, runtime, old, successor client.Object) error {
+	if plan.TakesClaimsAlong(old) {
+		return takesClaimsAlong(old)
+	}
+	if err := ap.validate(ctx, successor); err != nil {
+		return err
+	}
+	ap.events.note(runtime, "Replaced", "%s %s is Fluid's, and is made anew; restart pods that use it", kindOf(old), old.GetName())
+	return ap.deleteExactly(ctx, old, client.PropagationPolicy(metav1.DeletePropagationForeground))
+}
+
+// writeAgain is when all objects are applied although nothing has changed: the API server may have been upgraded.
+const writeAgain = 10 * time.Minute
+
+// written remembers what applying an object has led to. Most rounds want nothing new, and an apply and its dry run cost the API server
+// far more than a read.
+type written struct {
+	mu    sync.Mutex
+	sums  map[[sha256.Size]byte]bool
+	since time.Time
+}
+
+// note is told the object that the API server has made of the wanted one.
+func (w *written) note(there client.Object, wanted plan.Object) {
+	if sum, ok := sumOf(there, wanted); ok {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.fresh()[sum] = true
+	}
+}
+
+// has says whether an object is still what applying the wanted one has led to.
+func (w *written) has(there client.Object, wanted plan.Object) bool {
+	if there == nil {
+		return false
+	}
+	sum, ok := sumOf(there, wanted)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return ok && w.fresh()[sum]
+}
+
+func (w *written) fresh() map[[sha256.Size]byte]bool {
+	if time.Since(w.since) > writeAgain {
+		w.sums, w.since = map[[sha256.Size]byte]bool{}, time.Now()
+	}
+	return w.sums
+}
+
+// sumOf leaves out what changes with the status, and the kind, which a client does not always keep.
+func sumOf(there client.Object, wanted plan.Object) (sum [sha256.Size]byte, ok bool) {
+	there = there.DeepCopyObject().(client.Object)
+	there.SetResourceVersion("")
+	there.SetManagedFields(nil)
+	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(there)
+	if err != nil {
+		return sum, false
+	}
+	for _, name := range []string{"status", "kind", "apiVersion"} {
+		delete(fields, name)
+	}
+	text, err := json.Marshal([]any{fields, wanted})
+	return sha256.Sum256(text), err == nil
 }

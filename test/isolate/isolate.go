@@ -12,8 +12,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -148,4 +150,129 @@ func (t test) run(timeout time.Duration) result {
 		r.process = state.UserTime() + state.SystemTime()
 	}
 	return r
+}
+
+// test is a top-level test, with the value of -run that selects it and the wanted subtests.
+type test struct{ name, pattern string }
+
+// choose applies -run and -skip to the output of -list.
+func choose(names []string, run, skip string) (tests []test, err error) {
+	wanted, err := parse(run)
+	if err != nil {
+		return nil, err
+	}
+	unwanted, err := parse(skip)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		var patterns []string
+		for _, a := range wanted {
+			if a.test.MatchString(name) {
+				patterns = append(patterns, "^"+name+"$"+a.subtests)
+			}
+		}
+		skipped := strings.HasPrefix(name, "Benchmark")
+		for _, a := range unwanted {
+			skipped = skipped || skip != "" && a.subtests == "" && a.test.MatchString(name)
+		}
+		if len(patterns) > 0 && !skipped {
+			tests = append(tests, test{name, strings.Join(patterns, "|")})
+		}
+	}
+	return tests, nil
+}
+
+// alternative is a part of a pattern between two bars.
+type alternative struct {
+	test     *regexp.Regexp
+	subtests string // empty, or the rest from its first slash on
+}
+
+func parse(pattern string) (alternatives []alternative, err error) {
+	for _, part := range split(pattern, '|') {
+		head := split(part, '/')[0]
+		test, err := regexp.Compile(head)
+		if err != nil {
+			return nil, err
+		}
+		alternatives = append(alternatives, alternative{test, part[len(head):]})
+	}
+	return alternatives, nil
+}
+
+// split cuts a pattern at each separator outside of brackets and parentheses, as package testing does.
+func split(pattern string, separator byte) (parts []string) {
+	start, brackets, parentheses := 0, 0, 0
+	for i := 0; i < len(pattern); i++ {
+		switch c := pattern[i]; {
+		case c == '\\':
+			i++
+		case c == '[':
+			brackets++
+		case c == ']':
+			brackets = max(0, brackets-1)
+		case brackets > 0:
+		case c == '(':
+			parentheses++
+		case c == ')':
+			parentheses--
+		case c == separator && parentheses == 0:
+			parts, start = append(parts, pattern[start:i]), i+1
+		}
+	}
+	return append(parts, pattern[start:])
+}
+
+// report joins the output of the processes into that of one test binary.
+type report struct {
+	out     io.Writer
+	verbose bool
+	marker  string // starts the lines that go test -json interprets
+}
+
+// newReport takes the value of -test.v.
+func newReport(out io.Writer, v string) report {
+	r := report{out: out, verbose: v != "false"}
+	if v == "test2json" {
+		r.marker = "\x16"
+	}
+	return r
+}
+
+// started names a test at once, so that a run that hangs shows which tests are open.
+func (r report) started(name string) {
+	if r.verbose {
+		fmt.Fprintf(r.out, "%[1]s=== RUN   %[2]s\n%[1]s=== PAUSE %[2]s\n", r.marker, name)
+	}
+}
+
+func (r report) ended(result result) {
+	resumed := fmt.Sprintf("%s=== CONT  %s\n", r.marker, result.name)
+	if r.verbose {
+		fmt.Fprintf(r.out, "%s    processor time: %.2fs\n", resumed, result.process.Seconds())
+	}
+	output := strings.Replace(result.output, r.marker+"=== RUN   "+result.name+"\n", "", 1)
+	// A crash, or a check after the tests, fails the process without a verdict on the test.
+	unexplained := result.err != nil && !strings.Contains(output, "--- FAIL: "+result.name+" (")
+	for line := range strings.Lines(output) {
+		line = strings.TrimSuffix(line, "\n")
+		text := strings.TrimPrefix(line, r.marker)
+		if unexplained && strings.HasPrefix(text, "--- PASS: "+result.name+" (") {
+			fmt.Fprint(r.out, resumed)
+		} else if text != "PASS" && text != "FAIL" && !(unexplained && strings.TrimSpace(text) == "=== NAME") {
+			fmt.Fprintln(r.out, line)
+		}
+	}
+	if unexplained {
+		fmt.Fprintf(r.out, "    its process ended with: %v\n%s--- FAIL: %s (%.2fs)\n", result.err, r.marker, result.name, result.wall.Seconds())
+	}
+}
+
+func (r report) summary(passed bool) {
+	verdict := "FAIL"
+	if passed {
+		verdict = "PASS"
+	}
+	fmt.Fprintln(r.out, r.marker+verdict)
 }

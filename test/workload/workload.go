@@ -6,15 +6,24 @@ package workload
 
 import (
 	"bufio"
+	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"goosefs/test/program"
 )
@@ -142,4 +151,188 @@ func (p *Program) Stop() (Report, error) {
 	<-p.ended
 	p.cmd.Wait()
 	return p.Report()
+}
+
+// Tree is the files and directories below a directory, by their names.
+type Tree map[string]File
+
+// File is a directory, or the first bytes of the stream that a seed gives.
+type File struct {
+	Dir    bool `json:",omitempty"`
+	Seed   uint64
+	Length int
+}
+
+// Bytes are the file's bytes.
+func (f File) Bytes() []byte {
+	var key [32]byte
+	binary.BigEndian.PutUint64(key[:], f.Seed)
+	b := make([]byte, f.Length)
+	rand.NewChaCha8(key).Read(b)
+	return b
+}
+
+// Compare says how a directory differs from the tree: what it lacks, what it has besides, and what reads wrong.
+func (t Tree) Compare(dir string) error {
+	var wrong []error
+	missing := maps.Clone(t)
+	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || path == dir {
+			return err
+		}
+		name := path[len(dir)+1:]
+		delete(missing, name)
+		switch f, known := t[name]; {
+		case d.IsDir() && strings.HasPrefix(d.Name(), ".goosefs-attrs-"): // a mark, in the folder of a bucket
+		case !known || f.Dir != d.IsDir():
+			info, _ := d.Info()
+			wrong = append(wrong, fmt.Errorf("%s is left over: %s", path, describe(info)))
+		case !f.Dir:
+			if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, f.Bytes()) {
+				wrong = append(wrong, fmt.Errorf("%s reads wrong: %d bytes, of %d; %v", path, len(got), f.Length, err))
+			}
+		}
+		return nil
+	})
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		wrong = append(wrong, fmt.Errorf("%s/%s is missing", dir, name))
+	}
+	return errors.Join(append(wrong[:min(len(wrong), 20)], err)...)
+}
+
+func describe(info fs.FileInfo) string {
+	if info == nil {
+		return "it was there for a moment"
+	}
+	return fmt.Sprintf("%s, %d bytes, of %s", info.Mode(), info.Size(), info.ModTime().Format("15:04:05.000"))
+}
+
+const (
+	largeName   = "large"
+	largeLength = 30 << 20
+	largePiece  = 1 << 20
+	largeHeader = 100
+)
+
+// What happens to a large file just before its last bytes are written. One whose mount is killed is abandoned, and written again.
+const (
+	untouched = iota
+	headed    // its first bytes are written only now
+	synced
+	renamed
+	removed
+	fates
+)
+
+// writeLarge writes a file in order, and so slowly that its parts can leave before its close. It replaces the one before, if that is there.
+func (w *writer) writeLarge() {
+	const other = largeName + ".done"
+	for _, name := range []string{largeName, other} {
+		if _, known := w.tree[name]; known {
+			w.check(name)
+		}
+	}
+	f, fate := File{Seed: w.r.Uint64(), Length: largeLength + w.r.IntN(largePiece)}, w.r.IntN(fates)
+	data := f.Bytes()
+	w.insist(func(bool) error {
+		file, err := os.OpenFile(w.path(largeName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+		if err != nil {
+			return err
+		}
+		return errors.Join(writeSlowly(file, data, fate, w.path(other)), file.Close())
+	})
+	w.report.Large++
+	switch delete(w.tree, largeName); fate {
+	case removed:
+	case renamed:
+		w.tree[other] = f
+	default:
+		w.tree[largeName] = f
+	}
+}
+
+func writeSlowly(file *os.File, data []byte, fate int, other string) (err error) {
+	for at := 0; at < largeLength; at += largePiece {
+		piece := data[at:][:largePiece]
+		if at == 0 && fate == headed {
+			piece = append(make([]byte, largeHeader), piece[largeHeader:]...)
+		}
+		if _, err := file.Write(piece); err != nil {
+			return err
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	switch fate {
+	case headed:
+		_, err = file.WriteAt(data[:largeHeader], 0)
+	case synced:
+		err = file.Sync()
+	case renamed:
+		err = os.Rename(file.Name(), other)
+	case removed:
+		err = os.Remove(file.Name())
+	}
+	if err == nil {
+		_, err = file.Write(data[largeLength:])
+	}
+	return err
+}
+
+const (
+	hugeDir    = "huge"
+	hugeLength = 96 << 20
+)
+
+// interlude is what happens in the middle of a huge file, whose name is a/f.
+type interlude struct {
+	do    func(file *os.File, path func(string) string) error
+	dir   string   // that is left
+	names []string // of the file then
+}
+
+func interludes() []interlude {
+	return []interlude{
+		{func(*os.File, func(string) string) error { time.Sleep(4 * time.Second); return nil }, "a", []string{"f"}},
+		{func(file *os.File, _ func(string) string) error { return file.Sync() }, "a", []string{"f"}},
+		{func(_ *os.File, path func(string) string) error { return os.Rename(path("a/f"), path("a/g")) }, "a", []string{"g"}},
+		{func(_ *os.File, path func(string) string) error { return os.Rename(path("a"), path("b")) }, "b", []string{"f"}},
+		{func(_ *os.File, path func(string) string) error { return os.Link(path("a/f"), path("a/g")) }, "a", []string{"f", "g"}},
+		{func(_ *os.File, path func(string) string) error { return os.RemoveAll(path("a")) }, "", nil},
+	}
+}
+
+// writeHuge writes a file in order, in place of the one before. After a failure it begins anew, and chooses another interlude.
+func (w *writer) writeHuge() {
+	for name, f := range w.tree {
+		if strings.HasPrefix(name, hugeDir) && !f.Dir {
+			w.check(name)
+		}
+	}
+	f, path := File{Seed: w.r.Uint64(), Length: hugeLength + w.r.IntN(largePiece)}, func(name string) string { return w.path(hugeDir + "/" + name) }
+	data, all := f.Bytes(), interludes()
+	var in interlude
+	w.insist(func(bool) error {
+		in = all[w.r.IntN(len(all))]
+		if err := errors.Join(os.RemoveAll(path("")), os.Mkdir(path(""), 0o755), os.Mkdir(path("a"), 0o755)); err != nil {
+			return err
+		}
+		file, err := os.Create(path("a/f"))
+		if err != nil {
+			return err
+		}
+		middle := w.r.IntN(hugeLength)
+		if _, err = file.Write(data[:middle]); err == nil {
+			err = in.do(file, path)
+		}
+		if err == nil && len(in.names) > 0 {
+			_, err = file.Write(data[middle:])
+		}
+		return errors.Join(err, file.Close())
+	})
+	w.report.Large++
+	maps.DeleteFunc(w.tree, func(name string, _ File) bool { return strings.HasPrefix(name, hugeDir) })
+	w.tree[hugeDir] = File{Dir: true}
+	for _, name := range in.names {
+		w.tree[hugeDir+"/"+in.dir], w.tree[hugeDir+"/"+in.dir+"/"+name] = File{Dir: true}, f
+	}
 }

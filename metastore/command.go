@@ -174,7 +174,7 @@ const (
 	mirrorFormat       = 13 // inodes have an [Origin], and vanished names keep their rights
 	followedLinkFormat = 14 // no change passes an [Inode.FollowedLink]
 	withholdingFormat  = 14 // files can be withheld, see [Withholding]
-	timesFormat        = 17 // see change_time.go
+	timesFormat        = 17 // see attributes.go
 	lockLeasesFormat   = 17 // see [SetLockLeases]
 	contentSumFormat   = 17 // see [MaxContent]
 	editFormat         = 17 // see [Edit]

@@ -49,7 +49,7 @@ type Inode struct {
 	ModTime    int64
 	AccessTime int64
 	ChangeTime int64 // of name or attributes; 0: they are as they were made or found
-	// StatusTime is that of any change, in nanoseconds; see change_time.go. 0 stands for the later of ChangeTime and ModTime.
+	// StatusTime is that of any change, in nanoseconds; see attributes.go. 0 stands for the later of ChangeTime and ModTime.
 	StatusTime int64
 	// ModNanos and AccessNanos are what those times have beyond whole milliseconds.
 	ModNanos, AccessNanos int64

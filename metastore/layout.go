@@ -31,7 +31,7 @@ const (
 	recent     space = 'v' // time (8) + id of a mount (8) + name → 1: see [RecentKey]
 	vanished   space = 'g' // parent id (8) + name → InodeRecord: see [vanishedTable]
 	sharing    space = 'f' // the files of snapshots: see shared.go
-	queues     space = 'l' // id (8) → QueueRecord: see apply_list.go
+	queues     space = 'l' // id (8) → QueueRecord: see apply.go
 )
 
 func spaces() []space {

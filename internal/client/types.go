@@ -279,7 +279,7 @@ func modeOf(mode uint32) *pb.PMode {
 	return m
 }
 
-// A mount shows the times of its own changes without asking the masters. These methods give what metastore/change_time.go will store.
+// A mount shows the times of its own changes without asking the masters. These methods give what metastore/attributes.go will store.
 
 // StatusTime is st_ctime.
 func (i Info) StatusTime() time.Time {

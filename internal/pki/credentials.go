@@ -9,7 +9,7 @@
 // nothing for it. A cluster token comes before the authority, and masters store its secret (token.go).
 //
 // How do revocations survive a restore? Masters sign them, hosts keep the statement, and return it to masters that know less (statement.go,
-// roles/certs/witness.go, roles/master/revocations.go).
+// roles/daemon/renewal.go, roles/master/certificates.go).
 package pki
 
 import (

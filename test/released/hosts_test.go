@@ -131,7 +131,7 @@ func TestQueuedMount(t *testing.T) {
 }
 
 // TestSecureCluster opens a cluster that began with a token. The mount of c1 has a queue, and two uploads are unfinished. The token's file is
-// gone, so only the certificates admit the hosts. The test of roles/internal/backup opens the authority in this cluster's backup.
+// gone, so only the certificates admit the hosts. The test of roles/master/offline opens the authority in this cluster's backup.
 func TestSecureCluster(t *testing.T) {
 	eachOrigin(t, "secure.tar.gz", "secure", allOrigins(), func(t *testing.T, h hosts) {
 		for _, host := range []string{"m1", "m2", "m3", "c1"} {

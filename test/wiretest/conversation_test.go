@@ -38,7 +38,7 @@ import (
 //	N left                the client leaves the call
 //
 // Lines that begin with # are for people. TestRecord writes the files anew, by the Python clients that test/tools/clients installs;
-// go test ./roles/wiretest -run Record/simple -record FOLDER, with the folder where those are, only one of them.
+// go test ./test/wiretest -run Record/simple -record FOLDER, with the folder where those are, only one of them.
 
 // event is a line of a conversation.
 type event struct {

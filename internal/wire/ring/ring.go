@@ -7,7 +7,7 @@
 //     several workers on the owner's host, the one that gets all of the file (roles/master/workers/owners.go). The client asks
 //     them in that order, and the first that it reaches fetches the block if it is not cached. Official clients compute the
 //     owner on the ring themselves.
-//   - A block that is written: the client takes the first worker by [Rank] (client/write_stream.go).
+//   - A block that is written: the client takes the first worker by [Rank] (internal/client/write_stream.go).
 //
 // # The ring
 //

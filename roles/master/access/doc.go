@@ -7,7 +7,7 @@
 //   - uses.go: the checks of one file or a whole tree, for work that goes through a tree in a user's name; and what workers are told.
 //   - hide_names.go: what is removed from answers and errors, because it names what the caller may not list.
 //   - paths.go: what frozen states, and folders of this host, add to that.
-//   - acl.go: access control lists, as POSIX evaluates them and as the wire encodes them.
+//   - permission.go: access control lists, as POSIX evaluates them and as the wire encodes them.
 //
 // # Decisions
 //

@@ -102,7 +102,7 @@ func (g *WriteGuard) admitChange(c writeback.Change) (done func(), err error) {
 	return g.mounting.RUnlock, nil
 }
 
-// No recursive change passes through a followed link (see metastore/resolve.go):
+// No recursive change passes through a followed link (see metastore/path.go):
 //
 //   - The masters' own walks stop at it, and a change of its name changes the link itself.
 //   - A writable mount shows it as a link, so programs stop there too.

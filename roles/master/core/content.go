@@ -181,7 +181,7 @@ func (u *UnansweredCuts) Of(file int64) (ids []int64) {
 }
 
 // rivalCuts logs and counts the patches by which one host that has written a whole file cuts off the rest of another host's longer
-// version. No call fails for that, so this is the only trace of the lost bytes. draft/rival.go has the conditions.
+// version. No call fails for that, so this is the only trace of the lost bytes. fuse/draft/rival.go has the conditions.
 type rivalCuts struct {
 	count, bytes atomic.Int64
 }

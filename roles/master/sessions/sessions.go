@@ -12,7 +12,7 @@
 //
 //   - What if a mount holds back a truncation? Before a change that it would collide with, the leader demands that the mount
 //     publish it. Mounts register before they write to a file, and only those are asked. If the mount is too late, its own change fails
-//     (demand.go, roles/master/patch.go, draft/yield.go, draft/overtaken.go).
+//     (demand.go, roles/master/patch.go, fuse/draft/write.go, fuse/draft/changes.go).
 //
 // # Who waits for whom
 //

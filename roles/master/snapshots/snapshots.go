@@ -14,7 +14,7 @@
 //
 // What is a snapshot? A read-only mount whose entries are all in the namespace, each with its version, and are never compared with a
 // source. Workers read its files from the mount of its tree. Files with version ids share their records, and the block ids of the live file
-// (snapshots.go, metastore/shared.go, metastore/list.go, ufs/object/find_versions.go).
+// (snapshots.go, metastore/shared.go, metastore/list.go, ufs/object/versions.go).
 package snapshots
 
 import (

@@ -2,7 +2,7 @@
 //
 // It is soft state, learned from the workers' own reports, and each master has its own:
 //
-//   - registry.go: workers report, are lost after a timeout, and are asked for blocks ([Registry.Locate]); wire/ring chooses
+//   - registry.go: workers report, are lost after a timeout, and are asked for blocks ([Registry.Locate]); internal/wire/ring chooses
 //     the owner of a block that nobody holds
 //   - locations.go: the compact table of what each holds, and when a block counts as lost
 //   - owners.go: which worker a block belongs to; copies that were fetched while that one was away are freed when it is back

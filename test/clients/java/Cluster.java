@@ -3,7 +3,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.UncheckedIOException;
 
-/** The cluster of the Go test that runs this program. hadoop_test.go has the requests. */
+/** The cluster of the Go test that runs this program. test/clients/hadoop_test.go has the requests. */
 final class Cluster {
   private static final BufferedReader ANSWERS = new BufferedReader(new InputStreamReader(System.in));
 

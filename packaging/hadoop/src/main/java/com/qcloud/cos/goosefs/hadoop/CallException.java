@@ -13,7 +13,7 @@ import org.apache.hadoop.fs.ParentNotDirectoryException;
 import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
 import org.apache.hadoop.security.AccessControlException;
 
-/** How a call failed: by a server's answer, as wire/status.go writes it, or because no server answered. */
+/** How a call failed: by a server's answer, as internal/wire/status.go writes it, or because no server answered. */
 final class CallException extends IOException {
   private static final long serialVersionUID = 1;
   private static final Metadata.Key<byte[]> DETAILS = Metadata.Key.of("grpc-status-details-bin", Metadata.BINARY_BYTE_MARSHALLER);

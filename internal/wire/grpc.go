@@ -7,7 +7,7 @@
 //
 // Addresses are host:port. A [Network] resolves the host: [TCP] by a static table first and DNS after. [TLS] secures any network.
 //
-// The package also has the rules that both ends of a call must share: the headers that extend the protocol (headers.go, headers.go), the
+// The package also has the rules that both ends of a call must share: the headers that extend the protocol (headers.go), the
 // ids and counters of files (files.go), subscriptions to changes (subscriptions.go) and the reports of dropped writes (dropped.go).
 package wire
 

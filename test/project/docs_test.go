@@ -161,7 +161,7 @@ func codeOf(t *testing.T, keep func(file string) bool) (files []*ast.File) {
 	return files
 }
 
-// inProgram says whether a file is neither a test nor of a package for tests, such as test/workload or ufs/ufstest.
+// inProgram says whether a file is neither a test nor of a package for tests, such as test/workload or test/ufstest.
 func inProgram(file string) bool {
 	return !strings.HasSuffix(file, "_test.go") && !strings.Contains(file, "test/")
 }

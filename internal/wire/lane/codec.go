@@ -32,7 +32,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding"
-	"google.golang.org/grpc/encoding/proto"
+	grpcproto "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -136,7 +136,7 @@ type Decoder interface {
 type codec struct{ encoding.CodecV2 }
 
 // NewCodec returns the codec. Other messages than a [Chunk] or a [Decoder] go to gRPC's own.
-func NewCodec() encoding.CodecV2 { return codec{encoding.GetCodecV2(proto.Name)} }
+func NewCodec() encoding.CodecV2 { return codec{encoding.GetCodecV2(grpcproto.Name)} }
 
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	chunk, ok := v.(Chunk)

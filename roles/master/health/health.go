@@ -5,7 +5,7 @@
 //	sources.go  probes the sources, and has the workers do so
 //	health.go   serves the calls, and takes the heartbeats of proxies
 //
-// Where do doctor's faults come from? The leader makes one list for doctor, the console and the metrics (health.go).
+// Where do doctor's faults come from? The leader makes one list for doctor, the console and the metrics.
 package health
 
 import (

@@ -80,6 +80,15 @@ func (b *Bucket) Put(key string, data []byte, header ...string) {
 	delete(b.mu.past, key)
 }
 
+// Describe gives an object other headers. It keeps its ETag and its time.
+func (b *Bucket) Describe(key string, header http.Header) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	o := *b.mu.objects[key]
+	o.Header = header
+	b.mu.objects[key] = &o
+}
+
 // Delete removes one key.
 func (b *Bucket) Delete(key string) {
 	b.mu.Lock()
@@ -102,6 +111,13 @@ func (b *Bucket) set(key string, o *Object) {
 	for _, u := range b.mu.uploads {
 		u.overtaken = u.overtaken || u.key == key && old != nil
 	}
+}
+
+// Object returns the object of a key, or nil.
+func (b *Bucket) Object(key string) *Object {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.objects[key]
 }
 
 // Objects returns all objects, by key.

@@ -24,10 +24,10 @@ const (
 func shown(name string) bool {
 	switch name {
 	case "Content-Type", "Content-Encoding", "Content-Language", "Content-Disposition", "Cache-Control", "Expires",
-		storageClass, "X-Amz-Archive-Status", "X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id":
+		storageClass, "X-Amz-Archive-Status":
 		return true
 	}
-	return strings.HasPrefix(name, "X-Amz-Meta-")
+	return strings.HasPrefix(name, "X-Amz-Meta-") || strings.HasPrefix(name, "X-Cos-Meta-") || strings.HasPrefix(name, "X-Amz-Server-Side-Encryption")
 }
 
 func (b *Bucket) get(w http.ResponseWriter, r Request) *Refusal {
@@ -230,7 +230,7 @@ type listedObject struct {
 }
 
 type listing struct {
-	EncodingType          string
+	EncodingType          string `xml:",omitempty"`
 	IsTruncated           bool
 	NextMarker            string `xml:",omitempty"`
 	NextContinuationToken string `xml:",omitempty"`
@@ -270,7 +270,10 @@ func (b *Bucket) list(w http.ResponseWriter, r Request) *Refusal {
 	}
 	token, _ := url.QueryUnescape(query.Get("continuation-token")) // it was escaped below
 	last := cmp.Or(token, query.Get("start-after"), query.Get("marker"))
-	page, all := listing{EncodingType: "url"}, b.listed()
+	page, all, encode := listing{EncodingType: query.Get("encoding-type")}, b.listed(), url.QueryEscape
+	if page.EncodingType == "" {
+		encode = func(key string) string { return key }
+	}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		rest, inside := strings.CutPrefix(key, r.Key)
 		entry, common := key, query.Get("delimiter") != "" && strings.Contains(rest, "/")
@@ -281,17 +284,17 @@ func (b *Bucket) list(w http.ResponseWriter, r Request) *Refusal {
 			continue
 		}
 		if len(page.Contents)+len(page.CommonPrefixes) == most {
-			page.IsTruncated, page.NextMarker, page.NextContinuationToken = true, url.QueryEscape(last), url.QueryEscape(last)
+			page.IsTruncated, page.NextMarker, page.NextContinuationToken = true, encode(last), url.QueryEscape(last)
 			break
 		}
 		last = entry
 		if common {
-			page.CommonPrefixes = append(page.CommonPrefixes, struct{ Prefix string }{url.QueryEscape(entry)})
+			page.CommonPrefixes = append(page.CommonPrefixes, struct{ Prefix string }{encode(entry)})
 			continue
 		}
 		o := all[key]
 		class := cmp.Or(o.Header.Get(storageClass), "STANDARD")
-		page.Contents = append(page.Contents, listedObject{url.QueryEscape(key), o.Modified.Format(time.RFC3339), quoted(o.ETag), class, len(o.Data)})
+		page.Contents = append(page.Contents, listedObject{encode(key), o.Modified.Format(time.RFC3339), quoted(o.ETag), class, len(o.Data)})
 	}
 	writeXML(w, "ListBucketResult", page)
 	return nil

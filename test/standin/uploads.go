@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // LeastPart is the length of the shortest part but the last. Real stores want up to 5 MiB, which would make tests slow.
@@ -18,6 +19,7 @@ const LeastPart = 1 << 20
 type upload struct {
 	key       string
 	header    http.Header
+	begun     time.Time
 	parts     map[int]*Object
 	overtaken bool // its key was deleted after it began
 }
@@ -25,7 +27,7 @@ type upload struct {
 func (b *Bucket) begin(w http.ResponseWriter, r Request) *Refusal {
 	b.mu.begun++
 	id := strconv.Itoa(b.mu.begun)
-	b.mu.uploads[id] = &upload{key: r.Key, header: r.Header.Clone(), parts: map[int]*Object{}}
+	b.mu.uploads[id] = &upload{key: r.Key, header: r.Header.Clone(), begun: time.Now().UTC(), parts: map[int]*Object{}}
 	writeXML(w, "InitiateMultipartUploadResult", struct {
 		ID string `xml:"UploadId"`
 	}{id})
@@ -35,13 +37,14 @@ func (b *Bucket) begin(w http.ResponseWriter, r Request) *Refusal {
 // listUploads lists them in one page.
 func (b *Bucket) listUploads(w http.ResponseWriter, prefix string) {
 	type entry struct {
-		Key string
-		ID  string `xml:"UploadId"`
+		Key       string
+		ID        string `xml:"UploadId"`
+		Initiated time.Time
 	}
 	var page struct{ Upload []entry }
 	for _, id := range slices.Sorted(maps.Keys(b.mu.uploads)) {
 		if key := b.mu.uploads[id].key; strings.HasPrefix(key, prefix) {
-			page.Upload = append(page.Upload, entry{key, id})
+			page.Upload = append(page.Upload, entry{key, id, b.mu.uploads[id].begun})
 		}
 	}
 	writeXML(w, "ListMultipartUploadsResult", page)
@@ -113,6 +116,8 @@ func (b *Bucket) complete(w http.ResponseWriter, r Request, u *upload, body []by
 		switch {
 		case part == nil || !matches(part, p.ETag):
 			return &Refusal{http.StatusBadRequest, "InvalidPart"}
+		case i > 0 && wanted.Part[i-1].PartNumber >= p.PartNumber:
+			return &Refusal{http.StatusBadRequest, "InvalidPartOrder"}
 		case !last && len(part.Data) < LeastPart:
 			return &Refusal{http.StatusBadRequest, "EntityTooSmall"}
 		case b.rules.EqualParts && (len(part.Data) > len(first.Data) || !last && len(part.Data) < len(first.Data)):

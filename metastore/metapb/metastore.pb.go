@@ -5389,7 +5389,7 @@ type JobOptions struct {
 	Target           string                 `protobuf:"bytes,9,opt,name=target" json:"target,omitempty"`                                                                                    // path of the copy
 	WriteType        WritePolicy            `protobuf:"varint,10,opt,name=write_type,json=writeType,enum=goosefs.metastore.WritePolicy" json:"write_type,omitempty"`                        // of copies
 	DefaultWriteType WritePolicy            `protobuf:"varint,11,opt,name=default_write_type,json=defaultWriteType,enum=goosefs.metastore.WritePolicy" json:"default_write_type,omitempty"` // where no namespace has a policy
-	List             []byte                 `protobuf:"bytes,12,opt,name=list" json:"list,omitempty"`                                                                                       // of the paths to load, encoded by internal/pathlist
+	List             []byte                 `protobuf:"bytes,12,opt,name=list" json:"list,omitempty"`                                                                                       // of the paths to load, encoded by internal/wire/paths
 	Hosts            string                 `protobuf:"bytes,13,opt,name=hosts" json:"hosts,omitempty"`                                                                                     // to load on, separated by commas
 	Umask            uint32                 `protobuf:"varint,14,opt,name=umask" json:"umask,omitempty"`                                                                                    // permission bits that copies do not get
 	unknownFields    protoimpl.UnknownFields

@@ -5436,7 +5436,7 @@ func (x *StartLoadRequest) GetSelection() *LoadSelection {
 type LoadSelection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`   // at or above all listed paths
-	List          []byte                 `protobuf:"bytes,2,opt,name=list,proto3" json:"list,omitempty"`   // paths below it, encoded by internal/pathlist; empty: all
+	List          []byte                 `protobuf:"bytes,2,opt,name=list,proto3" json:"list,omitempty"`   // paths below it, encoded by internal/wire/paths; empty: all
 	Hosts         []string               `protobuf:"bytes,3,rep,name=hosts,proto3" json:"hosts,omitempty"` // of the workers that are to hold the files; none: any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

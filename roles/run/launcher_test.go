@@ -100,7 +100,7 @@ func TestWrongVariables(t *testing.T) {
 }
 
 func TestManualListsEachLauncher(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/guides/jobs.md")
+	page, err := os.ReadFile("../../docs/guides/jobs.md")
 	if err != nil {
 		t.Fatal(err)
 	}

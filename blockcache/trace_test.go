@@ -288,7 +288,7 @@ func (p *paper) kept(ids []int64) float64 {
 	return float64(n) / float64(len(ids))
 }
 
-// TestTraces runs each policy on each trace, and says what has to be true of the hit ratios. `make eviction` puts them
+// TestTraces runs each policy on each trace, and says what has to be true of the hit ratios. With -docs it puts them
 // into docs/internals/performance.md.
 func TestTraces(t *testing.T) {
 	need.Long(t, "uses much processor time")

@@ -44,7 +44,7 @@ func webRoutes(t *testing.T) map[string]route {
 	}
 	found := inSource(t, "../..", `\.Handle(?:Func)?\("?([^",()]+)"?, `)
 	found = slices.DeleteFunc(found, func(name string) bool { return name == "ctx" }) // of a log's handler
-	for _, path := range inSource(t, "../../roles/internal/console", `(?m)^\t\t\{"(/[^"]*)", "`) {
+	for _, path := range inSource(t, "../../roles/console", `(?m)^\t\t\{"(/[^"]*)", "`) {
 		found = append(found, "page "+path)
 	}
 	checkListed(t, listed, found)

@@ -61,7 +61,7 @@ func start(t testing.TB, properties ...string) *cluster {
 	jars, err := filepath.Abs("../../bin/hadoop")
 	must(t, err)
 	if found, _ := filepath.Glob(jars + "/*.jar"); len(found) == 0 {
-		skip(t, "no Hadoop in "+jars+": run tools/hadoop")
+		skip(t, "no Hadoop in "+jars+": run test/tools/hadoop")
 	}
 	java, err := exec.LookPath("java")
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A directory of several of the name node's pages is listed whole. make bench-listing asks for a million names.
+// A directory of several of the name node's pages is listed whole. GOOSEFS_TEST_NAMES=1000000 asks for a million names.
 func TestManyNames(t *testing.T) {
 	names, err := strconv.Atoi(cmp.Or(os.Getenv("GOOSEFS_TEST_NAMES"), "2500"))
 	must(t, err)

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What tools/hadoop downloads for Cluster.java: Hadoop's own name nodes and data nodes. -->
+<!-- What test/tools/hadoop downloads for Cluster.java: Hadoop's own name nodes and data nodes. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>goosefs</groupId>

@@ -448,7 +448,7 @@ func TestMistakes(t *testing.T) {
 	if _, err := daemon.Secure(s.conf("w0", "REQUIRED"), s.net, pki.Master, nil); err == nil || !strings.Contains(err.Error(), "a master needs a master's certificate") {
 		t.Errorf("a master with a worker's certificate: %v", err)
 	}
-	err := daemon.Issuers{s.net, s.masters}.Ask(t.Context(), func(ctx context.Context, c clusterpb.CertificatesClient) error {
+	err := daemon.Issuers{Network: s.net, Addresses: s.masters}.Ask(t.Context(), func(ctx context.Context, c clusterpb.CertificatesClient) error {
 		_, err := c.Join(ctx, &clusterpb.JoinWithTokenRequest{Token: token, Host: "w"})
 		return err
 	})

@@ -110,7 +110,7 @@ func authority(cfg setup) (*pki.Folder, error) {
 
 // mastersOf are the masters as a command with the certificate of a folder reaches them.
 func mastersOf(cfg setup, folder *pki.Folder) daemon.Issuers {
-	return daemon.Issuers{wire.NewTLS(cfg.network, folder, wire.Required, nil), cfg.MasterAddresses()}
+	return daemon.Issuers{Network: wire.NewTLS(cfg.network, folder, wire.Required, nil), Addresses: cfg.MasterAddresses()}
 }
 
 // errNotCurrent says that a host may not know all that its cluster has revoked.

@@ -70,7 +70,7 @@ func runMasterOnce(ctx context.Context, e daemon.Env, console func(*Master, daem
 		}
 		return daemon.Service{
 			Ready:   daemon.LogReady(e, log, "master", "name", o.Name, "masters", len(o.Masters), "journal", o.JournalDir, "metastore", o.MetaDir, "root", o.RootUFS),
-			Does:    daemon.Duty{"a leading master", m.AwaitService, m.Alive},
+			Does:    daemon.Duty{Needs: "a leading master", Await: m.AwaitService, Alive: m.Alive},
 			Pages:   daemon.PageService{Ready: m.Ready, Leader: m.Leader, Metrics: m.Metrics, Events: m.Events()},
 			Console: console(m, e.Build),
 			Reload:  m.Reload,

@@ -55,7 +55,7 @@ func runWorker(ctx context.Context, e daemon.Env) error {
 		context.AfterFunc(ctx, daemon.OnSignal(func() { w.SetLeaving(false) }, syscall.SIGUSR1))
 		return daemon.Service{
 			Ready:  daemon.LogReady(e, log, "worker", "host", o.Host, "port", o.Port, "id", w.ID(), "masters", o.Masters, "tiers", len(o.Cache.Tiers)),
-			Does:   daemon.Duty{"a master", w.AwaitRegistration, w.Alive},
+			Does:   daemon.Duty{Needs: "a master", Await: w.AwaitRegistration, Alive: w.Alive},
 			Pages:  daemon.PageService{Ready: w.Ready, Leader: w.Leader, Metrics: w.Metrics},
 			Reload: w.Reload,
 			Stop:   func() error { return stopWorker(w, cfg, log) },

@@ -98,7 +98,8 @@ func Start(o Options) (*Master, error) {
 	m.core = core.New(m.ctx, o.coreOptions(self), m.wg.Go)
 	m.admission = newAdmission(m.core, o, self)
 	m.visitors = m.newDesk()
-	m.health, m.readThrough = m.newHealth(), &readThrough{master: m, pieces: make(chan struct{}, piecesAtOnce)}
+	m.health = m.newHealth()
+	m.readThrough = &readThrough{core: m.core, source: (&workersService{Master: m}).Source, pieces: make(chan struct{}, piecesAtOnce)}
 	m.releases.network, m.releases.log = m.options.Network, m.log
 	m.core.Quorum, m.issuing = m.newQuorum(), newIssuing(m)
 	if err := m.start(); err != nil {

@@ -18,6 +18,7 @@ import (
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/internal/wire/pb"
 	"goosefs/metastore"
+	"goosefs/roles/master/core"
 	"goosefs/ufs"
 
 	"google.golang.org/grpc"
@@ -36,12 +37,12 @@ const (
 // It answers a worker's ReadBlock call, and no other, so official clients can use it, too, and no credential leaves the servers. Nothing is
 // cached. All reads share one rate and a bounded amount of memory, because the master has to go on answering for the namespace.
 //
-// Who serves reads without a worker, or without a leader? The leader, from the source; a read-only mount, from what it knows
-// (readthrough.go, fuse/outage.go).
+// Without a leader, a read-only mount serves what it knows (fuse/outage.go).
 type readThrough struct {
 	pb.UnimplementedBlockWorkerServer
-	master *Master
-	pieces chan struct{} // a token for each piece in memory
+	core   *core.Core
+	source func(context.Context, *clusterpb.SourceRequest) (*clusterpb.FileSource, error) // fails unless this master leads
+	pieces chan struct{}                                                                  // a token for each piece in memory
 	sent   atomic.Int64
 
 	mu     sync.Mutex
@@ -57,7 +58,7 @@ func (s *readThrough) ReadBlock(to readStream) error {
 	switch {
 	case err != nil && err != io.EOF:
 		return err
-	case s.master.options.ReadThroughRate <= 0:
+	case s.core.Options.ReadThroughRate <= 0:
 		return readFailure("this master", syscall.ENOTSUP, "goosefs.master.read.through.rate is 0")
 	case req.GetBlockId() <= 0 || req.GetOffset() < 0 || req.GetLength() < 0:
 		return &fs.PathError{Op: "read", Path: fmt.Sprint("block ", req.GetBlockId()), Err: syscall.EINVAL}
@@ -91,14 +92,14 @@ func (s *readThrough) ReadBlock(to readStream) error {
 
 // describe finds a version that the caller may read.
 func (s *readThrough) describe(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
-	src, err := (&workersService{Master: s.master}).Source(ctx, &clusterpb.SourceRequest{FileId: file})
+	src, err := s.source(ctx, &clusterpb.SourceRequest{FileId: file})
 	if errors.Is(err, syscall.ENOENT) {
 		return nil, readFailure(fmt.Sprint("file ", file), syscall.ESTALE, "it was removed or replaced")
 	}
 	if _, standby := wire.LeaderHint(err); standby {
 		return nil, err
 	}
-	if refused := s.master.core.Rights.AllowRead(ctx, file); refused != nil { // first, because other errors name the path
+	if refused := s.core.Rights.AllowRead(ctx, file); refused != nil { // first, because other errors name the path
 		return nil, refused
 	}
 	if err == nil && len(src.GetContent()) == 0 && (!src.GetPersisted() || len(src.GetPatched()) > 0) {
@@ -190,12 +191,12 @@ func (s *readThrough) read(ctx context.Context, src *clusterpb.FileSource, p []b
 		copy(p, content[off:])
 		return nil
 	}
-	mounts := s.master.core.Store.Mounts()
+	mounts := s.core.Store.Mounts()
 	i := slices.IndexFunc(mounts, func(mount metastore.Mount) bool { return mount.ID == src.GetMountId() })
 	if i < 0 {
 		return syscall.ESTALE
 	}
-	source, err := s.master.core.Sources.Get(mounts[i])
+	source, err := s.core.Sources.Get(mounts[i])
 	if err != nil {
 		return err
 	}
@@ -234,7 +235,7 @@ func (s *readThrough) reserve(n int) time.Duration {
 	defer s.mu.Unlock()
 	now := time.Now()
 	wait := max(0, s.paid.Sub(now))
-	s.paid = now.Add(wait + time.Duration(float64(n)/float64(s.master.options.ReadThroughRate)*float64(time.Second)))
+	s.paid = now.Add(wait + time.Duration(float64(n)/float64(s.core.Options.ReadThroughRate)*float64(time.Second)))
 	return wait
 }
 
@@ -243,7 +244,7 @@ func (s *readThrough) logUse(path string) {
 	defer s.mu.Unlock()
 	if time.Since(s.logged) >= logEvery {
 		s.logged = time.Now()
-		s.master.log.Warn("serving reads from the source for clients that reach no worker", "path", path, "bytes_so_far", s.sent.Load())
+		s.core.Log.Warn("serving reads from the source for clients that reach no worker", "path", path, "bytes_so_far", s.sent.Load())
 	}
 }
 

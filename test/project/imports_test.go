@@ -36,7 +36,7 @@ var mayUse = map[string][]string{
 	"go.etcd.io/bbolt":                 {"metastore", "blockcache"},
 	"go.etcd.io/raft":                  {"raftlog", "roles/master", "test"},
 	"go.etcd.io/etcd":                  {"raftlog", "kubernetes/test/node"},
-	"github.com/hanwen/go-fuse":        {"fuse", "test/baddisk"},
+	"github.com/hanwen/go-fuse":        {"fuse", "test/baddisk", "test/fusetest"},
 	"github.com/urfave/cli":            {"roles", "test"},
 	"github.com/jedib0t/go-pretty":     {"roles"},
 	"github.com/magiconair/properties": {"internal/conf"},

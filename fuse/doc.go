@@ -5,7 +5,7 @@
 // # Where to look
 //
 //   - Read-ahead. The kernel reads ahead up to Options.MaxReadAhead (mount.go sets it). The client fetches further ahead
-//     from the workers; package client/reader decides how far. Small files of a tree can be prefetched before they are
+//     from the workers; internal/client/reader decides how far. Small files of a tree can be prefetched before they are
 //     opened: package prefetch decides, prefetch.go asks the workers.
 //   - Changes. The masters push the paths that changed, in subscribed directories (tree.go). invalidate.go drops what the mount knows of them,
 //     and tell_kernel.go tells the kernel before the change is answered. [trust] decides how long an answer may be used.

@@ -13,11 +13,12 @@
 //
 // An implementation ("kind") is one folder below this one:
 //
-//	web    index pages and files of an HTTP server, read-only
-//	hf     a commit of a repository on the Hugging Face hub, read-only
-//	file   a folder of this host
-//	s3     a bucket of S3
-//	cosn   a bucket of COS
+//	web      index pages and files of an HTTP server, read-only
+//	hf       a commit of a repository on the Hugging Face hub, read-only
+//	frozen   a snapshot, read-only
+//	file     a folder of this host
+//	hdfs     a folder of HDFS
+//	s3       a bucket of S3; cosn, oss, gs and azure are those of other vendors
 //
 // and every kind passes the one suite in test/ufstest. What buckets have in common is in object. scheme chooses a kind by URI.
 //

@@ -11,7 +11,7 @@
 //	publish.go             one publication at a time, which versions the source gets, and small files that go into the mount's queue
 //	patch.go               the call that applies the changes, its conditions, and a file that its source has replaced
 //	transfer.go, spill.go  the way to the workers, and files that fit nowhere
-//	segments.go            the bytes on this host, which its worker adopts; checksums.go guards them
+//	segments.go            the bytes on this host, which its worker adopts; read.go has their checksums
 //	upload.go              the upload to a bucket while a file is written; upload_run.go sends its parts
 //	through.go             when a file has such an upload, and how it goes past a full cache
 //	rewrite.go             files that are copied: by the mount, or by their bucket

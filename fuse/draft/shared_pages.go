@@ -74,7 +74,7 @@ func (s *sharedPages) age() {
 	s.recent, s.older = nil, s.recent
 }
 
-// agePages is called every [coherence.SharedFor].
+// agePages is called every [wire.SharedFor].
 func (x *Files) agePages() {
 	x.shared.age()
 	for _, f := range x.openFiles() {

@@ -3,7 +3,7 @@
 //
 // An error is an [io/fs.PathError] around a [syscall.Errno], made where it happens. [Status] turns it into a gRPC
 // status with the code and the text that GooseFS's clients match on; [FromStatus] turns what a server said back into
-// an error with the same errno and the same text. Nothing else in the project looks at gRPC codes.
+// an error with the same errno and the same text.
 //
 // Addresses are host:port. A [Network] resolves the host: [TCP] by a static table first and DNS after. [TLS] secures any network.
 //

@@ -138,7 +138,7 @@ func (s *submission) takesContent() bool {
 	return s.core.Store.ContentBytes()+contentMargin <= s.core.Options.ContentBytes && s.core.Workers.AnyLive()
 }
 
-// grantListed grants a mount the directory of which it has just been sent a page, if that was the last one. See package grant.
+// grantListed grants a mount the directory of which it has just been sent a page, if that was the last one. See [wire.AskGrant].
 func grantListed(ctx context.Context, co *core.Core, page metasync.Page, max metasync.MaxAge) {
 	if !wire.GrantAsked(ctx) || page.More || page.Dir.Inode == nil {
 		return

@@ -1,6 +1,6 @@
 // Package proxy is the S3 interface of a cluster. Top directories are buckets, and the paths below them keys.
 //
-// A proxy keeps no state. It verifies the signature of a request (internal/sigv4), and then makes all calls for the key's user
+// A proxy keeps no state. It verifies the signature of a request (package s3api), and then makes all calls for the key's user
 // (users.go), so masters and workers apply their own rules. What must be atomic, such as a conditional write, is one call of the masters'
 // service Objects.
 //

@@ -1,15 +1,9 @@
-// Package shell implements the commands that users type: goosefs fs, fsadmin, ns, getConf and version. Names, flags and
-// output formats are those of GooseFS 1.x.
+// Package shell implements goosefs fs, fsadmin, ns, job, snapshot and other commands that users type. Names, flags and output formats are
+// those of GooseFS 1.x.
 //
-// # Add a command
-//
-//  1. Write a function that returns a [verb], in the file of the command's family: name, arguments, help, flags, and the
-//     function run, which gets a [session] and returns an error. The steps of the command are functions below it; only
-//     what several families need is a method of the session. rm.go is a short example.
-//  2. Add that function to the list of its group in commands.go (goosefs ns: namespace.go).
-//  3. If the command needs a new call to the cluster, add it to the interface [cluster] in cluster.go, and to the fake
-//     cluster of the tests in fake_test.go.
-//  4. Add a transcript of the command and its output to testdata.
+// A command is a function that returns a [verb], in the file of its family: name, arguments, help, flags, and the function run, which
+// gets a [session]. Its steps are functions below it; only what several families need is a method of the session. rm.go is a short
+// example, and CONTRIBUTING.md has the recipe.
 //
 // # What all commands share
 //

@@ -10,9 +10,7 @@
 //   - the three databases are sound, and their hashes equal;
 //   - it says something: the fault happened, and enough was acknowledged meanwhile.
 //
-// Without flags a short share of the faults is told. For more:
-//
-// The long runs need root. Each takes the flags -timeout 0 -v:
+// Without flags a short share of the faults is told. The long runs need root. Each takes the flags -timeout 0 -v:
 //
 //	go test ./test/chaos -run 'Chaos$' -for 1h                      all kinds of fault in turn, and a table of the results
 //	go test ./test/chaos -run 'Writes$' -writes 15m                 programs write through a mount, under kills, pauses and power cuts

@@ -2,7 +2,7 @@
 //
 // testdata has a folder for each release, named by its commit: the folders of a master and a worker that were killed by
 // SIGKILL, a backup, and the checksums of the files in them. The newest also has surface.txt: its commands, flags and properties, and the
-// calls of GooseFS's clients (the test in the top folder reads it, and -surface writes it).
+// calls of GooseFS's clients (test/project/surface_test.go reads it, and -surface writes it).
 //
 // A release with store.tar.gz, the folder of an S3 server, was killed with work pending: files that only the master or the worker
 // has, and a rename that a bucket has followed in part. That work must arrive when the server is back. facts.txt is what commands

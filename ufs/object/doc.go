@@ -1,5 +1,5 @@
 // Package object is what the kinds of under file systems that keep objects in buckets have in common: everything but
-// their addresses, credentials and options, which are in s3 and cosn. What each vendor's store can do is in [Profiles].
+// their addresses, credentials and options, which are in s3, cosn, oss, gs and azure. What each vendor's store can do is in [Profiles].
 //
 // All requests go through the interface of package store, one attempt for each call. s3store and azstore implement it.
 // [UFS] names the parts of a mount.

@@ -128,7 +128,7 @@ func (x *QuotaUsage) GetUsed() int64 {
 }
 
 // PathSettings hold for a path and all below it, unless a path below says otherwise. Masters store them: see
-// roles/master/pathsettings.
+// internal/wire/paths.
 type PathSettings struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`

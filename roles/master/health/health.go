@@ -1,11 +1,8 @@
 // Package health finds the faults of a cluster that its leader can know of. Doctor, the console and the metrics all show this one list,
 // so they agree.
 //
-//	faults.go   words what is wrong, from what is known: pure functions
+//	health.go   serves the calls, takes the heartbeats of proxies, and words what is wrong
 //	sources.go  probes the sources, and has the workers do so
-//	health.go   serves the calls, and takes the heartbeats of proxies
-//
-// Where do doctor's faults come from? The leader makes one list for doctor, the console and the metrics.
 package health
 
 import (

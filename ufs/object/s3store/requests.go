@@ -232,7 +232,7 @@ func (t *amending) amend(r *http.Request, c *call) error {
 	return nil
 }
 
-// versionNames translates between S3's names for versions and those of a store's [Profile].
+// versionNames translates between S3's names for versions and those of a store's profile.
 type versionNames struct {
 	header      string
 	generations bool

@@ -1,0 +1,2 @@
+// Package clusterpb is the generated code of the calls between goosefs processes.
+package clusterpb

@@ -1,0 +1,2 @@
+// Package metapb is the generated code of the metastore's commands and records.
+package metapb

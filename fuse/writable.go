@@ -94,8 +94,10 @@ func (m *view) published(f *draft.File) {
 
 // outdateName makes the name of a file unknown whose bytes have changed, and returns its path.
 func (n node) outdateName() (at string) {
-	n.m.changes.outdating.begun.Add(1)
-	defer n.m.changes.outdating.ended.Add(1)
+	if c := n.m.changes; c != nil { // a read-only mount comes here when it loses a lock
+		c.outdating.begun.Add(1)
+		defer c.outdating.ended.Add(1)
+	}
 	if at = n.path(); at != "" {
 		n.m.names.Invalidate(at)
 	}

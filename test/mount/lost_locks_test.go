@@ -177,3 +177,17 @@ func TestCutOffHostLosesItsLock(t *testing.T) {
 	stored(t, h, "/kept", []byte("1001"))
 	h.wantDropped(t, "/", map[string]int64{"/taken": 4})
 }
+
+// A read-only mount has no drafts to drop. It loses the lock, and goes on serving.
+func TestReadOnlyMountLosesALock(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	check(t, os.WriteFile(h.dirs[1]+"/lock", []byte("text"), 0o644), os.WriteFile(h.dirs[1]+"/next", nil, 0o644))
+	dir, _ := showAs(t, h.ClientOn(0), fuse.Options{UID: -1, GID: -1})
+	locker, flock := open(t, dir+"/lock"), lockKinds()["flock"]
+	check(t, flock(locker))
+	h.revoke(t, "/lock")
+	check(t, flock(open(t, dir+"/next"))) // so the mount hears of it
+	_, read := locker.ReadAt(make([]byte, 1), 0)
+	failsWith(t, syscall.EIO, read)
+	readOnce(t, dir+"/lock", []byte("text"))
+}

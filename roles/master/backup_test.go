@@ -201,6 +201,9 @@ func TestDailyBackup(t *testing.T) {
 	old := filepath.Join(dir, "goosefs-backup-2026-03-01-1772366400000.gz")
 	must(t, os.WriteFile(old, nil, 0o600))
 	f := q.client(0)
+	q.start(0, func(*master.Options) {}, 0)
+	must(t, f.Mkdir(t.Context(), "/d", client.MkdirOptions{CacheOnly: true})) // before any backup is due
+	q.stop(0)
 	for ahead := time.Second; ; ahead *= 2 { // a slow machine may miss the moment
 		at := time.Now().UTC().Add(ahead)
 		q.start(0, func(o *master.Options) {
@@ -213,7 +216,6 @@ func TestDailyBackup(t *testing.T) {
 		}
 		q.stop(0)
 	}
-	must(t, f.Mkdir(t.Context(), "/d", client.MkdirOptions{CacheOnly: true}))
 	var made []string
 	wait.Until(t, "the backup, and the old one is deleted", func() bool {
 		var err error

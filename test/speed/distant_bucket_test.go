@@ -205,8 +205,12 @@ func TestDistantBucket(t *testing.T) {
 	}
 }
 
-// admit counts a request, and holds it while the gate is closed. A client takes a long wait for a stall, so its repetition is not counted.
+// admit counts a request, and holds it while the gate is closed. A client takes a long wait for a stall, so its repetition is not
+// counted. Nor is the read of one byte by which a worker then probes the bucket for it.
 func (b *distantBucket) admit(name string, first, last int64) {
+	if last == 0 && b.gated.Load() > 0 {
+		return
+	}
 	key := fmt.Sprint(name, " ", first, last)
 	_, repeated := b.held.Load(key)
 	if !repeated {

@@ -180,8 +180,8 @@ func (n node) sendBack(thread uint32) syscall.Errno {
 
 // These bound how long other hosts wait for [node.showPath]. The call that is in its way may wait for them.
 const (
-	pathWait    = 8 * blockedAfter // behind one call
-	pathWaitMax = settleWait / 2   // behind many renames
+	pathWait    = 8 * blockedAfter // behind one change of this host
+	pathWaitMax = settleWait / 2   // behind many renames, or on a busy host
 )
 
 // showPath has the kernel look up a directory that has just been moved. Until then getcwd gives its old path, which may lead to another one.
@@ -192,7 +192,10 @@ func (n node) showPath(ctx context.Context) {
 	}
 	began := time.Now()
 	over := func(wait time.Duration) bool { return time.Since(began) > wait || ctx.Err() != nil }
-	runUntil(func() bool { return over(pathWaitMax) || over(pathWait) && !n.m.renames.endedWithin(pathWait) }, func() {
+	heldUp := func() bool {
+		return n.m.changes != nil && n.m.changes.underWay.Load() > 0 && !n.m.renames.endedWithin(pathWait)
+	}
+	runUntil(func() bool { return over(pathWaitMax) || over(pathWait) && heldUp() }, func() {
 		for first := true; n.lookUp("") == syscall.ESTALE && !over(repeatAfter); first = false {
 			if first {
 				n.m.dir(from.dir).recheck(from.name)

@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"sync"
 	"testing"
 	"time"
@@ -245,9 +246,10 @@ func (p accessPattern) run(t *testing.T, local bool) {
 		Cache struct{ ReadFromSourceBytes int64 }
 	}
 	if !wait.For(wait.Limit, func() bool {
-		time.Sleep(200 * time.Millisecond) // the worker reports once a second
-		must(t, json.Unmarshal(command(t, program.Path(t, ""), "status", "--json", dir), &status))
-		return math.Abs(float64(status.Cache.ReadFromSourceBytes-hot)/float64(b.asked.Load())-1) <= 0.02
+		time.Sleep(200 * time.Millisecond)                                                  // the worker reports once a second
+		out, failing := exec.Command(program.Path(t, ""), "status", "--json", dir).Output() // after a long wait at the gate, until that report
+		must(t, json.Unmarshal(out, &status))
+		return failing == nil && math.Abs(float64(status.Cache.ReadFromSourceBytes-hot)/float64(b.asked.Load())-1) <= 0.02
 	}) {
 		t.Errorf("status reports %d bytes from the source, which has sent %d", status.Cache.ReadFromSourceBytes-hot, b.asked.Load())
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"syscall"
@@ -125,6 +126,7 @@ func (c *Connection) Resumable() bool {
 
 // Serve serves a mount, whether or not another process has served it. It must be alone.
 func Serve(ctx context.Context, tree Tree, c *Connection, o Options) (*Mounted, error) {
+	defer runtime.KeepAlive(c) // or the garbage collector may close the device before the server has its own descriptor
 	o, _, err := o.WithDefaults()
 	if err != nil {
 		return nil, err

@@ -12,11 +12,12 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/crc"
 	"goosefs/internal/host/memory"
 )
 
 // ChunkSize is the unit of presence and of checksums.
-const ChunkSize = 64 << 10
+const ChunkSize = crc.Chunk
 
 // Policies for Options.Policy.
 const (

@@ -3,12 +3,16 @@ package blockcache
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
+
+	"goosefs/internal/crc"
 
 	"golang.org/x/sys/unix"
 )
@@ -101,32 +105,40 @@ func (c *Cache) begin(d *dir, id int64, kept bool, from *os.File) (*Writer, erro
 
 // Write implements [io.Writer]. After ENOSPC the same bytes may be written again. After another error the writer can only be aborted.
 func (w *Writer) Write(p []byte) (int, error) {
+	if err := w.extend(int64(len(p)), p); err != nil {
+		return 0, err
+	}
+	w.sum(p)
+	return len(p), nil
+}
+
+// extend reserves the space of the next n bytes, and writes them unless the file is adopted.
+func (w *Writer) extend(n int64, p []byte) error {
 	c := w.cache
 	c.running.RLock()
 	defer c.running.RUnlock()
 	if w.data == nil || c.closed {
-		return 0, w.failure("write", syscall.EBADF)
+		return w.failure("write", syscall.EBADF)
 	}
-	end := w.length + int64(len(p))
+	end := w.length + n
 	if end > maxLength {
-		return 0, w.failure("write", syscall.EFBIG)
+		return w.failure("write", syscall.EFBIG)
 	}
 	if need := (end+pageSize-1)/pageSize*pageSize - w.charge; need > 0 {
 		if !c.evictor.reserve(w.dir, need, false) {
-			return 0, w.failure("write", syscall.ENOSPC)
+			return w.failure("write", syscall.ENOSPC)
 		}
 		w.charge += need
 	}
 	if !w.adopted {
 		if _, err := w.data.WriteAt(p, w.length); err != nil {
-			return 0, w.diskFailed("write", err)
+			return w.diskFailed("write", err)
 		}
 	}
 	if from, to := w.length/writeBackStep*writeBackStep, end/writeBackStep*writeBackStep; w.kept && from < to {
 		w.data.writeBack(from, to-from)
 	}
-	w.sum(p)
-	return len(p), nil
+	return nil
 }
 
 // sum adds written bytes to the checksums.
@@ -134,7 +146,7 @@ func (w *Writer) sum(p []byte) {
 	for len(p) > 0 {
 		room := ChunkSize - w.length%ChunkSize
 		part := p[:min(int64(len(p)), room)]
-		w.crc = checksumOn(w.crc, part)
+		w.crc = crc.Update(w.crc, part)
 		w.length += int64(len(part))
 		if int64(len(part)) == room {
 			w.endChunk()
@@ -443,18 +455,75 @@ func (c *Cache) LetGo(id int64) {
 	}
 }
 
-// Adopt is [Cache.CreateDurable] for bytes that are already in a local file, which nobody will change again. The caller reads that file
-// and passes all of it to the writer, as for a copy.
+// Adopt is [Cache.CreateDurable] for bytes that are already in a local file, which nobody will change again. The caller passes that file
+// to [Writer.Take].
 //
 // If the file has exactly this length, is private to this user and can be linked into the chosen directory, it becomes the cached file.
-// The writer then reserves its space, computes its checksums and syncs it, but does not write it. Otherwise, and if from is nil, it
-// makes a copy. The cache never punches an adopted file while it has its other name.
+// The writer then reserves its space and syncs it, but does not write it. Otherwise, and if from is nil, it makes a copy. The cache never
+// punches an adopted file while it has its other name.
 func (c *Cache) Adopt(id, length int64, from *os.File) (*Writer, error) {
 	var st unix.Stat_t
 	if from != nil && (unix.Fstat(int(from.Fd()), &st) != nil || !adoptable(&st, length)) {
 		from = nil
 	}
 	return c.createDurable(id, length, from)
+}
+
+// takeStep is how many bytes of a lent file are read at once: they stay in the processor's cache for the checksum and the write.
+const takeStep = 4 * ChunkSize
+
+// Take fills a new writer with the bytes of a lent file. sums are the checksums of their chunks as the file's writer computed them. One
+// that is 0 or missing is not known.
+//
+// An adopted file is read only where checksums are not known. All that is read is compared with the known ones.
+func (w *Writer) Take(from *io.SectionReader, sums []uint32) error {
+	var buf []byte
+	for w.length < from.Size() {
+		n, first := min(takeStep, from.Size()-w.length), len(w.records)
+		given := make([]uint32, (n+ChunkSize-1)/ChunkSize)
+		copy(given, sums[min(first, len(sums)):])
+		if w.adopted && !slices.Contains(given, 0) {
+			if err := w.skip(n, given); err != nil {
+				return err
+			}
+			continue
+		}
+		buf = slices.Grow(buf[:0], int(n))[:n]
+		if _, err := io.ReadFull(io.NewSectionReader(from, w.length, n), buf); err != nil {
+			return err
+		}
+		if _, err := w.Write(buf); err != nil {
+			return err
+		}
+		for i, want := range given {
+			if want != 0 && want != w.sumOf(first+i) {
+				return because(w.failure("write", syscall.EIO), "the lent file has other bytes in chunk %d than were written", first+i)
+			}
+		}
+	}
+	return nil
+}
+
+// skip adds n bytes of an adopted file, given the checksums of their chunks.
+func (w *Writer) skip(n int64, sums []uint32) error {
+	if err := w.extend(n, nil); err != nil {
+		return err
+	}
+	end := w.length + n
+	for _, sum := range sums {
+		if w.crc, w.length = sum, min(w.length+ChunkSize, end); w.length%ChunkSize == 0 {
+			w.endChunk()
+		}
+	}
+	return nil
+}
+
+// sumOf returns the checksum of a chunk that was written, as far as it was.
+func (w *Writer) sumOf(chunk int) uint32 {
+	if chunk == len(w.records) {
+		return w.crc
+	}
+	return uint32(w.records[chunk])
 }
 
 // adoptable reports whether a file is like one that the cache creates.

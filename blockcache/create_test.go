@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -407,6 +408,73 @@ func TestAdoptionFails(t *testing.T) {
 			t.Errorf("%v, want %v; left are %v", err, want, left)
 		}
 		wantBytes(t, from, info)
+	}
+}
+
+// countingReader counts the bytes that are read.
+type countingReader struct {
+	io.ReaderAt
+	bytes int
+}
+
+func (r *countingReader) ReadAt(p []byte, off int64) (int, error) {
+	r.bytes += len(p)
+	return r.ReaderAt.ReadAt(p, off)
+}
+
+// An adopted file is read only where its writer gives no checksum. Whether it is read or not, a damaged byte reaches no reader.
+func TestTakeUsesTheWritersChecksums(t *testing.T) {
+	info := FileInfo{ID: 1, Length: 2*takeStep + ChunkSize + 5}
+	var all []uint32
+	for chunk := range slices.Chunk(original(info, 0, info.Length), ChunkSize) {
+		all = append(all, checksum(chunk))
+	}
+	unknown := slices.Clone(all)
+	unknown[5] = 0
+	for what, test := range map[string]struct {
+		copied, damaged bool
+		sums            []uint32
+		read, right     int64 // bytes; none are right if it is refused
+	}{
+		"adopted":           {sums: all, right: info.Length},
+		"one is unknown":    {sums: unknown, read: takeStep, right: info.Length},
+		"the last are left": {sums: all[:8], read: ChunkSize + 5, right: info.Length},
+		"copied":            {copied: true, sums: all, read: info.Length, right: info.Length},
+		"damaged":           {damaged: true, sums: all, right: info.Length - 5},
+		"damaged copy":      {damaged: true, copied: true, sums: all, read: info.Length},
+	} {
+		t.Run(what, func(t *testing.T) {
+			c := mustOpen(t, one(t.TempDir(), 4<<20))
+			w, from := adopting(t, c, info, func(f *os.File) (err error) {
+				if test.damaged {
+					_, err = f.WriteAt([]byte("other"), info.Length-5)
+				}
+				if test.copied {
+					err = errors.Join(err, os.Remove(f.Name()))
+				}
+				return err
+			})
+			defer w.Abort()
+			lent := &countingReader{ReaderAt: from}
+			err := w.Take(io.NewSectionReader(lent, 0, info.Length), test.sums)
+			if int64(lent.bytes) != test.read || errors.Is(err, syscall.EIO) != (test.right == 0) {
+				t.Fatalf("%d bytes were read, want %d; %v", lent.bytes, test.read, err)
+			}
+			if test.right == 0 {
+				return
+			}
+			if err := errors.Join(err, w.Commit()); err != nil {
+				t.Fatal(err)
+			}
+			cached, _ := c.Info(info.ID)
+			f := mustAcquire(t, c, cached)
+			if got := f.Checksums(0, info.Length); !slices.Equal(got, all) {
+				t.Errorf("the cache has the checksums %x, want %x", got, all)
+			}
+			if n := check(t, f, 0, info.Length); int64(n) != test.right || test.damaged != (f.Checksums(0, info.Length) == nil) {
+				t.Errorf("%d bytes can be read, want %d", n, test.right)
+			}
+		})
 	}
 }
 

@@ -71,7 +71,7 @@
 // evicted, also after a restart, until LetGo says that there is another copy.
 // CreateDurable keeps it out of memory, too: it goes to a tier on a disk, or to
 // the spool (spool.go). No kept file moves to another directory. Adopt
-// takes the writer's own file by a hard link, so that its bytes are written once.
+// takes the writer's own file by a hard link, with its checksums, so that its bytes are written and summed once.
 //
 // # Space
 //

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+
+	"goosefs/internal/crc"
 )
 
 // An index file is an array of 8-byte slots, little-endian. The header takes
@@ -41,11 +43,6 @@ func checksum(p []byte) uint32 {
 	return crc32.Checksum(p, crc32.MakeTable(crc32.Castagnoli))
 }
 
-// checksumOn is the checksum of bytes that follow others, given theirs.
-func checksumOn(crc uint32, p []byte) uint32 {
-	return crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), p)
-}
-
 // makeRecord binds a chunk's checksum to the file and the place it is for.
 func makeRecord(id, chunk int64, crc uint32) uint64 { return markedRecord(id, chunk, crc) }
 
@@ -60,16 +57,16 @@ func recordOf(id, chunk int64, p []byte, near bool) uint64 {
 	return makeRecord(id, chunk, checksum(p))
 }
 
-func markedRecord(id, chunk int64, crc uint32, kind ...byte) uint64 {
+func markedRecord(id, chunk int64, sum uint32, kind ...byte) uint64 {
 	var b [20]byte
 	binary.LittleEndian.PutUint64(b[0:], uint64(id))
 	binary.LittleEndian.PutUint64(b[8:], uint64(chunk))
-	binary.LittleEndian.PutUint32(b[16:], crc)
-	mark := checksumOn(checksum(b[:]), kind)
+	binary.LittleEndian.PutUint32(b[16:], sum)
+	mark := crc.Update(checksum(b[:]), kind)
 	if mark == 0 {
 		mark = 1
 	}
-	return uint64(mark)<<32 | uint64(crc)
+	return uint64(mark)<<32 | uint64(sum)
 }
 
 // recordFits says whether the bytes of a chunk are those its record was made for.

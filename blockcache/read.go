@@ -17,7 +17,12 @@ import (
 // cached: then n < len(p) and err is ErrMiss. At the file's end err is io.EOF.
 // A chunk that turns out damaged is dropped and is a miss. Only p[:n] is
 // meaningful afterwards.
-func (f *File) ReadAt(p []byte, off int64) (n int, err error) {
+func (f *File) ReadAt(p []byte, off int64) (n int, err error) { return f.read(p, off, true) }
+
+// Peek is [File.ReadAt] for bytes that no program reads, such as those of an upload. It does not affect the order of eviction.
+func (f *File) Peek(p []byte, off int64) (n int, err error) { return f.read(p, off, false) }
+
+func (f *File) read(p []byte, off int64, forReader bool) (n int, err error) {
 	c, info := f.cache, f.entry.info
 	switch {
 	case f.released.Load():
@@ -31,7 +36,7 @@ func (f *File) ReadAt(p []byte, off int64) (n int, err error) {
 	defer c.running.RUnlock()
 	want := p[:min(int64(len(p)), info.Length-off)]
 	for n < len(want) {
-		m, ok := c.readSpan(f.entry, want[n:], off+int64(n), true)
+		m, ok := c.readSpan(f.entry, want[n:], off+int64(n), forReader)
 		n += m
 		if !ok {
 			c.counts.misses.Add(1)
@@ -276,6 +281,20 @@ func (f *File) Missing(off, n int64) []Range {
 		chunk++
 	}
 	return ranges
+}
+
+// Checksums returns the stored CRC-32C of each chunk that has bytes of a range, or nil unless all of them are cached.
+func (f *File) Checksums(off, n int64) (sums []uint32) {
+	e := f.entry
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for b, chunk := e.mu.body, off/ChunkSize; chunk*ChunkSize < off+n; chunk++ {
+		if b == nil || b.bypassed() || chunk >= e.info.chunks() || !isRecord(b.slotLocked(chunk)) {
+			return nil
+		}
+		sums = append(sums, uint32(b.slotLocked(chunk)))
+	}
+	return sums
 }
 
 // Resident is [File.ReadAt] for sendfile. It returns a descriptor that has whole chunks from off on, at most n bytes, and the stored

@@ -225,6 +225,7 @@ type openNode struct {
 	// The lock of openNodes guards these.
 	opens      int
 	renumbered int64 // by which it is held too, see [node.holdAs]; 0: none
+	streamed   bool  // its only open is a stream, so the kernel has no page of it
 	inherited  bool  // one of the opens stands for all by earlier processes of the mount
 }
 
@@ -270,6 +271,23 @@ func (t *openNodes) count(node uint64) (o *openNode, opens int) {
 	return o, opens
 }
 
+// noteStream is called when an empty file is opened only to be written, without the kernel's pages.
+func (t *openNodes) noteStream(node uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if o := t.nodes[node]; o != nil {
+		o.streamed = o.opens == 1
+	}
+}
+
+// streamed reports whether nothing but such a stream has opened a file since it was empty.
+func (t *openNodes) streamed(node uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	o := t.nodes[node]
+	return o != nil && o.streamed
+}
+
 func (t *openNodes) all() []uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -286,7 +304,7 @@ func (n node) hold(ctx context.Context) *openNode {
 		o = &openNode{n: n, number: number}
 		setKey(&t.nodes, n.id, o)
 	}
-	o.opens++
+	o.opens, o.streamed = o.opens+1, false
 	t.mu.Unlock()
 	n.m.session.Open(ctx, o.number, n.directories)
 	return o

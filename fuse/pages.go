@@ -119,7 +119,9 @@ func (o *openNode) dropRefilled(off, length int64) {
 // dropBypassed is for a write that has stored its bytes without the kernel's pages. Linux before 6.6 keeps the old ones. Some later versions
 // drop them only before the write, so a reader may have filled them again.
 func (n node) dropBypassed(off, length int64) {
-	runFor(context.Background(), settleWait, func() { n.m.notifier.pagesIn(n.id, off, length) })
+	if !n.m.openNodes.streamed(n.id) {
+		runFor(context.Background(), settleWait, func() { n.m.notifier.pagesIn(n.id, off, length) })
+	}
 }
 
 // requestMost is more than any request takes that does not write.

@@ -135,20 +135,30 @@ func (s *fileSystem) writer(id, fh uint64) *draft.File {
 	return nil
 }
 
+// openWriter answers an open for writing. A stream, which only writes a file from its start, bypasses the kernel's pages: the cache keeps
+// its bytes. Of a program in a pod, only such direct writes say who makes them.
 func (s *fileSystem) openWriter(n node, f *draft.File, flags, thread uint32, out *gofuse.OpenOut) {
 	n.with(f).noteMappable(flags)
 	s.m.stats.opens.Add(1)
 	s.m.stats.openNow.Add(1)
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE // see [node.show]
-	// Only the mount knows where appended bytes go. Older kernels map no file that bypasses their pages.
-	direct := s.m.opts.DirectIO || flags&syscall.O_DIRECT != 0 || flags&syscall.O_APPEND != 0 && (flags&syscall.O_ACCMODE == syscall.O_WRONLY || s.m.kept.offer().Has(host.DirectMmap))
-	// Of a program in a pod, only direct writes say who makes them.
-	if direct = direct || thread == 0 && flags&(syscall.O_ACCMODE|syscall.O_TRUNC) == syscall.O_WRONLY|syscall.O_TRUNC; direct {
+	stream := flags&syscall.O_ACCMODE == syscall.O_WRONLY && f.Info().Length == 0
+	if stream {
+		s.m.openNodes.noteStream(n.id)
+	}
+	direct := stream || s.m.opts.DirectIO || bypassesPages(flags, s.m.kept.offer().Has(host.DirectMmap))
+	if direct {
 		out.OpenFlags |= gofuse.FOPEN_DIRECT_IO
 	}
 	if out.Fh = s.m.handles.addWriter(f, direct); thread != 0 {
 		s.m.handles.writers.of(out.Fh).authors.Open(authorCaller{Thread: thread})
 	}
+}
+
+// bypassesPages reports whether an open needs direct writes. Only the mount knows where appended bytes go, but older kernels map no file
+// that bypasses their pages.
+func bypassesPages(flags uint32, mapsDirect bool) bool {
+	return flags&syscall.O_DIRECT != 0 || flags&syscall.O_APPEND != 0 && (flags&syscall.O_ACCMODE == syscall.O_WRONLY || mapsDirect)
 }
 
 // Write writes at an offset, or appends.

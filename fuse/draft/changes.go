@@ -226,7 +226,7 @@ func (c *changes) wouldErase(v client.Info) bool {
 
 // orderAgainst decides whether the writes in a later version come before the truncation. They do if other hosts have waited all the time: then
 // they were under way when it was made.
-func (f *File) orderAgainst(v client.Info) {
+func (f *localFile) orderAgainst(v client.Info) {
 	switch e := &f.emptying; {
 	case !f.wouldErase(v) || v.Revision <= f.AnewAt:
 	case f.files.askedSince(e.began) && (e.due.IsZero() || time.Now().Before(e.due)):

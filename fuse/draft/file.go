@@ -12,28 +12,57 @@ import (
 // File is a file that is written, or was: a published version, and the changes that this mount has made to it since. Its methods are for
 // any number of goroutines.
 //
+// It has three layers, and each calls only those below it: a [localFile] has the bytes, a [sendingFile] brings them to the workers and
+// the bucket, and the File decides when they are published and follows the versions of others. They share one lock.
+//
 // Locks are taken in this order: mu, that of the upload or the data, that of the set, that of the journal, the checksums, or the shared or cached pages.
 // No call that changes something in the cluster is made with mu held: such calls take a [turn] instead.
 type File struct {
-	files   *Files
-	number  int64
+	sendingFile
+
 	resumed bool // see [File.Resumed]
 	made    bool // by this process
-
-	lacksCopy atomic.Bool // some bytes do, so the next close or sync waits for the under file system; see [client.Writer.LacksCopy]
 
 	// Guarded by the lock of the set.
 	identity identity
 	opens    int
 
+	closedAt        time.Time // of a close that keeps the file's place, see publish.go; zero: none does
+	withholdingSent bool      // a call of [File.sendWithholding] is under way
+
+	copied    storedCopy // by the last [File.CopyFrom]
+	followers int        // reads during which nothing is appended, see read.go
+}
+
+// sendingFile is a [localFile] with what is on its way to the cluster. It notes both in the journal, for the next process.
+type sendingFile struct {
+	localFile
+
+	share func() // has the file published, for an upload that another change waits for
+
+	turn  *turn  // under way; nil: none
+	doubt *doubt // see patch.go; nil: none
+	sent  int64  // id that was to be published, if it is not known whether that was done; 0: none
+
+	transfer  *transfer // to the cache, under way; nil: none
+	upload    *upload   // to the bucket; nil: none has begun since the last version
+	fillings  fillings
+	space     space
+	lacksCopy atomic.Bool // some bytes do, so the next close or sync waits for the under file system; see [client.Writer.LacksCopy]
+
+	saving bool   // see save.go
+	pledge pledge // of the last state in the journal
+}
+
+// localFile is a file as the programs of this host see it: a version, and the bytes that they have written over it. It changes nothing in
+// the cluster.
+type localFile struct {
+	files  *Files
+	number int64
+
 	mu      sync.RWMutex
 	changed *sync.Cond // with the lock for writing: bytes were written or sent, or a turn or a transfer has ended
 	stage   stage
-	turn    *turn  // under way; nil: none
-	doubt   *doubt // see patch.go; nil: none
-
-	closedAt        time.Time // of a close that keeps the file's place, see publish.go; zero: none does
-	withholdingSent bool      // a call of [File.sendWithholding] is under way
 
 	info    client.Info         // of the published version
 	base    func() *client.File // reads it
@@ -41,51 +70,36 @@ type File struct {
 	newer   *client.Info // a later version, which cannot be used yet; nil: none
 	foreign int64        // see [File.Foreign]
 	cuts    uint32       // see [File.Cuts]
+	whole   bool         // nothing of what others wrote is in it
 
 	changes
-	data      *dataFile // what was written; nil: nothing
-	held      int64     // bytes that were written to it
-	sums      checksums // of data
-	time      time.Time // of the last change
-	status    time.Time // the same as st_ctime: it only rises, and also when a program sets the time
-	lastWrite time.Time // the same, whatever time a program has set
-	since     time.Time // of the first change that is not published
-	mapped    bool      // pages of a mapping were written, see [File.Mapped]
-	appended  uint64    // the last request that has appended, see [File.Append]
-
-	saving bool   // see save.go
-	pledge pledge // of the last state in the journal
+	data      *dataFile  // what was written; nil: nothing
+	held      int64      // bytes that were written to it
+	sums      checksums  // of data
+	time      time.Time  // of the last change
+	status    time.Time  // the same as st_ctime: it only rises, and also when a program sets the time
+	lastWrite time.Time  // the same, whatever time a program has set
+	since     time.Time  // of the first change that is not published
+	mapped    bool       // pages of a mapping were written, see [File.Mapped]
+	appended  uint64     // the last request that has appended, see [File.Append]
+	rewriting *rewriting // see rival.go; nil: no program writes all of the file
 
 	cached   cached
 	given    given       // of the pages that other hosts write too
 	dropped  bool        // some of them were not published, see shared_pages.go
 	mappable atomic.Bool // see [File.MayBeMapped]; changed with mu held, at least for reading
-
-	rewriting *rewriting // see rival.go; nil: no program writes all of the file
-
-	copied storedCopy // by the last [File.CopyFrom]
-
-	followers int // reads during which nothing is appended, see read.go
-
-	transfer *transfer // to the cache, under way; nil: none
-	upload   *upload   // to the bucket; nil: none has begun since the last version
-	fillings fillings
-	space    space
-
-	// See patch.go.
-	whole bool  // nothing of what others wrote is in it
-	sent  int64 // id that was to be published, if it is not known whether that was done; 0: none
 }
 
 func newFile(x *Files, info client.Info) *File {
 	f := &File{files: x, number: info.FileNumber(), identity: identityOf(info), stage: finished, whole: info.Length == 0, foreign: info.Revision, time: info.Modified}
 	f.changed = sync.NewCond(&f.mu)
+	f.share = func() { _ = f.Share(context.Background(), "") } // the leader asks again if that fails
 	f.useVersion(info)
 	return f
 }
 
 // useVersion has the unchanged bytes read from a version.
-func (f *File) useVersion(info client.Info) {
+func (f *localFile) useVersion(info client.Info) {
 	if f.endBase != nil {
 		f.endBase()
 	}
@@ -102,13 +116,13 @@ func (f *File) useVersion(info client.Info) {
 	}
 }
 
-func (f *File) size() int64 { return f.length(f.info.Length) }
+func (f *localFile) size() int64 { return f.length(f.info.Length) }
 
 // Number is by what the programs of this mount know the file.
-func (f *File) Number() int64 { return f.number }
+func (f *localFile) Number() int64 { return f.number }
 
 // Stat gives what the masters say of the file, or said last, with its bytes as they are here.
-func (f *File) Stat(info client.Info) client.Info {
+func (f *localFile) Stat(info client.Info) client.Info {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if f.Dirty || f.stage == removed || info.Length != f.size() || info.Revision != f.info.Revision {
@@ -123,7 +137,7 @@ func (f *File) Stat(info client.Info) client.Info {
 }
 
 // Published is the version that others see.
-func (f *File) Published() client.Info {
+func (f *localFile) Published() client.Info {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.info
@@ -139,7 +153,7 @@ func (f *File) openings() int {
 }
 
 // Info is the file as it is now.
-func (f *File) Info() client.Info {
+func (f *localFile) Info() client.Info {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	info := f.info
@@ -149,7 +163,7 @@ func (f *File) Info() client.Info {
 }
 
 // showStatus gives what the masters have said of any version the status time of the bytes here.
-func (f *File) showStatus(info *client.Info) {
+func (f *localFile) showStatus(info *client.Info) {
 	if f.info.Changed.After(info.Changed) {
 		info.Changed = f.info.Changed
 	}
@@ -187,7 +201,7 @@ func (s stage) after(e event) stage {
 }
 
 // step moves the file on. The caller holds its lock, and notes the change in the journal.
-func (f *File) step(e event) {
+func (f *sendingFile) step(e event) {
 	if e == lostName {
 		f.endUpload()
 	}
@@ -228,7 +242,7 @@ func (f *File) publishLeft(ctx context.Context, path string) error {
 }
 
 // Mapped notes that pages of a mapping were written, which no close of a program may follow.
-func (f *File) Mapped() {
+func (f *localFile) Mapped() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mapped = f.Dirty
@@ -256,7 +270,7 @@ func (f *File) free(cause error) {
 	f.noteIfPossible()
 }
 
-func (f *File) dropChanges() {
+func (f *sendingFile) dropChanges() {
 	f.endUpload()
 	data := f.data
 	f.changes, f.rewriting, f.doubt, f.time = changes{}, nil, nil, f.info.Modified
@@ -271,7 +285,7 @@ func (f *File) dropChanges() {
 }
 
 // forgotten frees all that is left of a file.
-func (f *File) forgotten() {
+func (f *sendingFile) forgotten() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.awaitTurn()

@@ -32,7 +32,7 @@ func (f *File) observe(info client.Info) {
 }
 
 // latest is the last version that the mount has heard of.
-func (f *File) latest() client.Info { return *cmp.Or(f.newer, &f.info) }
+func (f *localFile) latest() client.Info { return *cmp.Or(f.newer, &f.info) }
 
 // catchUp uses the later version, if there is one and that is possible.
 func (f *File) catchUp() {
@@ -64,21 +64,21 @@ func (f *File) adopt(info client.Info, foreign bool) {
 }
 
 // Foreign is the last revision at which the file got bytes that were not written through this mount.
-func (f *File) Foreign() int64 {
+func (f *localFile) Foreign() int64 {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.foreign
 }
 
 // countCut follows a change of a file that was so long.
-func (f *File) countCut(was int64) {
+func (f *localFile) countCut(was int64) {
 	if f.size() < was {
 		f.cuts++
 	}
 }
 
 // Cuts rises whenever the file becomes shorter.
-func (f *File) Cuts() uint32 {
+func (f *localFile) Cuts() uint32 {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.cuts
@@ -129,7 +129,7 @@ func (f *File) ShrinksAtCatchUp() bool {
 	return f.turn == nil && f.shrinksAtCatchUp()
 }
 
-func (f *File) shrinksAtCatchUp() bool {
+func (f *localFile) shrinksAtCatchUp() bool {
 	return f.newer != nil && f.kept(f.newer.Length) < f.kept(f.info.Length)
 }
 

@@ -445,7 +445,7 @@ func (e entry) valid() bool {
 		return !slices.ContainsFunc(slices.Collect(maps.Values(u)), func(m marks) bool { return len(m) != marksSize/8 })
 	}
 	for _, s := range []*state{e.Now, e.New} {
-		if s != nil && !(s.Written.Valid() && s.OnlyMapped.Valid() && s.Released.Valid() && s.OnDisk.Valid() && s.Digest.Of.Valid() && marksValid(s.Unchanged)) {
+		if s != nil && !(s.Written.Valid() && s.OnlyMapped.Valid() && s.Released.Valid() && s.OnDisk.Valid() && s.Digest.Of.Valid() && s.Digest.Chunk >= 0 && marksValid(s.Unchanged)) {
 			return false
 		}
 	}

@@ -39,7 +39,7 @@ func (f *File) WriteInside(p []byte, off int64) error {
 }
 
 // sharedBefore reads what the kernel had in the shared pages of a range. was has the length of the range.
-func (f *File) sharedBefore(off, n int64) (pages extent.Spans, was []byte, err error) {
+func (f *localFile) sharedBefore(off, n int64) (pages extent.Spans, was []byte, err error) {
 	pages = f.sharedWithin(off, off+n)
 	for _, s := range append(f.Unchanged.around(off, off+n), f.given.missed.Within(off, off+n)...) { // those were shared
 		pages = pages.Add(s.From, s.To)
@@ -56,7 +56,7 @@ func (f *File) sharedBefore(off, n int64) (pages extent.Spans, was []byte, err e
 }
 
 // markUnchanged is called before a span of a mapping counts as written. Bytes that were written before still count.
-func (f *File) markUnchanged(s extent.Span, now, was []byte) {
+func (f *localFile) markUnchanged(s extent.Span, now, was []byte) {
 	for from := s.From; from < s.To; {
 		to, written := f.Written.Next(from, s.To)
 		f.Unchanged.set(from, to, func(at int64, marked bool) bool { return now[at-s.From] == was[at-s.From] && (marked || !written) })
@@ -65,7 +65,7 @@ func (f *File) markUnchanged(s extent.Span, now, was []byte) {
 }
 
 // mappedEnd is where the pages of a mapping end. If appended bytes have yet to move down, those pages must not cover their new place.
-func (f *File) mappedEnd() int64 {
+func (f *localFile) mappedEnd() int64 {
 	if !f.shrinksAtCatchUp() || f.Tail == nil {
 		return f.size()
 	}
@@ -74,7 +74,7 @@ func (f *File) mappedEnd() int64 {
 }
 
 // cutMapped is for a later version of some length. If another host has shortened the file, what only mappings wrote behind its end is gone.
-func (f *File) cutMapped(length int64) {
+func (f *sendingFile) cutMapped(length int64) {
 	length = max(length, f.Least)
 	if length >= f.OnlyMapped.End() || length >= f.info.Length || f.turn != nil || f.doubt != nil || f.Behind || f.stage == removed {
 		return
@@ -192,7 +192,7 @@ func (u unchanged) spans(most int) (all extent.Spans, listed bool) {
 }
 
 // Separate marks the bytes of shared pages that mappings have written back as they were.
-func (f *File) Separate(ctx context.Context, pages []client.Span) error {
+func (f *sendingFile) Separate(ctx context.Context, pages []client.Span) error {
 	f.mu.RLock()
 	mapped := f.OnlyMapped.Common(pages).Widened(pageSize())
 	f.mu.RUnlock()
@@ -223,7 +223,7 @@ func (f *File) Separate(ctx context.Context, pages []client.Span) error {
 }
 
 // dropUnchanged takes the marked bytes from the written ones, if one patch can have what is left.
-func (f *File) dropUnchanged() {
+func (f *sendingFile) dropUnchanged() {
 	f.Unchanged = f.Unchanged.near(f.Written...)
 	marked, listed := f.Unchanged.spans(mostSpans)
 	if !listed || len(marked) == 0 {

@@ -131,7 +131,7 @@ func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 	var from io.ReaderAt = f.checked()
 	if len(p.Writes) > mostSpans || len(f.Unchanged) > 0 { // the gaps are written too, as they are in this very revision
 		p.Writes, p.Exact, p.Base = extent.Spans(p.Writes).Joined(mostSpans), true, f.info.Revision
-		spans, from = append(slices.Clone(p.Writes), spans.Within(*cmp.Or(f.Tail, &upTo), upTo)...), reader{ctx, f}
+		spans, from = append(slices.Clone(p.Writes), spans.Within(*cmp.Or(f.Tail, &upTo), upTo)...), reader{ctx, &f.localFile}
 	}
 	if p.Bytes, err = f.send(ctx, from, spans, !p.Exact); err != nil {
 		return err
@@ -308,9 +308,9 @@ func (f *File) replace(ctx context.Context, path string, inline bool) error {
 		Path: cmp.Or(path, f.info.Path), Over: client.OverThisFile, Mode: f.info.Mode, Modified: f.time, Changed: f.status, Default: f.files.opts.Type, Quiet: f.stage == unfinished,
 	}
 	all := extent.Spans{{To: f.size()}}
-	bytes, err := f.send(ctx, reader{ctx, f}, all, inline)
+	bytes, err := f.send(ctx, reader{ctx, &f.localFile}, all, inline)
 	if errors.Is(err, syscall.ESTALE) && f.readSent(ctx, p.Path) {
-		bytes, err = f.send(ctx, reader{ctx, f}, all, inline)
+		bytes, err = f.send(ctx, reader{ctx, &f.localFile}, all, inline)
 	}
 	if err != nil {
 		return err

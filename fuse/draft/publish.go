@@ -22,7 +22,7 @@ type closer struct {
 	copied bool        // see [File.FlushCopy]
 }
 
-func (f *File) awaitTurn() {
+func (f *sendingFile) awaitTurn() {
 	for f.turn != nil {
 		f.changed.Wait()
 	}
@@ -44,7 +44,7 @@ func (f *File) takeTurn(growing bool) (done func()) {
 }
 
 // unlocked runs do without the file's lock.
-func (f *File) unlocked(do func()) {
+func (f *sendingFile) unlocked(do func()) {
 	f.mu.Unlock()
 	defer f.mu.Lock()
 	do()
@@ -312,7 +312,7 @@ func (f *File) enqueueContent(ctx context.Context, path string, why occasion) (t
 	}
 	var info client.Info
 	f.unlocked(func() {
-		if _, err = (reader{ctx, f}).ReadAt(p.Content, 0); err == nil {
+		if _, err = (reader{ctx, &f.localFile}).ReadAt(p.Content, 0); err == nil {
 			info, taken, err = f.files.enqueue(ctx, p)
 		}
 	})

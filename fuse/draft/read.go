@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"syscall"
 
 	"goosefs/internal/client"
+	"goosefs/internal/crc"
 	"goosefs/internal/extent"
 )
 
@@ -29,7 +31,7 @@ func (f *File) ReadAt(ctx context.Context, p []byte, off int64) (n int, err erro
 }
 
 // read is ReadAt that fails if the version is gone. It says which one that is.
-func (f *File) read(ctx context.Context, p []byte, off int64) (n int, version int64, err error) {
+func (f *localFile) read(ctx context.Context, p []byte, off int64) (n int, version int64, err error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	n = int(max(0, min(int64(len(p)), f.size()-off)))
@@ -44,7 +46,7 @@ func (f *File) read(ctx context.Context, p []byte, off int64) (n int, version in
 }
 
 // readOver reads the written bytes of a range, and has below read the others.
-func (f *File) readOver(p []byte, off int64, below func(p []byte, off int64) error) (err error) {
+func (f *localFile) readOver(p []byte, off int64, below func(p []byte, off int64) error) (err error) {
 	end := off + int64(len(p))
 	for at := off; at < end && err == nil; {
 		to, here := f.Written.Next(at, end)
@@ -75,7 +77,7 @@ func (c *changes) readFrom(ctx context.Context, version func() *client.File, len
 }
 
 // readKept is readFrom of the published version. If that is gone it reads the latest one, without waiting for a turn to use it.
-func (f *File) readKept(ctx context.Context, p []byte, off int64) error {
+func (f *localFile) readKept(ctx context.Context, p []byte, off int64) error {
 	err := f.readFrom(ctx, f.base, f.info.Length, p, off)
 	for try := 0; errors.Is(err, syscall.ESTALE) && try < reloads; try++ {
 		info, unknown := f.files.fs.Find(ctx, f.info.FileNumber())
@@ -92,7 +94,7 @@ func (f *File) readKept(ctx context.Context, p []byte, off int64) error {
 // reader is the file as an [io.ReaderAt], for a caller that has its turn and not its lock.
 type reader struct {
 	ctx  context.Context
-	file *File
+	file *localFile
 }
 
 // ReadAt implements [io.ReaderAt].
@@ -134,63 +136,55 @@ func (f *File) WorthPlacing(end int64) bool {
 	return unplaced && f.isLog()
 }
 
-// checksums are of the bytes in a data file, as programs gave them. So a fault of this host's disk does not get valid checksums on a
-// worker. Each piece of the file has one, of a run of bytes in it that were written in order. Its lock is taken last.
+// checksums are of the bytes in a data file, as programs gave them. Workers adopt them, so a fault of this host's disk does not get valid
+// checksums there. Each chunk of the file has one, of a run of bytes in it that were written in order. Its lock is taken last.
 type checksums struct {
 	mu     sync.Mutex
-	pieces map[int64]checksum // by offset
+	chunks map[int64]checksum // by offset
 }
 
 type checksum struct {
 	crc      uint32
-	from, to int32 // within the piece
+	from, to int32 // within the chunk
 }
 
 // add notes bytes that were written.
 func (c *checksums) add(p []byte, off int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pieces == nil {
-		c.pieces = make(map[int64]checksum)
+	if c.chunks == nil {
+		c.chunks = make(map[int64]checksum)
 	}
 	for len(p) > 0 {
-		within := off % client.ChecksumPiece
-		part, start := p[:min(int64(len(p)), client.ChecksumPiece-within)], off-within
-		switch sum := c.pieces[start]; {
+		within := off % crc.Chunk
+		part, start := p[:min(int64(len(p)), crc.Chunk-within)], off-within
+		switch sum := c.chunks[start]; {
 		case sum.to > 0 && within == int64(sum.to):
-			c.pieces[start] = checksum{client.Checksum(sum.crc, part), sum.from, sum.to + int32(len(part))}
+			c.chunks[start] = checksum{crc.Update(sum.crc, part), sum.from, sum.to + int32(len(part))}
 		case sum.to == 0 || within < int64(sum.to):
-			c.pieces[start] = checksum{client.Checksum(0, part), int32(within), int32(within) + int32(len(part))}
+			c.chunks[start] = checksum{crc.Update(0, part), int32(within), int32(within) + int32(len(part))}
 		}
 		p, off = p[len(part):], off+int64(len(part))
 	}
 }
 
 // cut forgets the checksums that cover any byte from an offset on.
-func (c *checksums) cut(off int64) {
+func (c *checksums) cut(off int64) { c.forget(off, noEnd) }
+
+// forget forgets the checksums that cover any byte of a range.
+func (c *checksums) forget(from, to int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for start, sum := range c.pieces {
-		if start+int64(sum.to) > off {
-			delete(c.pieces, start)
-		}
-	}
+	maps.DeleteFunc(c.chunks, func(start int64, sum checksum) bool { return start+int64(sum.from) < to && from < start+int64(sum.to) })
 }
 
-// forget forgets the checksums that cover any byte below an offset.
-func (c *checksums) forget(off int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	maps.DeleteFunc(c.pieces, func(start int64, sum checksum) bool { return start+int64(sum.from) < off })
-}
-
-// of lists the checksums of the pieces that a range is cut into. 0 stands for one that is not known.
+// of lists the checksums of the chunks that a range is cut into. 0 stands for one that is not known.
 func (c *checksums) of(off, n int64) (crcs []uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for end := off + n; off < end; {
-		length := min(end-off, client.ChecksumPiece-off%client.ChecksumPiece)
-		sum := c.pieces[off]
+		length := min(end-off, crc.Chunk-off%crc.Chunk)
+		sum := c.chunks[off]
 		if sum.from != 0 || int64(sum.to) != length {
 			sum.crc = 0
 		}
@@ -202,11 +196,11 @@ func (c *checksums) of(off, n int64) (crcs []uint32) {
 // check compares bytes that were read with each checksum of which they have all bytes.
 func (c *checksums) check(p []byte, off int64) error {
 	end := off + int64(len(p))
-	for start := off / client.ChecksumPiece * client.ChecksumPiece; start < end; start += client.ChecksumPiece {
+	for start := off / crc.Chunk * crc.Chunk; start < end; start += crc.Chunk {
 		c.mu.Lock()
-		sum := c.pieces[start]
+		sum := c.chunks[start]
 		c.mu.Unlock()
-		if from, to := start+int64(sum.from), start+int64(sum.to); off <= from && to <= end && client.Checksum(0, p[from-off:to-off]) != sum.crc {
+		if from, to := start+int64(sum.from), start+int64(sum.to); off <= from && to <= end && crc.Update(0, p[from-off:to-off]) != sum.crc {
 			return fmt.Errorf("the mount's temporary file has other bytes from %d to %d than were written; check its disk: %w", from, to, syscall.EIO)
 		}
 	}
@@ -233,28 +227,29 @@ func (d checkedData) ReadAt(p []byte, off int64) (int, error) {
 }
 
 // checked is the data file. The caller holds the file's lock.
-func (f *File) checked() io.ReaderAt { return checkedData{f.data, &f.sums, f.Released} }
+func (f *localFile) checked() io.ReaderAt { return checkedData{f.data, &f.sums, f.Released} }
 
 var errDamagedData = fmt.Errorf("its file has other bytes than were saved; check the disk: %w", syscall.EIO)
 
 // digest stands for the [checksums] of a saved draft in the journal. It is their checksum, so a state does not grow with its file.
 type digest struct {
-	Of  extent.Spans // cut at the ends of pieces, these are the runs
-	Sum uint32
+	Of    extent.Spans // cut at the ends of chunks, these are the runs
+	Sum   uint32
+	Chunk int64 `json:",omitempty"` // bytes of one; 0: 1 MiB, as release 0.7 has saved them
 }
 
-func (d *digest) add(crc uint32) {
-	d.Sum = client.Checksum(d.Sum, binary.BigEndian.AppendUint32(nil, crc))
+func (d *digest) add(sum uint32) {
+	d.Sum = crc.Update(d.Sum, binary.BigEndian.AppendUint32(nil, sum))
 }
 
 // digest covers the runs that lie within some ranges.
 func (c *checksums) digest(within extent.Spans) (d digest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, start := range slices.Sorted(maps.Keys(c.pieces)) {
-		sum := c.pieces[start]
+	for _, start := range slices.Sorted(maps.Keys(c.chunks)) {
+		sum := c.chunks[start]
 		if from, to := start+int64(sum.from), start+int64(sum.to); within.Within(from, to).Bytes() == to-from {
-			d.Of = d.Of.Add(from, to)
+			d.Of, d.Chunk = d.Of.Add(from, to), crc.Chunk
 			d.add(sum.crc)
 		}
 	}
@@ -267,14 +262,15 @@ func (d digest) verify(data io.ReaderAt, left extent.Spans) error {
 		return nil
 	}
 	var found digest
-	buf := make([]byte, min(d.Of.Bytes(), client.ChecksumPiece))
+	chunk := cmp.Or(d.Chunk, 1<<20)
+	buf := make([]byte, min(d.Of.Bytes(), chunk))
 	for _, s := range d.Of {
 		for at := s.From; at < s.To; {
-			run := buf[:min(s.To-at, client.ChecksumPiece-at%client.ChecksumPiece)]
+			run := buf[:min(s.To-at, chunk-at%chunk)]
 			if _, err := data.ReadAt(run, at); err != nil {
 				return err
 			}
-			found.add(client.Checksum(0, run))
+			found.add(crc.Update(0, run))
 			at += int64(len(run))
 		}
 	}

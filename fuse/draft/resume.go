@@ -124,17 +124,17 @@ func (x *Files) End() error {
 }
 
 // note has the next process know what the file is now.
-func (f *File) note() error { return f.noteAs(f.info, f.changes) }
+func (f *sendingFile) note() error { return f.noteAs(f.info, f.changes) }
 
 // noteAs has it take the file for a version with changes.
-func (f *File) noteAs(info client.Info, c changes) error {
+func (f *sendingFile) noteAs(info client.Info, c changes) error {
 	if f.files.journal == nil {
 		return nil
 	}
 	return f.noteState(f.stateAs(info, c))
 }
 
-func (f *File) stateAs(info client.Info, c changes) *state {
+func (f *sendingFile) stateAs(info client.Info, c changes) *state {
 	s := &state{
 		Published: versionOf(info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Dropped: f.dropped, Time: f.time,
 		changes: c, Doubt: f.doubt, Appended: f.appended, Length: c.length(info.Length), form: form{Patches: true},
@@ -146,7 +146,7 @@ func (f *File) stateAs(info client.Info, c changes) *state {
 	return s
 }
 
-func (f *File) noteState(s *state) error {
+func (f *sendingFile) noteState(s *state) error {
 	if err := f.files.journal.note(entry{File: f.number, Now: s}); err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (f *File) noteState(s *state) error {
 }
 
 // noteIfPossible is for changes that cannot be taken back. If the journal is not written, they are lost only if this process is killed.
-func (f *File) noteIfPossible() { _ = f.note() }
+func (f *sendingFile) noteIfPossible() { _ = f.note() }
 
 // OpenNumbers lists the files that are open.
 func (x *Files) OpenNumbers() (numbers []int64) {

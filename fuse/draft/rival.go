@@ -26,7 +26,7 @@ type rewriting struct {
 }
 
 // rewrites says whether the changes go on with a rewrite, if the file is at a revision.
-func (f *File) rewrites(revision int64) bool {
+func (f *localFile) rewrites(revision int64) bool {
 	r := f.rewriting
 	if r == nil || f.Tail != nil || f.Cut != nil && *f.Cut > 0 || r.end > 0 && revision != r.revision {
 		return false
@@ -35,7 +35,7 @@ func (f *File) rewrites(revision int64) bool {
 }
 
 // rewritten notes that a new version has the changes below an offset.
-func (f *File) rewritten(info client.Info, upTo int64) {
+func (f *localFile) rewritten(info client.Info, upTo int64) {
 	if !f.rewrites(info.Revision - 1) {
 		f.rewriting = nil
 		return
@@ -44,14 +44,14 @@ func (f *File) rewritten(info client.Info, upTo int64) {
 }
 
 // Cooperate notes that a program works on the file together with others, as it does under a lock. So it is not their rival.
-func (f *File) Cooperate() {
+func (f *localFile) Cooperate() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.rewriting = nil
 }
 
 // ReadByWriter is called when a program reads the file by a descriptor that also writes. One that sees the work of others cooperates.
-func (f *File) ReadByWriter() {
+func (f *localFile) ReadByWriter() {
 	f.mu.RLock()
 	sees := f.rewriting != nil && f.kept(f.info.Length) > f.rewriting.end
 	if f.mu.RUnlock(); sees {

@@ -79,7 +79,7 @@ func (x *Files) origin() Origin {
 	return x.opts.Origin()
 }
 
-func (f *File) saveIfDue() error {
+func (f *sendingFile) saveIfDue() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
@@ -92,7 +92,7 @@ func (f *File) saveIfDue() error {
 }
 
 // save gives up the lock while it syncs.
-func (f *File) save() (err error) {
+func (f *sendingFile) save() (err error) {
 	for f.saving {
 		f.changed.Wait()
 	}
@@ -121,7 +121,7 @@ func (f *File) save() (err error) {
 }
 
 // withdrawDigest is called before a range of the data file is written.
-func (f *File) withdrawDigest(from, to int64) error {
+func (f *sendingFile) withdrawDigest(from, to int64) error {
 	if len(f.next.Of.Within(from, to)) > 0 {
 		f.next = digest{}
 	}

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"goosefs/internal/client"
+	"goosefs/internal/crc"
 
 	"golang.org/x/sys/unix"
 )
@@ -49,7 +50,7 @@ type segment struct {
 }
 
 func (x *Files) newData(number, blockSize int64) *dataFile {
-	if blockSize%client.ChecksumPiece != 0 { // workers count the pieces from the start of a lent file
+	if blockSize%crc.Chunk != 0 { // workers count the chunks from the start of a lent file
 		blockSize = 0
 	}
 	return &dataFile{files: x, number: number, blockSize: blockSize}

@@ -9,12 +9,13 @@ import (
 	"testing"
 
 	"goosefs/internal/client"
+	"goosefs/internal/crc"
 	"goosefs/internal/extent"
 
 	"golang.org/x/sys/unix"
 )
 
-const testBlock = client.ChecksumPiece
+const testBlock = 16 * crc.Chunk
 
 func must(t *testing.T, errs ...error) {
 	t.Helper()

@@ -99,7 +99,7 @@ func (x *Files) SharePages(d client.Demand) (f *File, pages []client.Span) {
 
 // MayBeMapped notes that the file is open for reading and writing, until its last close. read says that the kernel may have pages of which
 // [File.Gave] has not heard. It returns the pages that are shared already. The caller has the kernel drop those.
-func (f *File) MayBeMapped(read bool) []client.Span {
+func (f *localFile) MayBeMapped(read bool) []client.Span {
 	if read {
 		f.cached.addAll()
 	}
@@ -110,12 +110,12 @@ func (f *File) MayBeMapped(read bool) []client.Span {
 }
 
 // sharedWithin are the shared pages between two offsets.
-func (f *File) sharedWithin(from, to int64) extent.Spans {
+func (f *localFile) sharedWithin(from, to int64) extent.Spans {
 	return f.files.shared.within(f.info.FileNumber(), from, to)
 }
 
 // inPieces calls do for parts of some spans, each time with the file's lock and a buffer of that size.
-func (f *File) inPieces(ctx context.Context, spans extent.Spans, do func(buf []byte, off int64) error) error {
+func (f *localFile) inPieces(ctx context.Context, spans extent.Spans, do func(buf []byte, off int64) error) error {
 	buf := make([]byte, min(piece, spans.Bytes()))
 	for _, s := range spans {
 		for at := s.From; at < s.To; at += piece {
@@ -135,7 +135,7 @@ type given struct {
 	copies *os.File // at their offsets; nil: there are none
 	have   extent.Spans
 
-	missed   extent.Spans // could not be copied, see [File.miss]
+	missed   extent.Spans // could not be copied, see [localFile.miss]
 	missedAt int64        // the revision when the first of them was
 }
 
@@ -195,7 +195,7 @@ func (g *given) keep(pages extent.Spans) {
 }
 
 // Gave notes that the kernel has filled pages with these bytes, and with zeros up to a length.
-func (f *File) Gave(p []byte, off int64, length int) {
+func (f *localFile) Gave(p []byte, off int64, length int) {
 	end := off + int64(length)
 	if f.cached.add(off, end); !f.mappable.Load() {
 		return
@@ -210,7 +210,7 @@ func (f *File) Gave(p []byte, off int64, length int) {
 }
 
 // noteGiven is called with bytes that the kernel's pages have now.
-func (f *File) noteGiven(p []byte, off int64) {
+func (f *localFile) noteGiven(p []byte, off int64) {
 	end := off + int64(len(p))
 	if f.cached.add(off, end); !f.mappable.Load() {
 		return
@@ -224,14 +224,14 @@ func (f *File) noteGiven(p []byte, off int64) {
 }
 
 // forgetGiven drops the copies of pages that are shared no more.
-func (f *File) forgetGiven() {
+func (f *localFile) forgetGiven() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.given.keep(f.sharedWithin(0, noEnd))
 }
 
 // lastGiven reads what the kernel's pages had.
-func (f *File) lastGiven(ctx context.Context, p []byte, off int64) (err error) {
+func (f *localFile) lastGiven(ctx context.Context, p []byte, off int64) (err error) {
 	for at, end := off, off+int64(len(p)); at < end && err == nil; {
 		to, copied := f.given.have.Next(at, end)
 		if part := p[at-off : to-off]; copied {
@@ -245,7 +245,7 @@ func (f *File) lastGiven(ctx context.Context, p []byte, off int64) (err error) {
 }
 
 // CopyPages copies shared pages that the kernel may have, and may write back too late.
-func (f *File) CopyPages(ctx context.Context, pages []client.Span) error {
+func (f *localFile) CopyPages(ctx context.Context, pages []client.Span) error {
 	inside := f.cached.among(pages).Common(extent.Spans{{To: f.Info().Length}}.Widened(pageSize()))
 	err := f.inPieces(ctx, inside, func(buf []byte, off int64) error {
 		if end := off + int64(len(buf)); !f.mappable.Load() || f.given.have.Within(off, end).Bytes() == end-off {
@@ -270,7 +270,7 @@ func (f *File) CopyPages(ctx context.Context, pages []client.Span) error {
 var errUnclear = fmt.Errorf("a mapped page that another host writes too could not be compared, and was dropped: %w", syscall.EIO)
 
 // miss notes that the kernel may have pages of the present version, of which there are no copies.
-func (f *File) miss(pages ...extent.Span) {
+func (f *localFile) miss(pages ...extent.Span) {
 	g := &f.given
 	if len(g.missed) == 0 {
 		g.missedAt = f.info.Revision
@@ -279,7 +279,7 @@ func (f *File) miss(pages ...extent.Span) {
 }
 
 // readUncopied reads what the version gives to the kernel's pages. For missed ones no later version can stand in.
-func (f *File) readUncopied(ctx context.Context, p []byte, off int64) error {
+func (f *localFile) readUncopied(ctx context.Context, p []byte, off int64) error {
 	switch {
 	case len(f.given.missed.Within(off, off+int64(len(p)))) == 0:
 		return f.readKept(ctx, p, off)
@@ -294,7 +294,7 @@ func (f *File) readUncopied(ctx context.Context, p []byte, off int64) error {
 }
 
 // dropUnclear keeps what mappings have written to some pages from being published.
-func (f *File) dropUnclear(pages extent.Spans) {
+func (f *sendingFile) dropUnclear(pages extent.Spans) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, s := range f.OnlyMapped.Common(pages) {

@@ -28,7 +28,7 @@ const (
 type space struct {
 	cache    int64 // not 0: the workers have no room for it, and hold so many bytes
 	piece    int64 // not 0: it is published in pieces of so many bytes
-	looked   int64 // see [File.mayLook]
+	looked   int64 // see [sendingFile.mayLook]
 	withheld bool  // the cache has to keep all of its version until it is closed
 }
 
@@ -62,7 +62,7 @@ func (f *File) makeRoom() error {
 }
 
 // outgrows reports whether the bytes that a cache of a size would have to keep take much of it.
-func (f *File) outgrows(cache int64) bool {
+func (f *sendingFile) outgrows(cache int64) bool {
 	unstored := f.unsent().Bytes()
 	if f.space.withheld {
 		unstored = max(unstored, f.size())
@@ -71,12 +71,12 @@ func (f *File) outgrows(cache int64) bool {
 }
 
 // mayOutgrow reports whether the file is written in order, perhaps for a bucket, and outgrows the smallest cache that it could go through.
-func (f *File) mayOutgrow() bool {
+func (f *sendingFile) mayOutgrow() bool {
 	return f.inOrder() && f.space.piece == 0 && f.outgrows(2*uploads.MinPart) && !errors.Is(f.upload.Err(), errors.ErrUnsupported)
 }
 
 // outgrownCache returns the size of the cache if the file outgrows that, and otherwise 0. It gives up the lock meanwhile.
-func (f *File) outgrownCache() int64 {
+func (f *sendingFile) outgrownCache() int64 {
 	if cache := f.measureCache(context.Background()); f.outgrows(cache) {
 		return cache
 	}
@@ -84,17 +84,17 @@ func (f *File) outgrownCache() int64 {
 }
 
 // stored says whether an under file system is to get the file.
-func (f *File) stored() bool { return f.info.Persistence != "NOT_PERSISTED" }
+func (f *localFile) stored() bool { return f.info.Persistence != "NOT_PERSISTED" }
 
 // maySpill says whether there is something to publish early.
-func (f *File) maySpill() bool {
+func (f *sendingFile) maySpill() bool {
 	return f.unsent().Bytes() >= leastPiece && f.stage != removed
 }
 
 func (f *File) spill() error { return f.publish(context.Background(), "", placing) }
 
 // mayLook reports whether the folder is to be measured: once for each MiB that is written.
-func (f *File) mayLook() bool {
+func (f *sendingFile) mayLook() bool {
 	if f.held/leastPiece == f.space.looked || f.data == nil {
 		return false
 	}
@@ -119,7 +119,7 @@ func (f folder) tight() bool { return f.free < min(spareRoom, f.size/4) }
 
 // beginPieces has a file go through, or else be published in pieces, if the workers have been full and it takes much of their room. A smaller one waits
 // for room instead, and replaces its old version in one step.
-func (f *File) beginPieces() bool {
+func (f *sendingFile) beginPieces() bool {
 	if f.space.piece != 0 || f.space.cache == 0 || !f.stored() || !f.outgrows(f.space.cache) || f.upload.GoesThrough() {
 		return false
 	}
@@ -132,7 +132,7 @@ func (f *File) beginPieces() bool {
 
 // resortToPieces is for a smaller file that no wait helps: what fills the cache stays there, as pinned files do. It says whether the file is
 // published in pieces from now on. One that changes published bytes is not, so that it fails as a whole.
-func (f *File) resortToPieces() bool {
+func (f *sendingFile) resortToPieces() bool {
 	unsent := f.unsent().Bytes()
 	if f.space.piece != 0 || !f.stored() || unsent <= leastPiece || f.Edited && f.info.Length > 0 {
 		return false
@@ -142,7 +142,7 @@ func (f *File) resortToPieces() bool {
 }
 
 // shrinkPieces is for a piece that the workers have no room for. It says whether there are smaller ones.
-func (f *File) shrinkPieces() bool {
+func (f *sendingFile) shrinkPieces() bool {
 	if f.space.piece <= max(leastPiece, f.space.cache/32) {
 		return false
 	}
@@ -151,7 +151,7 @@ func (f *File) shrinkPieces() bool {
 }
 
 // nextPiece is up to where the next patch reaches, if the changes reach up to an offset. It waits until the piece before has been stored.
-func (f *File) nextPiece(ctx context.Context, upTo int64) (_ int64, err error) {
+func (f *sendingFile) nextPiece(ctx context.Context, upTo int64) (_ int64, err error) {
 	if f.space.piece == 0 || f.unsent().Bytes() < leastPiece {
 		return upTo, nil
 	}
@@ -169,11 +169,11 @@ func (f *File) nextPiece(ctx context.Context, upTo int64) (_ int64, err error) {
 }
 
 // dropData gives back the room of the written bytes below an offset, which are published.
-func (f *File) dropData(upTo int64) {
+func (f *localFile) dropData(upTo int64) {
 	switch {
 	case f.data == nil:
 	case len(f.Written) > 0:
-		f.sums.forget(upTo)
+		f.sums.forget(0, upTo)
 		f.data.release(0, upTo)
 	default:
 		f.sums.cut(0)
@@ -199,7 +199,7 @@ func (all fillings) without(id int64) fillings {
 }
 
 // fills notes a reserved id that gets so many bytes; 0 if that is not known. The caller does not hold the file's lock.
-func (f *File) fills(reserved client.Info, size int64) {
+func (f *sendingFile) fills(reserved client.Info, size int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	one := filling{reserved.ID, reserved.BlockSize, size, reserved.ClusterID}
@@ -209,7 +209,7 @@ func (f *File) fills(reserved client.Info, size int64) {
 
 // unfill has the workers drop the bytes of such an id, of which there are so many; 0 if those that were noted. The caller does not hold
 // the file's lock.
-func (f *File) unfill(id, size int64) {
+func (f *sendingFile) unfill(id, size int64) {
 	f.mu.RLock()
 	one := filling{ID: id, BlockSize: f.info.BlockSize} // an earlier process may have noted it
 	if i := slices.IndexFunc(f.fillings, func(one filling) bool { return one.ID == id }); i >= 0 {

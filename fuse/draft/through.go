@@ -23,12 +23,12 @@ const (
 )
 
 // inOrder reports whether the file is written without a gap, for an under file system.
-func (f *File) inOrder() bool {
+func (f *localFile) inOrder() bool {
 	return len(f.Written) == 1 && f.Written[0].From <= f.kept(f.info.Length) && f.Tail == nil && !f.Behind && f.stored() && f.stage != removed
 }
 
 // considerUpload is called after a write.
-func (f *File) considerUpload() {
+func (f *sendingFile) considerUpload() {
 	t := f.transfer
 	if f.upload == nil && t != nil && t.to != nil && f.turn == nil && f.Written.End()-t.from >= max(earlyFrom, t.info.BlockSize) &&
 		f.kept(f.info.Length) <= earlyBase && f.inOrder() {
@@ -37,15 +37,17 @@ func (f *File) considerUpload() {
 	f.showUpload()
 }
 
-func (f *File) beginUpload() { f.upload = beginUpload(f.files.fs, uploaded{f}, f.info.FileNumber()) }
+func (f *sendingFile) beginUpload() {
+	f.upload = beginUpload(f.files.fs, uploaded{f}, f.info.FileNumber())
+}
 
-func (f *File) endUpload() {
+func (f *sendingFile) endUpload() {
 	f.upload.End(errUploadDropped)
 	f.upload = nil
 }
 
 // showUpload is called when anything has changed that decides which parts are due, or where their bytes are.
-func (f *File) showUpload() {
+func (f *sendingFile) showUpload() {
 	if f.upload == nil {
 		return
 	}
@@ -65,7 +67,7 @@ func (f *File) showUpload() {
 }
 
 // takeUpload ends the upload, and returns what a patch that writes some spans says of it; nil if it has none of their bytes.
-func (f *File) takeUpload(writes extent.Spans) *uploads.Early {
+func (f *sendingFile) takeUpload(writes extent.Spans) *uploads.Early {
 	defer f.endUpload()
 	if len(f.Unchanged) > 0 {
 		return nil
@@ -78,7 +80,7 @@ func (f *File) takeUpload(writes extent.Spans) *uploads.Early {
 }
 
 // uploaded is a file as its upload uses it.
-type uploaded struct{ f *File }
+type uploaded struct{ f *sendingFile }
 
 // Begin implements [uploadedFile].
 func (u uploaded) Begin(ctx context.Context) (uint64, uploads.Layout, error) {
@@ -89,7 +91,7 @@ func (u uploaded) Begin(ctx context.Context) (uint64, uploads.Layout, error) {
 // Stage implements [uploadedFile].
 func (u uploaded) Stage(ctx context.Context, s extent.Span) (int64, error) {
 	f := u.f
-	b, err := f.files.send(ctx, shipment{path: f.Published().Path, from: newSpanReader(partReader{ctx, f}, extent.Spans{s}), file: f})
+	b, err := f.files.send(ctx, shipment{path: f.Published().Path, from: newSpanReader(partReader{ctx, &f.localFile}, extent.Spans{s}), file: f})
 	return b.ID, err
 }
 
@@ -123,8 +125,8 @@ func (r partReader) ReadAt(p []byte, off int64) (n int, err error) {
 // Discard implements [uploadedFile].
 func (u uploaded) Discard(id int64) { u.f.unfill(id, 0) }
 
-// Publish implements [uploadedFile]. The leader asks again if that fails.
-func (u uploaded) Publish() { _ = u.f.Share(context.Background(), "") }
+// Publish implements [uploadedFile].
+func (u uploaded) Publish() { u.f.share() }
 
 // Refused implements [uploadedFile].
 func (uploaded) Refused(err error) bool { return refused(err) }
@@ -139,7 +141,7 @@ func (uploaded) Refused(err error) bool { return refused(err) }
 var errReleased = fmt.Errorf("the file is larger than the cache, and a part of it is only in an upload that was not completed: %w", syscall.EIO)
 
 // awaitUpload returns the file's upload when the leader has begun it, or nil if it cannot go through a cache of a size.
-func (f *File) awaitUpload(cache int64) *upload {
+func (f *sendingFile) awaitUpload(cache int64) *upload {
 	for tried := (*upload)(nil); cache >= 2*uploads.MinPart; {
 		switch {
 		case !f.inOrder() || len(f.Released) > 0:
@@ -163,7 +165,7 @@ func (f *File) awaitUpload(cache int64) *upload {
 }
 
 // beginThrough reports whether the file goes through a cache of a size from now on. It gives up the lock meanwhile.
-func (f *File) beginThrough(cache int64) bool {
+func (f *sendingFile) beginThrough(cache int64) bool {
 	u := f.awaitUpload(cache)
 	if u != nil {
 		f.endTransfer(nil)
@@ -201,7 +203,7 @@ func (f *File) makeRoomThrough() error {
 }
 
 // lostParts returns why released bytes will never be stored, if that is so.
-func (f *File) lostParts() error {
+func (f *sendingFile) lostParts() error {
 	if len(f.Released) == 0 || f.upload.GoesThrough() || f.stage == removed {
 		return nil
 	}
@@ -209,7 +211,7 @@ func (f *File) lostParts() error {
 }
 
 // releaseSent frees the parts that a pinned upload has.
-func (f *File) releaseSent() {
+func (f *sendingFile) releaseSent() {
 	if f.turn != nil || f.doubt != nil || f.mapped || f.Tail != nil {
 		return
 	}
@@ -223,6 +225,7 @@ func (f *File) releaseSent() {
 		return
 	}
 	for _, s := range f.Released {
+		f.sums.forget(s.From, s.To)
 		f.data.release(s.From, s.To)
 	}
 }
@@ -231,7 +234,7 @@ func (f *File) releaseSent() {
 func (c *changes) isReleased(from, to int64) bool { return len(c.Released.Within(from, to)) > 0 }
 
 // prepareThrough sends the remaining parts, and notes a patch of the whole file as in doubt. It does nothing if the upload has failed.
-func (f *File) prepareThrough(ctx context.Context) (err error) {
+func (f *sendingFile) prepareThrough(ctx context.Context) (err error) {
 	u, size := f.upload, f.size()
 	var named *uploads.Early
 	var reserved client.Info
@@ -255,7 +258,7 @@ func (f *File) prepareThrough(ctx context.Context) (err error) {
 
 // awaitBucket is for a patch that has got no clear answer since a time. It reports whether it is to be repeated: the cache has no copy that
 // the masters could store later.
-func (f *File) awaitBucket(ctx context.Context, since time.Time) bool {
+func (f *sendingFile) awaitBucket(ctx context.Context, since time.Time) bool {
 	if f.doubt == nil || f.upload.State() != uploadSealed || time.Since(since) > f.upload.Patience() || ctx.Err() != nil {
 		return false
 	}
@@ -264,7 +267,7 @@ func (f *File) awaitBucket(ctx context.Context, since time.Time) bool {
 }
 
 // uploadRefused is for a patch with an upload that the masters have not applied. It reports whether another way is to be tried.
-func (f *File) uploadRefused(named *uploads.Early, err error) bool {
+func (f *sendingFile) uploadRefused(named *uploads.Early, err error) bool {
 	switch {
 	case !named.Through, f.upload == nil:
 		go f.files.fs.AbortEarly(context.Background(), named.Number, named.ID) // or the leader does, when the file has no writer
@@ -279,7 +282,7 @@ func (f *File) uploadRefused(named *uploads.Early, err error) bool {
 	return true
 }
 
-func (f *File) resumeThrough(s *savedUpload) {
+func (f *sendingFile) resumeThrough(s *savedUpload) {
 	if s == nil {
 		return
 	}

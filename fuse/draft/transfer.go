@@ -34,7 +34,7 @@ type transfer struct {
 }
 
 // sendAhead is told of a change at an offset. It has a long run of bytes sent while it is written, and notes if one was sent already.
-func (f *File) sendAhead(off int64) {
+func (f *sendingFile) sendAhead(off int64) {
 	if t := f.transfer; t != nil {
 		t.spoiled = t.spoiled || off < t.from+t.sent
 		f.changed.Broadcast()
@@ -49,7 +49,7 @@ func (f *File) sendAhead(off int64) {
 }
 
 // ready is how many bytes a transfer could send now.
-func (f *File) ready(t *transfer) int64 {
+func (f *sendingFile) ready(t *transfer) int64 {
 	if to, written := f.Written.Next(t.from, noEnd); written {
 		return to - t.from - t.sent
 	}
@@ -57,7 +57,7 @@ func (f *File) ready(t *transfer) int64 {
 }
 
 // awaitWorkers returns when the workers have followed far enough. If they take no more it says so.
-func (f *File) awaitWorkers() error {
+func (f *sendingFile) awaitWorkers() error {
 	for t := f.transfer; t != nil && t == f.transfer && !t.ended && !t.spoiled && f.ready(t) > backlog; {
 		f.changed.Wait()
 	}
@@ -68,7 +68,7 @@ func (f *File) awaitWorkers() error {
 }
 
 // runAhead sends bytes while more are written.
-func (f *File) runAhead(t *transfer, path string, cacheOnly bool) {
+func (f *sendingFile) runAhead(t *transfer, path string, cacheOnly bool) {
 	info, to, err := f.files.begin(context.Background(), path, cacheOnly)
 	if err == nil {
 		f.fills(info, 0)
@@ -110,7 +110,7 @@ func (f *File) runAhead(t *transfer, path string, cacheOnly bool) {
 }
 
 // cacheOnly reports whether a write type keeps the file from the under file system.
-func (f *File) cacheOnly() bool {
+func (f *localFile) cacheOnly() bool {
 	return !f.stored() && (f.info.MountID != 0 || f.files.opts.Type == client.MustCache)
 }
 
@@ -128,7 +128,7 @@ func (x *Files) begin(ctx context.Context, path string, cacheOnly bool) (client.
 }
 
 // endTransfer stops what is under way, and gives it back if what it has sent is the beginning of some spans.
-func (f *File) endTransfer(spans extent.Spans) *transfer {
+func (f *sendingFile) endTransfer(spans extent.Spans) *transfer {
 	t := f.transfer
 	if t == nil {
 		return nil
@@ -150,7 +150,7 @@ func (f *File) endTransfer(spans extent.Spans) *transfer {
 }
 
 // discard has the workers forget a transfer. of is the file that has noted it, or nil.
-func (x *Files) discard(t *transfer, of *File) {
+func (x *Files) discard(t *transfer, of *sendingFile) {
 	if t.to == nil {
 		return
 	}
@@ -163,7 +163,7 @@ func (x *Files) discard(t *transfer, of *File) {
 }
 
 // send makes new bytes of some spans of the file, in its turn. With inline a few of them go to no worker.
-func (f *File) send(ctx context.Context, from io.ReaderAt, spans extent.Spans, inline bool) (b client.NewBytes, err error) {
+func (f *sendingFile) send(ctx context.Context, from io.ReaderAt, spans extent.Spans, inline bool) (b client.NewBytes, err error) {
 	if len(f.Released) > 0 {
 		return b, cmp.Or(f.lostParts(), errReleased)
 	}
@@ -186,9 +186,9 @@ type shipment struct {
 	begun  *transfer // nil: none of them is sent
 	data   *dataFile // has all of them at their offsets, and can be lent to a worker; nil: no file has
 	sums   *checksums
-	file   *File // notes each new transfer; nil: none does
+	file   *sendingFile // notes each new transfer; nil: none does
 
-	cacheOnly bool // see [File.cacheOnly]
+	cacheOnly bool // see [localFile.cacheOnly]
 }
 
 // send brings bytes to workers, or into memory. A worker that dies takes bytes along, which are here still.

@@ -66,7 +66,7 @@ func (f *File) withRoom(at *int64, n int64, write func() error) error {
 
 // commit writes bytes to the data file, notes them in the journal, and only then makes them part of the file. If it fails, the file is as
 // it was: bytes that it has overwritten are put back, and the others lie outside of the written ranges.
-func (f *File) commit(p []byte, e entry) error {
+func (f *sendingFile) commit(p []byte, e entry) error {
 	span := *e.Written
 	before, err := f.data.copyOf(f.Written.Within(span.From, span.To))
 	if err != nil {
@@ -126,7 +126,7 @@ func (f *File) awaitWritable(at *int64, n int64) error {
 	}
 }
 
-func (f *File) writeData(p []byte, off int64) error {
+func (f *sendingFile) writeData(p []byte, off int64) error {
 	if f.data == nil {
 		f.data = f.files.newData(f.number, f.info.BlockSize)
 	}
@@ -144,7 +144,7 @@ func (f *File) writeData(p []byte, off int64) error {
 }
 
 // touch is called before a change of the bytes.
-func (f *File) touch(now time.Time) {
+func (f *localFile) touch(now time.Time) {
 	if f.time, f.lastWrite = now, now; !f.Dirty {
 		f.since = now
 	}
@@ -155,7 +155,7 @@ func (f *File) touch(now time.Time) {
 }
 
 // raiseStatus moves the status time, also if this host's clock is behind that of the last change.
-func (f *File) raiseStatus(now time.Time) {
+func (f *localFile) raiseStatus(now time.Time) {
 	last := f.info
 	last.StampBytes(f.status)
 	if f.status = now.Round(0); !f.status.After(last.Changed) {
@@ -164,7 +164,7 @@ func (f *File) raiseStatus(now time.Time) {
 }
 
 // SetTime sets when the file was changed last. It is false if the masters are to be told: nothing is kept from them.
-func (f *File) SetTime(t time.Time) bool {
+func (f *sendingFile) SetTime(t time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.awaitTurn()
@@ -222,7 +222,7 @@ func isNoRoom(err error) bool {
 }
 
 // awaitRoom is for a patch that has failed with [noRoom]. It says whether another try may help.
-func (f *File) awaitRoom(ctx context.Context, s *wire.RoomShortage) (again bool) {
+func (f *sendingFile) awaitRoom(ctx context.Context, s *wire.RoomShortage) (again bool) {
 	f.space.cache = f.measureCache(ctx)
 	smaller, needed := f.beginPieces() || f.shrinkPieces(), f.unsent().Bytes()
 	if f.upload.GoesThrough() {
@@ -242,7 +242,7 @@ func (f *File) awaitRoom(ctx context.Context, s *wire.RoomShortage) (again bool)
 const workersReport = 5 * time.Second
 
 // measureCache returns how many bytes of files all workers can hold. Without an answer that is none. It gives up the lock meanwhile.
-func (f *File) measureCache(ctx context.Context) (cache int64) {
+func (f *sendingFile) measureCache(ctx context.Context) (cache int64) {
 	f.unlocked(func() {
 		for began := time.Now(); ; time.Sleep(wire.EvictPause) {
 			workers, err := f.files.fs.Workers(ctx)
@@ -276,7 +276,7 @@ func (f *File) Yield(ctx context.Context, d client.Demand) (declined bool, err e
 }
 
 // allIn says whether one of some patches has all changes.
-func (f *File) allIn(patches []int64) bool {
+func (f *sendingFile) allIn(patches []int64) bool {
 	return f.doubt != nil && f.doubt.UpTo >= f.Written.End() && slices.Contains(patches, f.doubt.Bytes.ID)
 }
 

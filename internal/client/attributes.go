@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"hash/crc32"
 	"time"
 
 	"goosefs/internal/filelock"
@@ -164,14 +163,6 @@ func aclOf(acl *pb.PAcl) (list []ACLEntry) {
 		list = append(list, e)
 	}
 	return list
-}
-
-// ChecksumPiece is how many bytes of a lent block one checksum covers. Pieces are counted from the start of the file.
-const ChecksumPiece = 1 << 20
-
-// Checksum is the crc32c of bytes that follow others, given theirs. That of no bytes is 0.
-func Checksum(before uint32, p []byte) uint32 {
-	return crc32.Update(before, crc32.MakeTable(crc32.Castagnoli), p)
 }
 
 // IsChecksumXattr reports whether a name in [Info.Xattr] belongs to the checksum that the file's writer sent.

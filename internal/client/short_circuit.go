@@ -12,6 +12,7 @@ import (
 
 	"goosefs/blockcache/pack"
 	"goosefs/internal/client/reader"
+	"goosefs/internal/crc"
 	"goosefs/internal/host/pagecache"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
@@ -117,7 +118,7 @@ func (l *shortCircuit) findReady(off, end int64) (d *borrowedFile, at string, su
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for at, d := range l.mu.files {
-		for chunk := off / pagecache.Chunk; chunk*pagecache.Chunk < end; chunk++ {
+		for chunk := off / crc.Chunk; chunk*crc.Chunk < end; chunk++ {
 			sum, ready := d.sums[chunk]
 			if !ready {
 				break
@@ -137,7 +138,7 @@ func (x *File) readReady(p []byte, off int64) int {
 	if d == nil {
 		return 0
 	}
-	p = p[:min(len(p), len(sums)*pagecache.Chunk-int(off%pagecache.Chunk))]
+	p = p[:min(len(p), len(sums)*crc.Chunk-int(off%crc.Chunk))]
 	err := d.reader.ReadVerified(p, off, x.info.Length, sums, &x.fs.chunkEdges)
 	if err == nil {
 		return len(p)
@@ -178,7 +179,7 @@ func (l *shortCircuit) record(at string, off int64, reply *clusterpb.HandoutRepl
 		clear(d.sums)
 	}
 	for i, sum := range reply.GetChecksums() {
-		setKey(&d.sums, off/pagecache.Chunk+int64(i), sum)
+		setKey(&d.sums, off/crc.Chunk+int64(i), sum)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"goosefs/internal/host/pagecache"
+	"goosefs/internal/crc"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
 	"goosefs/test/wait"
@@ -86,8 +86,8 @@ func (l *lender) serve(over context.Context, conn *net.UnixConn) {
 		if reply == nil {
 			return
 		}
-		for at := req.GetOffset() / pagecache.Chunk * pagecache.Chunk; req.GetVerifies() && at < min(req.GetOffset()+reply.GetReady(), int64(len(data))); at += pagecache.Chunk {
-			reply.Checksums = append(reply.Checksums, crc32.Checksum(data[at:min(at+pagecache.Chunk, int64(len(data)))], crc32.MakeTable(crc32.Castagnoli)))
+		for at := req.GetOffset() / crc.Chunk * crc.Chunk; req.GetVerifies() && at < min(req.GetOffset()+reply.GetReady(), int64(len(data))); at += crc.Chunk {
+			reply.Checksums = append(reply.Checksums, crc32.Checksum(data[at:min(at+crc.Chunk, int64(len(data)))], crc32.MakeTable(crc32.Castagnoli)))
 		}
 		if wire.SendPacket(conn, reply, f) != nil || l.once {
 			return
@@ -351,7 +351,7 @@ func testTheWorkerHungUp(t *testing.T, l *lender) {
 	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 		return &clusterpb.HandoutReply{Here: true, Ready: 4096, Lent: uint64(1 + req.GetOffset())}, file
 	})
-	for off := int64(0); off < 10*pagecache.Chunk; off += pagecache.Chunk {
+	for off := int64(0); off < 10*crc.Chunk; off += crc.Chunk {
 		wantRead(t, x, data, off, 4096)
 	}
 	if asked, reads := l.did(), p.workers[0].did(); len(asked) != 10 || len(reads) != 0 {

@@ -405,16 +405,16 @@ func (w *Writer) CanLend() bool {
 	return found && !w.fs.workers.failedLately(keeper)
 }
 
-// lentChecksums is how many checksums fit into one request.
-const lentChecksums = 1024
+// lentChecksums is how many checksums fit into one request: those of a block of 128 MiB. The worker computes the rest.
+const lentChecksums = 2048
 
 // LentBlock is a whole block, or the end of a file, in a local file.
 type LentBlock struct {
 	File           *os.File // nil: the block is streamed when the writer is closed
 	Offset, Length int64    // in File
 
-	// Checksums are those of the bytes, cut at each multiple of [ChecksumPiece] of the file. 0 is one that is not known. The worker does not
-	// take a block that has other bytes.
+	// Checksums are those of the block's chunks, see package crc. 0 is one that is not known. The cache stores them, so other bytes than
+	// they describe are never read.
 	Checksums []uint32
 
 	// Immutable promises that File is never changed again, even if the write fails. If it holds only this block, the worker may then keep
@@ -432,7 +432,7 @@ func (w *Writer) LendBlock(b LentBlock) {
 	if at, found := nearKeeper(w.fs.workers.here(w.ctx), w.info.ID); found && b.File != nil {
 		block.at = []Location{at}
 		req := &clusterpb.HandoutRequest{Store: &clusterpb.StoreBlock{BlockId: block.id, Offset: b.Offset, Length: b.Length, WorkerId: at.WorkerID, Immutable: b.Immutable}}
-		req.ClusterId, req.Store.Checksums = w.info.ClusterID, b.Checksums[:min(len(b.Checksums), lentChecksums)]
+		req.ClusterId, req.Store.ChunkChecksums = w.info.ClusterID, b.Checksums[:min(len(b.Checksums), lentChecksums)]
 		source, from := w.source, w.length
 		w.lent.copying.Go(func() error {
 			var further sync.WaitGroup

@@ -53,7 +53,7 @@ func (f *pendingFile) readCached(p []byte, off int64) bool {
 		return false
 	}
 	defer block.Cached.Release()
-	n, _ := block.Cached.ReadAt(p, off%f.info.BlockSize)
+	n, _ := block.Cached.Peek(p, off%f.info.BlockSize)
 	return n == len(p)
 }
 

@@ -105,20 +105,30 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 	}
 	defer src.Release()
 	ctx = memory.WithPool(ctx, w.uploads.memory)
-	if order.GetAwaited() {
-		ctx = uploads.Awaited(ctx)
-	}
+	bodies := bodySender{from: from, memory: w.uploads.memory, priority: priorityOf(order)}
 	switch bucket, is := src.UFS().(uploads.Bucket); {
 	case order.GetPut() == nil && len(order.GetRanges()) == 0:
 		err = w.fill(ctx, src, from, order.GetParts(), told)
 	case !is:
 		err = writeErrorf(src.GetPath(), syscall.EIO, "the under file system of %s is no bucket on this worker", src.GetPath())
 	case order.GetPut() != nil:
-		told.Receipt, err = sendPut(ctx, bucket, order, from, w.masters.ConfirmPut)
+		told.Receipt, err = sendPut(ctx, bucket, order, bodies, w.masters.ConfirmPut)
 	default:
-		told.Receipts, err = w.makeParts(ctx, bucket, src, order, from)
+		told.Receipts, err = w.makeParts(ctx, bucket, src, order, bodies)
 	}
 	return err
+}
+
+// priorityOf ranks the requests that send the bytes of an order. A file that a program waits for passes the backlog, and that passes the
+// files which are still being written.
+func priorityOf(order *clusterpb.UploadOrder) link.Priority {
+	switch {
+	case order.GetAwaited():
+		return link.Demand
+	case order.GetEarly():
+		return link.Bulk
+	}
+	return link.Prefetch
 }
 
 // fill sends all bytes of an upload as one stream: those of a file, or of parts that wait in hidden files. It is for stores that take no
@@ -249,7 +259,7 @@ const confirmedFor = 250 * time.Millisecond
 
 // sendPut makes the one request that stores a file, if confirm allows that at the moment of its first and of its last byte. It fails soon,
 // since the leader repeats it.
-func sendPut(ctx context.Context, bucket uploads.Bucket, order *clusterpb.UploadOrder, from *pendingFile, confirm func(context.Context, uint64) error) (string, error) {
+func sendPut(ctx context.Context, bucket uploads.Bucket, order *clusterpb.UploadOrder, bodies bodySender, confirm func(context.Context, uint64) error) (receipt string, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var mu sync.Mutex
@@ -264,16 +274,19 @@ func sendPut(ctx context.Context, bucket uploads.Bucket, order *clusterpb.Upload
 			}
 		}
 	}
-	guarded := ufs.WithGuard(link.WithPatience(ctx, link.Patience{}), guard)
-	return bucket.SendPut(guarded, order.GetPut(), func(p []byte) error { return from.read(ctx, p, 0) })
+	err = bodies.send(ctx, 0, bodies.from.info.Length, bodies.from.read, func(ctx context.Context, body uploads.Body) (err error) {
+		receipt, err = bucket.SendPut(ufs.WithGuard(link.WithPatience(ctx, link.Patience{}), guard), order.GetPut(), body)
+		return err
+	})
+	return receipt, err
 }
 
 // partMaker makes parts of an upload from one version of a file. The store copies a part that lies within one of its objects, if it can.
 // Any other is sent. What the store has of that is read from there, so that it takes no room in the cache.
 type partMaker struct {
+	bodySender
 	bucket  uploads.Bucket
 	to      *source
-	from    *pendingFile
 	stored  []client.Piece // in order; only those of objects
 	objects map[int64]storedObject
 }
@@ -285,7 +298,7 @@ type storedObject struct {
 }
 
 // makeParts makes the ranges of an order. After a failure it starts no more, and returns the receipts that it has.
-func (w *Worker) makeParts(ctx context.Context, bucket uploads.Bucket, to *source, order *clusterpb.UploadOrder, from *pendingFile) ([]string, error) {
+func (w *Worker) makeParts(ctx context.Context, bucket uploads.Bucket, to *source, order *clusterpb.UploadOrder, bodies bodySender) ([]string, error) {
 	layout, err := bucket.LayoutOf(to.GetUpload())
 	if err != nil {
 		return nil, fillFailed(to, err)
@@ -293,7 +306,7 @@ func (w *Worker) makeParts(ctx context.Context, bucket uploads.Bucket, to *sourc
 	if order.GetEarly() {
 		ctx = link.WithPriority(ctx, link.Bulk)
 	}
-	m := &partMaker{bucket: bucket, to: to, from: from, objects: map[int64]storedObject{}}
+	m := &partMaker{bodySender: bodies, bucket: bucket, to: to, objects: map[int64]storedObject{}}
 	if err := m.findStored(ctx, order.GetStored(), w.storedPart); err != nil {
 		return nil, err
 	}
@@ -346,28 +359,29 @@ func (m *partMaker) open(ctx context.Context, src *source) storedObject {
 	return storedObject{src, copier}
 }
 
-// makeAll has only one part at a time wait for the link. So the files that wait for it take turns.
+// partsWaiting is how many parts of one order are summed ahead, or wait for the link. So the files that wait for it take turns.
+const partsWaiting = 4
+
 func (m *partMaker) makeAll(ctx context.Context, ranges []*clusterpb.PartRange, parallel int) ([]string, error) {
 	receipts := make([]string, len(ranges))
 	group, failed := errgroup.WithContext(ctx)
 	group.SetLimit(parallel)
+	waiting := make(chan struct{}, partsWaiting)
 	for i, r := range ranges {
-		if failed.Err() != nil {
+		if waiting <- struct{}{}; failed.Err() != nil {
 			break
 		}
-		waiting := make(chan struct{})
-		started := sync.OnceFunc(func() { close(waiting) })
+		started := sync.OnceFunc(func() { <-waiting })
 		group.Go(func() (err error) {
 			defer started()
 			receipts[i], err = m.make(ctx, r, started)
 			return err
 		})
-		<-waiting
 	}
 	return receipts, cmp.Or(group.Wait(), context.Cause(ctx))
 }
 
-func (m *partMaker) make(ctx context.Context, r *clusterpb.PartRange, started func()) (string, error) {
+func (m *partMaker) make(ctx context.Context, r *clusterpb.PartRange, started func()) (receipt string, err error) {
 	index, off, size := int(r.GetIndex()), r.GetOffset(), r.GetSize()
 	if within := m.storedWithin(off, off+size); len(within) == 1 && within[0].Length == size {
 		started()
@@ -378,19 +392,17 @@ func (m *partMaker) make(ctx context.Context, r *clusterpb.PartRange, started fu
 			return "", fillFailed(m.to, err)
 		}
 	}
-	var unread error
-	receipt, err := m.bucket.SendPart(ctx, m.to.GetUpload(), index, size, func(p []byte) error {
-		started()
-		unread = m.read(ctx, p, off)
-		return unread
+	err = m.send(ctx, off, size, m.read, func(ctx context.Context, body uploads.Body) (err error) {
+		body.Started = started
+		switch receipt, err = m.bucket.SendPart(ctx, m.to.GetUpload(), index, body); {
+		case err == nil:
+			return nil
+		case errnoOf(err) == syscall.ENOENT:
+			return writeErrorf(m.to.GetPath(), uploads.Missing, "the under file system does not have the upload of %s", m.to.GetPath())
+		}
+		return fillFailed(m.to, err)
 	})
-	switch {
-	case err == nil || unread != nil:
-		return receipt, err
-	case errnoOf(err) == syscall.ENOENT:
-		return "", writeErrorf(m.to.GetPath(), uploads.Missing, "the under file system does not have the upload of %s", m.to.GetPath())
-	}
-	return "", fillFailed(m.to, err)
+	return receipt, err
 }
 
 // storedWithin returns what the store has of a range.

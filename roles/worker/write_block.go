@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/internal/client"
 	"goosefs/internal/conf"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/clusterpb"
@@ -82,7 +81,7 @@ func (s *blockService) receive(ctx context.Context, stream writeStream, c *pb.Wr
 	}
 	switch c.GetType() {
 	case pb.RequestType_GOOSEFS_BLOCK:
-		return s.writeBlock(ctx, c.GetId(), c.GetSpaceToReserve(), nil, func(ctx context.Context, to sink) error { return s.copyStream(ctx, stream, to) })
+		return s.writeBlock(ctx, c.GetId(), c.GetSpaceToReserve(), nil, func(ctx context.Context, to *blockSink) error { return s.copyStream(ctx, stream, to) })
 	case pb.RequestType_UFS_FILE:
 		return s.receiveFile(ctx, stream, c.GetCreateUfsFileOptions())
 	}
@@ -91,7 +90,7 @@ func (s *blockService) receive(ctx context.Context, stream writeStream, c *pb.Wr
 
 // writeToCache is [Worker.writeBlock] without the watch of the disk. It stores its writer in opened. If another stream is writing the
 // same block, this one replaces it.
-func (w *Worker) writeToCache(ctx context.Context, block, about int64, adopt *os.File, opened *atomic.Pointer[blockcache.Writer], fill func(context.Context, sink) error) error {
+func (w *Worker) writeToCache(ctx context.Context, block, about int64, adopt *os.File, opened *atomic.Pointer[blockcache.Writer], fill func(context.Context, *blockSink) error) error {
 	file := wire.FileID(block)
 	if block <= 0 || block == file {
 		return &fs.PathError{Op: "write", Path: fmt.Sprint("block ", block), Err: syscall.EINVAL}
@@ -139,20 +138,29 @@ type blockSink struct {
 	turn   *openWrite
 }
 
-func (b *blockSink) Write(p []byte) (int, error) {
-	if b.Len()+int64(len(p)) > b.src.GetBlockSize() {
-		return 0, writeErrorf(b.src.GetPath(), syscall.EINVAL, "block %d of %s is longer than %d bytes", wire.BlockIndex(b.block), b.src.GetPath(), b.src.GetBlockSize())
-	}
-	var n int
-	err := b.worker.withRoom(b.turn, int64(len(p)), func() (err error) {
+func (b *blockSink) Write(p []byte) (n int, err error) {
+	err = b.add(int64(len(p)), func() (err error) {
 		n, err = b.Writer.Write(p)
 		return err
 	})
-	if err != nil {
-		err = blockFailed(b.src, b.block, err)
-	}
-	b.worker.counts.written.Add(int64(n))
 	return n, err
+}
+
+// take is [blockcache.Writer.Take].
+func (b *blockSink) take(from *io.SectionReader, sums []uint32) error {
+	return b.add(from.Size(), func() error { return b.Take(from, sums) })
+}
+
+// add has write add n bytes to the block.
+func (b *blockSink) add(n int64, write func() error) error {
+	if n < 0 || n > b.src.GetBlockSize()-b.Len() {
+		return writeErrorf(b.src.GetPath(), syscall.EINVAL, "block %d of %s is longer than %d bytes", wire.BlockIndex(b.block), b.src.GetPath(), b.src.GetBlockSize())
+	}
+	if err := b.worker.withRoom(b.turn, n, write); err != nil {
+		return blockFailed(b.src, b.block, err)
+	}
+	b.worker.counts.written.Add(n)
+	return nil
 }
 
 // commit makes the block readable and reports it to the masters, so that they send readers here.
@@ -271,11 +279,7 @@ func (f *writeFrame) Decode(message mem.BufferSlice) error {
 	return nil
 }
 
-// storeStep is how many bytes are read at once: they stay in the processor's cache for the checksum and the write.
-const storeStep = 256 << 10
-
-// storeBlock is WriteBlock for a client on this host that lends the file which has the bytes. It reads them even if the cache adopts the
-// file, so that damage on the writer's disk fails the write instead of losing an acknowledged file.
+// storeBlock is WriteBlock for a client on this host that lends the file which has the bytes.
 func (w *Worker) storeBlock(conn *net.UnixConn, req *clusterpb.StoreBlock, from *os.File) error {
 	if st, err := from.Stat(); err != nil || !st.Mode().IsRegular() || req.GetWorkerId() != w.ID() {
 		return fmt.Errorf("block %d came without a regular file, or is for another worker", req.GetBlockId())
@@ -288,45 +292,15 @@ func (w *Worker) storeBlock(conn *net.UnixConn, req *clusterpb.StoreBlock, from 
 	if req.GetImmutable() && req.GetOffset() == 0 {
 		adopt = from
 	}
-	return w.writeBlock(w.ctx, req.GetBlockId(), req.GetLength(), adopt, func(ctx context.Context, to sink) error {
-		checked := &checkingWriter{to: to, off: req.GetOffset(), end: req.GetOffset() + req.GetLength(), sums: req.GetChecksums()}
-		buf := w.frames.Get(storeStep)
-		defer w.frames.Put(buf)
-		n, err := io.CopyBuffer(checked, io.NewSectionReader(from, req.GetOffset(), req.GetLength()), *buf)
-		if err != nil {
+	return w.writeBlock(w.ctx, req.GetBlockId(), req.GetLength(), adopt, func(ctx context.Context, to *blockSink) error {
+		if err := to.take(io.NewSectionReader(from, req.GetOffset(), req.GetLength()), req.GetChunkChecksums()); err != nil {
 			return err
-		}
-		if n != req.GetLength() {
-			return io.ErrUnexpectedEOF
 		}
 		if wire.HungUp(conn) {
 			return errors.New("the client stopped waiting, and may have changed the bytes")
 		}
 		return to.commit(ctx)
 	})
-}
-
-// checkingWriter compares the bytes of a lent file with the checksums that its writer made.
-type checkingWriter struct {
-	to       io.Writer
-	off, end int64    // in the file
-	sums     []uint32 // of the piece at off, and those that follow; 0: not known
-	crc      uint32   // of that piece up to off
-}
-
-func (c *checkingWriter) Write(p []byte) (int, error) {
-	for rest := p; len(rest) > 0 && len(c.sums) > 0; {
-		part := rest[:min(int64(len(rest)), client.ChecksumPiece-c.off%client.ChecksumPiece)]
-		c.crc, c.off, rest = client.Checksum(c.crc, part), c.off+int64(len(part)), rest[len(part):]
-		if c.off%client.ChecksumPiece != 0 && c.off != c.end {
-			continue
-		}
-		if want := c.sums[0]; want != 0 && want != c.crc {
-			return 0, fmt.Errorf("the lent file has other bytes before %d than were written: %w", c.off, syscall.EIO)
-		}
-		c.crc, c.sums = 0, c.sums[1:]
-	}
-	return c.to.Write(p)
 }
 
 // Spool is the folder for unpersisted bytes of a worker whose tiers are all in memory. Its path is empty if there is to be none.
@@ -408,7 +382,7 @@ func (w *Worker) unlessHung(concerned func() bool, work func() error) error {
 // writeBlock has fill write and commit a block of about this length. It fails with [wire.DiskHung] if the block's disk hangs, so that the
 // client writes it to another worker. A write that was given up so commits nothing that it has not begun to commit.
 // adopt is nil, or the immutable file from which fill reads the block.
-func (w *Worker) writeBlock(ctx context.Context, block, about int64, adopt *os.File, fill func(context.Context, sink) error) error {
+func (w *Worker) writeBlock(ctx context.Context, block, about int64, adopt *os.File, fill func(context.Context, *blockSink) error) error {
 	if w.cache.WritesHang() {
 		return wire.DiskHung()
 	}

@@ -94,3 +94,24 @@ func TestDirectWritesReachReaders(t *testing.T) {
 		})
 	}
 }
+
+// A stream leaves no page with the kernel. Once another program has read the file, its writes replace what that has got.
+func TestStreamBypassesPages(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	name, data := h.dirs[0]+"/stream", randomBytes(1, 1<<20)
+	writer := openAs(t, name, os.O_WRONLY|os.O_CREATE)
+	_, err := writer.Write(data)
+	check(t, err)
+	before := h.mounts[0].Stats().Bytes
+	for round := range 3 {
+		if got, err := os.ReadFile(name); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("round %d: the file has %s; %v", round, difference(got, data), err)
+		}
+		data[round*5000]++
+		_, err = writer.WriteAt(data[round*5000:][:1], int64(round*5000))
+		check(t, err)
+	}
+	if read := h.mounts[0].Stats().Bytes - before; read < int64(len(data)) {
+		t.Errorf("the kernel has asked for only %d bytes, so it kept the written ones", read)
+	}
+}

@@ -206,7 +206,7 @@ func TestSizeOfTypes(t *testing.T) {
 		}
 	}
 	for name, count := range methods {
-		if count > maxMethods && name != "fuse/draft.File" {
+		if count > maxMethods {
 			t.Errorf("%s has %d methods, want at most %d: split it by what its parts own", name, count, maxMethods)
 		}
 	}

@@ -2,6 +2,7 @@ package write
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -118,7 +119,8 @@ func TestRotOfAnUnpersistedFile(t *testing.T) {
 	wait.Until(t, "it is lost", func() bool { return stat(t, f, "/f").Persistence == "LOST" })
 }
 
-// What the disk of a mount changes in a temporary file is not published, whether it is lent, streamed or sent to the masters.
+// What the disk of a mount changes in a temporary file is not published. A file that a worker adopts is not read until later, and
+// then gives no wrong byte to a reader or the store.
 func TestRotOfATemporaryFile(t *testing.T) {
 	t.Parallel()
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: 2 * mib})
@@ -141,7 +143,19 @@ func TestRotOfATemporaryFile(t *testing.T) {
 		}
 		names, _ := filepath.Glob(dir + "/[0-9]*")
 		flipBit(t, names[len(names)-1], how.length%(2*mib)-1) // one file for each block
-		wants(t, d.Publish(t.Context(), path), syscall.EIO, "other bytes")
-		d.Close()
+		err = d.Publish(t.Context(), path)
+		if d.Close(); path != "/lent" {
+			wants(t, err, syscall.EIO, "other bytes")
+			continue
+		}
+		succeeds(t, err)
+		if err := how.client.AwaitStored(t.Context(), path); err == nil {
+			t.Error("the store has got the damaged file")
+		}
+		file := how.client.OpenInfo(stat(t, how.client, path))
+		defer file.Close()
+		if _, err := file.ReadAt(t.Context(), make([]byte, 1), how.length-1); err == nil || err == io.EOF {
+			t.Error("the damaged byte was read")
+		}
 	}
 }

@@ -98,7 +98,8 @@
 //
 // # Parts
 //
-// An upload has at most 10,000 parts. A worker reserves memory for five of them, and sends more at once as its link and budget allow.
+// An upload has at most 10,000 parts. Those of a cached file are read while they are sent. For a stream a worker reserves the memory of five,
+// and sends more at once as its link and budget allow.
 //
 // The parts, if the file's length
 //

@@ -484,19 +484,20 @@ func (u *uploader) LayoutOf(upload string) (uploads.Layout, error) {
 }
 
 // SendPart implements [uploads.Bucket].
-func (u *uploader) SendPart(ctx context.Context, upload string, index int, size int64, read uploads.Read) (receipt string, err error) {
+func (u *uploader) SendPart(ctx context.Context, upload string, index int, body uploads.Body) (receipt string, err error) {
 	h, err := u.openHandle(upload)
 	if err != nil {
 		return "", err
 	}
-	err = u.outbox.readAndSend(ctx, size, read, h.CRC, func(payload store.Payload) error {
-		part, err := u.putPart(ctx, h.Name, h.Upload, index+1, payload)
-		if err == nil {
-			receipt = encode(sentPart{size, part.ETag, part.CRC32C})
-		}
-		return err
-	})
-	return receipt, err
+	payload, err := payloadOf(body, crcOrMD5(h.CRC))
+	if err != nil {
+		return "", err
+	}
+	part, err := u.putPart(ctx, h.Name, h.Upload, index+1, payload)
+	if err != nil {
+		return "", err
+	}
+	return encode(sentPart{body.Size, part.ETag, part.CRC32C}), nil
 }
 
 // Join implements [uploads.Bucket].

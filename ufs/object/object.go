@@ -45,7 +45,7 @@ func New(opt Options) (*UFS, error) {
 	u.conditions = &conditions{bucket: b, lister: u.lister}
 	u.markers = &markers{bucket: b, describer: u.describer, lister: u.lister}
 	u.remover = &remover{bucket: b, lister: u.lister, markers: u.markers}
-	u.uploader = &uploader{bucket: b, describer: u.describer, lister: u.lister, conditions: u.conditions, markers: u.markers, remover: u.remover, outbox: newOutbox()}
+	u.uploader = &uploader{bucket: b, describer: u.describer, lister: u.lister, conditions: u.conditions, markers: u.markers, remover: u.remover}
 	u.copier = &copier{bucket: b, describer: u.describer, lister: u.lister, conditions: u.conditions, markers: u.markers, remover: u.remover, uploader: u.uploader,
 		partCopies: make(chan struct{}, link.MaxRequests)}
 	u.history = &history{bucket: b, describer: u.describer, lister: u.lister, markers: u.markers}

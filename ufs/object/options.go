@@ -68,7 +68,7 @@ type Options struct {
 	Conditional   bool // the store may know If-None-Match and If-Match on writes, and ETags in removals
 	Forbids       bool // the store knows x-cos-forbid-overwrite instead
 	ForbidLapses  bool // but ignores it from when the bucket gets versioning, so that no test of it holds
-	CRC32C        bool // the store may know that checksum of parts
+	CRC32C        bool // the store may know that checksum
 
 	WriteInterval time.Duration // the least that the store wants between two writes of one key
 	Listings      Consistency   // how soon listings show a change

@@ -1,11 +1,8 @@
 package object
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/md5"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -150,11 +147,6 @@ func failed(detail, meaning, remedy string) ufs.Finding {
 	return ufs.Finding{Status: ufs.CheckFailed, Detail: detail, Meaning: meaning, Remedy: remedy}
 }
 
-func payloadOf(data []byte) store.Payload {
-	sum := md5.Sum(data)
-	return store.Payload{Data: bytes.NewReader(data), Size: int64(len(data)), MD5: base64.StdEncoding.EncodeToString(sum[:])}
-}
-
 // write makes a request that may give a name an object. It keeps the writes of one key as far apart as the mount would.
 func (t *trial) write(name string, request func(ctx context.Context, key string) (store.Object, error)) (o store.Object, err error) {
 	key := t.dir + name
@@ -177,7 +169,7 @@ func (p *prober) noteWrite(key string) (before time.Time) {
 
 func (t *trial) putIf(name, text string, p store.Properties, c store.Condition) (store.Object, error) {
 	return t.write(name, func(ctx context.Context, key string) (store.Object, error) {
-		return t.Store.Put(ctx, key, payloadOf([]byte(text)), p, c)
+		return t.Store.Put(ctx, key, withMD5([]byte(text)), p, c)
 	})
 }
 

@@ -19,7 +19,7 @@ import (
 func (t *trial) writeRate() ufs.Finding {
 	t.put("f", "")
 	for range 3 {
-		_, err := t.Store.Put(t.ctx, t.dir+"f", payloadOf(nil), store.Properties{}, store.Condition{})
+		_, err := t.Store.Put(t.ctx, t.dir+"f", withMD5(nil), store.Properties{}, store.Condition{})
 		if reason, ok := errors.AsType[*ufs.Reason](err); ok && reason.Busy {
 			return warning("it throttles writes of one key", "a file that changes often reaches the bucket about once a second", "")
 		}

@@ -33,7 +33,7 @@ func (t *trial) begin(name string) store.Upload {
 
 func (t *trial) putPart(to store.Upload, number int, data []byte) (part store.Part) {
 	t.must(t.try(func(ctx context.Context) (err error) {
-		part, err = t.Store.PutPart(ctx, to, number, payloadOf(data))
+		part, err = t.Store.PutPart(ctx, to, number, withMD5(data))
 		return err
 	}))
 	return part
@@ -46,7 +46,7 @@ func (t *trial) commit(upload store.Upload, parts []store.Part, c store.Conditio
 }
 
 func (t *trial) checksums() ufs.Finding {
-	damaged := payloadOf([]byte("right"))
+	damaged := withMD5([]byte("right"))
 	damaged.Data = bytes.NewReader([]byte("wrong"))
 	t.noteWrite(t.dir + "f")
 	_, err := t.Store.Put(t.ctx, t.dir+"f", damaged, store.Properties{}, store.Condition{}) // once: the mount would send it again

@@ -192,29 +192,19 @@ func (u *uploader) concludePut(ctx context.Context, d ufs.Draft, a putAnswer) (_
 }
 
 // SendPut implements [uploads.Bucket].
-func (u *uploader) SendPut(ctx context.Context, request []byte, read uploads.Read) (string, error) {
-	const op = "put"
+func (u *uploader) SendPut(ctx context.Context, request []byte, body uploads.Body) (string, error) {
 	var r putRequest
-	if gob.NewDecoder(bytes.NewReader(request)).Decode(&r) != nil || r.Condition.IsZero() {
-		return "", u.failed(op, "", syscall.EINVAL, "not a conditional request")
+	if gob.NewDecoder(bytes.NewReader(request)).Decode(&r) != nil || r.Condition.IsZero() || r.Size != body.Size {
+		return "", u.failed("put", "", syscall.EINVAL, "not a conditional request for these bytes")
 	}
-	var answer putAnswer
-	err := u.outbox.readAndSend(ctx, r.Size, read, false, func(payload store.Payload) error {
-		err := u.doLong(ctx, op, r.Name, func(ctx context.Context) error {
-			o, err := u.store.Put(ctx, u.key(r.Name), payload, r.Properties, r.Condition)
-			answer = putAnswer{ETag: o.ETag, VersionID: o.VersionID, LastModified: o.LastModified}
-			return err
-		})
-		if err == nil {
-			return nil
-		}
-		if at, is := errors.AsType[*fs.PathError](err); is {
-			err = at.Err
-		}
-		answer = putAnswer{Failure: &ufs.Reason{Errno: ufs.Errno(err), Text: err.Error(), Temporary: ufs.Retryable(err)}}
-		return context.Cause(ctx)
-	})
-	return encode(answer), err
+	o, err := u.putBody(ctx, r, body)
+	if err == nil {
+		return encode(putAnswer{ETag: o.ETag, VersionID: o.VersionID, LastModified: o.LastModified}), nil
+	}
+	if at, is := errors.AsType[*fs.PathError](err); is {
+		err = at.Err
+	}
+	return encode(putAnswer{Failure: &ufs.Reason{Errno: ufs.Errno(err), Text: err.Error(), Temporary: ufs.Retryable(err)}}), context.Cause(ctx)
 }
 
 // written describes the object that the write of a draft has made or found. Another program's object with the same bytes has not got its attributes.

@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/md5"
 	"crypto/rand"
 	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"math/bits"
 	"net/http"
 	"slices"
 	"sync"
@@ -20,7 +17,6 @@ import (
 
 	"goosefs/internal/host/memory"
 	"goosefs/ufs"
-	"goosefs/ufs/link"
 	"goosefs/ufs/object/store"
 	"goosefs/ufs/uploads"
 )
@@ -34,11 +30,11 @@ type uploader struct {
 	markers    *markers
 	remover    *remover
 
-	outbox     *outbox
 	onlyMD5    atomic.Bool // the store knows no other checksum of parts
 	equalParts atomic.Bool // the store refused parts of different sizes
 	unsummed   atomic.Bool // the store gave a copied part no CRC32C
 	notesStay  atomic.Bool // the store refused to delete a completion note
+	checksPuts trait       // the store confirms the CRC32C of a single request
 	ranges     trust       // in the condition and the range of a copy into a part
 	tagging    acceptance  // of tags with a new file
 }
@@ -137,7 +133,7 @@ func (w *upload) grown(n int) []byte {
 	if w.part != nil || w.count == 0 && w.plan.Length < int64(most) {
 		return slices.Grow(w.part, min(most, max(n, len(w.part))))
 	}
-	return w.u.outbox.buffer(most)[:0]
+	return make([]byte, 0, most)
 }
 
 // send lets the filled part go up.
@@ -187,11 +183,11 @@ func (w *upload) putPart(number int, data []byte, gaps []gap, started func()) (p
 	if err := w.u.readGaps(w.ctx, data, gaps); err != nil {
 		return part, err
 	}
-	err = w.u.outbox.send(data, w.crc, started, func(payload store.Payload) (err error) {
-		part, err = w.u.putPart(w.ctx, w.name, w.id, number, payload)
-		return err
-	})
-	return part, err
+	payload, err := payloadOf(uploads.Body{Data: bytes.NewReader(data), Size: int64(len(data)), Started: started}, crcOrMD5(w.crc))
+	if err != nil {
+		return part, err
+	}
+	return w.u.putPart(w.ctx, w.name, w.id, number, payload)
 }
 
 func (u *uploader) putPart(ctx context.Context, name, id string, number int, payload store.Payload) (part store.Part, err error) {
@@ -320,9 +316,6 @@ func (l layout) cut(filled, n int64) (topUp, copied int64) {
 	}
 }
 
-// The store checks each part of an upload against a checksum. Every store knows MD5, which takes more processor time than all the rest of
-// an upload, on both sides. CRC32C takes almost none, so it is used where the store confirms that it knows it.
-
 // beginUpload begins an upload in parts. crc says that they are checked by CRC32C.
 func (u *uploader) beginUpload(ctx context.Context, name string, options store.Properties) (id string, crc bool, err error) {
 	status := 0 // of the last refusal
@@ -339,7 +332,7 @@ func (u *uploader) beginUpload(ctx context.Context, name string, options store.P
 			return id, true, nil
 		case err == nil: // the store may ignore the checksums, or insist on them
 			_ = u.forget(ctx, name, id) // or Sweep does
-		case status != http.StatusBadRequest && status != http.StatusNotImplemented:
+		case !refusesChecksum(status):
 			return "", false, err
 		}
 	}
@@ -390,20 +383,6 @@ func isCRC32C(text string) bool {
 	return err == nil && len(sum) == crc32.Size
 }
 
-// withChecksum returns bytes with their CRC32C, or else their MD5.
-func withChecksum(data []byte, crc bool) store.Payload {
-	if !crc {
-		return withMD5(data)
-	}
-	sum := binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
-	return store.Payload{Data: bytes.NewReader(data), Size: int64(len(data)), CRC32C: base64.StdEncoding.EncodeToString(sum)}
-}
-
-func withMD5(data []byte) store.Payload {
-	sum := md5.Sum(data)
-	return store.Payload{Data: bytes.NewReader(data), Size: int64(len(data)), MD5: base64.StdEncoding.EncodeToString(sum[:])}
-}
-
 // reservedParts is how many parts of an upload may be on their way without further memory.
 const reservedParts = 4
 
@@ -440,88 +419,4 @@ func (s partSlots) take(ctx context.Context, size int64) (started, end func(), e
 		})
 	}
 	return started, func() { moved.Do(func() {}); release() }, nil
-}
-
-// readyBytes is how much is read and hashed ahead of the link's window.
-const readyBytes = 32 << 20
-
-// outbox holds the bodies of requests. It reads them only a little ahead of the link, so a slow line takes little memory however many
-// files wait. A request takes its place here before its memory.
-type outbox struct {
-	awaited, pending, early *memory.Pool             // bytes whose request has not started, by how urgent they are
-	buffers                 [bits.UintSize]sync.Pool // of *[]byte, by the logarithm of their capacity
-}
-
-func newOutbox() *outbox {
-	return &outbox{awaited: memory.NewPool(readyBytes), pending: memory.NewPool(readyBytes), early: memory.NewPool(readyBytes)}
-}
-
-// buffer returns size bytes of any content.
-func (o *outbox) buffer(size int) []byte {
-	if b, found := o.buffers[bits.Len(uint(size))].Get().(*[]byte); found && cap(*b) >= size {
-		return (*b)[:size]
-	}
-	return make([]byte, size)
-}
-
-// body is the bytes of a request and its repetitions.
-type body struct {
-	outbox  *outbox
-	started func() // is called at each read
-
-	mu   sync.RWMutex
-	data []byte // nil: closed
-}
-
-// ReadAt implements [io.ReaderAt].
-func (b *body) ReadAt(p []byte, off int64) (int, error) {
-	b.started()
-	b.mu.RLock()
-	defer b.mu.RUnlock()
-	return bytes.NewReader(b.data).ReadAt(p, off)
-}
-
-// close recycles the buffer. A transport that still reads for a request that has failed finds no more bytes.
-func (b *body) close() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.outbox.buffers[bits.Len(uint(cap(b.data)))].Put(new(b.data))
-	b.data = nil
-}
-
-// send calls do with data and its checksum, and takes the buffer over. started is called once the request has its place in the window.
-func (o *outbox) send(data []byte, crc bool, started func(), do func(store.Payload) error) error {
-	b := &body{outbox: o, data: data, started: sync.OnceFunc(started)}
-	defer b.close()
-	payload := withChecksum(data, crc)
-	payload.Data = b
-	return do(payload)
-}
-
-// readAndSend is send for bytes that are read when it is their turn.
-func (o *outbox) readAndSend(ctx context.Context, size int64, read uploads.Read, crc bool, do func(store.Payload) error) error {
-	ready := o.pending
-	if uploads.IsAwaited(ctx) {
-		ready = o.awaited
-	} else if link.PriorityOf(ctx) == link.Bulk {
-		ready = o.early
-	}
-	leave, err := ready.Acquire(ctx, size)
-	if err != nil {
-		return err
-	}
-	leave = sync.OnceFunc(leave)
-	defer leave()
-	if pool := memory.PoolOf(ctx); pool != nil {
-		release, err := pool.Acquire(ctx, size)
-		if err != nil {
-			return err
-		}
-		defer release()
-	}
-	data := o.buffer(int(size))
-	if err := read(data); err != nil {
-		return err
-	}
-	return o.send(data, crc, leave, do)
 }

@@ -2,10 +2,7 @@ package object
 
 import (
 	"bytes"
-	"context"
 	"net/http"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -13,8 +10,6 @@ import (
 	"goosefs/test/standin"
 	"goosefs/test/ufstest"
 	"goosefs/ufs"
-	"goosefs/ufs/object/store"
-	"goosefs/ufs/uploads"
 )
 
 func TestCut(t *testing.T) {
@@ -57,34 +52,6 @@ func TestShortestPartsHoldTerabytes(t *testing.T) {
 	if size < 4800<<30 {
 		t.Errorf("10,000 parts hold %d GiB", size>>30)
 	}
-}
-
-// While the link starts no request, few files are read, and one that a program waits for does not queue behind the others.
-func TestOutboxReadsLittleAhead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		o, window := newOutbox(), make(chan struct{})
-		var read atomic.Int64
-		var all sync.WaitGroup
-		send := func(ctx context.Context) {
-			all.Go(func() {
-				count := func([]byte) error { read.Add(1); return nil }
-				if err := o.readAndSend(ctx, readyBytes/4, count, true, func(store.Payload) error { <-window; return nil }); err != nil {
-					t.Error(err)
-				}
-			})
-			synctest.Wait()
-		}
-		for range 6 {
-			send(t.Context())
-		}
-		if send(uploads.Awaited(t.Context())); read.Load() != 5 {
-			t.Errorf("%d files were read, want 4 and the awaited one", read.Load())
-		}
-		close(window)
-		if all.Wait(); read.Load() != 7 {
-			t.Errorf("%d of 7 files were read", read.Load())
-		}
-	})
 }
 
 func TestFiveTerabytesFitEachProfile(t *testing.T) {

@@ -7,6 +7,7 @@ package uploads
 import (
 	"context"
 	"errors"
+	"io"
 	"syscall"
 	"time"
 
@@ -24,13 +25,13 @@ type Bucket interface {
 	PutVia(ctx context.Context, d ufs.Draft, h Holder) (ufs.Info, error)
 
 	// SendPut makes the request of [Holder.Send]. The receipt has the store's answer, also if that is a failure.
-	SendPut(ctx context.Context, request []byte, read Read) (receipt string, err error)
+	SendPut(ctx context.Context, request []byte, body Body) (receipt string, err error)
 
 	// LayoutOf returns the parts of an upload.
 	LayoutOf(upload string) (Layout, error)
 
 	// SendPart sends the part of an upload that has an index, from 0, in place of any before.
-	SendPart(ctx context.Context, upload string, index int, size int64, read Read) (receipt string, err error)
+	SendPart(ctx context.Context, upload string, index int, body Body) (receipt string, err error)
 
 	// CopierOf returns what makes parts of an upload from an object. ESTALE or ENOENT says that the name has not that version.
 	CopierOf(ctx context.Context, upload string, from ufs.Object) (Copier, error)
@@ -78,22 +79,19 @@ type Copier interface {
 	Confirm(ctx context.Context) error
 }
 
-// Read fills p with all bytes of a request. It is called when the link is about to have room for them.
-type Read func(p []byte) error
+// Body is the bytes of a request. They are read while it is made, again for each repetition, and once before for a checksum that is not known.
+type Body struct {
+	Data    io.ReaderAt
+	Size    int64
+	CRC32C  *uint32 // nil: not known
+	Started func()  // is called when the request has its place in the link's window; may be nil
+}
 
 // Interruptible is an ability of a [ufs.Filler] whose calls wait for requests in the background.
 type Interruptible interface {
 	// EndWith has the end of a context stop those requests, and fail the calls, until stop is called.
 	EndWith(ctx context.Context) (stop func() bool)
 }
-
-type awaitedKey struct{}
-
-// Awaited returns a context whose puts and parts do not queue behind the files that no program waits for.
-func Awaited(ctx context.Context) context.Context { return context.WithValue(ctx, awaitedKey{}, true) }
-
-// IsAwaited reports whether a context is of [Awaited].
-func IsAwaited(ctx context.Context) bool { return ctx.Value(awaitedKey{}) != nil }
 
 // Observer hears of an upload that a bucket begins by itself, to copy an object, before that has a part. upload is as for [ufs.Changer.Cancel].
 type Observer func(name, upload string) (end func(completed bool))

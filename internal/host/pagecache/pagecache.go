@@ -6,7 +6,6 @@ package pagecache
 
 import (
 	"errors"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -16,6 +15,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"unsafe"
+
+	"goosefs/internal/crc"
 
 	"golang.org/x/sys/unix"
 )
@@ -192,9 +193,6 @@ func control(f *os.File, do func(fd int) error) error {
 	return err
 }
 
-// Chunk is how many bytes of a cached file one checksum covers.
-const Chunk = 64 << 10
-
 // ErrDamaged says that a chunk does not have its checksum.
 var ErrDamaged = errors.New("the bytes on the disk do not have their checksum")
 
@@ -205,17 +203,17 @@ var ErrDamaged = errors.New("the bytes on the disk do not have their checksum")
 // a chunk always fills the page cache: its neighbors would each read the chunk from the disk again.
 func (r *Reader) ReadVerified(p []byte, off, size int64, sums []uint32, scratch *sync.Pool) error {
 	end, mode := off+int64(len(p)), r.mode
-	before, after := off%Chunk, min((end+Chunk-1)/Chunk*Chunk, size)-end
+	before, after := off%crc.Chunk, min((end+crc.Chunk-1)/crc.Chunk*crc.Chunk, size)-end
 	parts := [][]byte{p}
 	if before+after > 0 {
-		edges, _ := scratch.Get().(*[2 * Chunk]byte)
+		edges, _ := scratch.Get().(*[2 * crc.Chunk]byte)
 		if edges == nil {
-			edges = new([2 * Chunk]byte)
+			edges = new([2 * crc.Chunk]byte)
 		}
 		defer scratch.Put(edges)
-		parts = [][]byte{edges[:before], p, edges[Chunk:][:after]}
+		parts = [][]byte{edges[:before], p, edges[crc.Chunk:][:after]}
 	}
-	if len(p) < Chunk {
+	if len(p) < crc.Chunk {
 		mode = Fill
 	}
 	if _, err := r.readParts(parts, off-before, mode); err != nil {
@@ -229,16 +227,15 @@ func (r *Reader) ReadVerified(p []byte, off, size int64, sums []uint32, scratch 
 
 // haveSums reports whether the parts, one after the other, are chunks with these checksums. The last chunk may be short.
 func haveSums(parts [][]byte, sums []uint32) bool {
-	table := crc32.MakeTable(crc32.Castagnoli)
 	var p []byte
 	for _, want := range sums {
 		var sum uint32
-		for left := Chunk; left > 0 && len(p)+len(parts) > 0; {
+		for left := crc.Chunk; left > 0 && len(p)+len(parts) > 0; {
 			if len(p) == 0 {
 				p, parts = parts[0], parts[1:]
 			}
 			n := min(left, len(p))
-			sum, p, left = crc32.Update(sum, table, p[:n]), p[n:], left-n
+			sum, p, left = crc.Update(sum, p[:n]), p[n:], left-n
 		}
 		if sum != want {
 			return false

@@ -13,10 +13,12 @@ import (
 	"testing"
 	"unsafe"
 
+	"goosefs/internal/crc"
+
 	"golang.org/x/sys/unix"
 )
 
-const fileSize = 12*Chunk + 100
+const fileSize = 12*crc.Chunk + 100
 
 // coldFile returns a file that the kernel has been asked to drop, with its content.
 func coldFile(t *testing.T) (*os.File, []byte) {
@@ -71,7 +73,7 @@ func TestWholePagesStayOutOfThePageCache(t *testing.T) {
 func TestReadVerified(t *testing.T) {
 	f, content := coldFile(t)
 	var sums []uint32
-	for chunk := range slices.Chunk(content, Chunk) {
+	for chunk := range slices.Chunk(content, crc.Chunk) {
 		sums = append(sums, crc32.Checksum(chunk, crc32.MakeTable(crc32.Castagnoli)))
 	}
 	r := NewReader(f, Bypass)
@@ -79,10 +81,10 @@ func TestReadVerified(t *testing.T) {
 	var scratch sync.Pool
 	buf, random := make([]byte, 2*fileSize), rand.New(rand.NewPCG(3, 4))
 	near := func() int {
-		unit := []int{Chunk, Page, 1}[random.IntN(3)]
+		unit := []int{crc.Chunk, Page, 1}[random.IntN(3)]
 		return random.IntN(fileSize/unit+1) * unit
 	}
-	for _, bad := range []int{0, 3*Chunk - 1, 7 * Chunk, fileSize - 1} {
+	for _, bad := range []int{0, 3*crc.Chunk - 1, 7 * crc.Chunk, fileSize - 1} {
 		if _, err := f.WriteAt([]byte{content[bad] ^ 1}, int64(bad)); err != nil || f.Sync() != nil {
 			t.Fatal(err)
 		}
@@ -90,9 +92,9 @@ func TestReadVerified(t *testing.T) {
 			unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 			off := min(near(), fileSize-1)
 			end := min(off+max(1, near()), fileSize)
-			p, first, last := buf[near()%Page:][:end-off], off/Chunk, (end-1)/Chunk
+			p, first, last := buf[near()%Page:][:end-off], off/crc.Chunk, (end-1)/crc.Chunk
 			var want error
-			if first <= bad/Chunk && bad/Chunk <= last {
+			if first <= bad/crc.Chunk && bad/crc.Chunk <= last {
 				want = ErrDamaged
 			}
 			err := r.ReadVerified(p, int64(off), fileSize, sums[first:last+1], &scratch)
@@ -104,7 +106,7 @@ func TestReadVerified(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := r.ReadVerified(buf[:2*Chunk], 0, fileSize, sums[:1], &scratch); err != ErrDamaged {
+	if err := r.ReadVerified(buf[:2*crc.Chunk], 0, fileSize, sums[:1], &scratch); err != ErrDamaged {
 		t.Errorf("with too few checksums: %v", err)
 	}
 	if err := r.ReadVerified(buf[:1], fileSize-1, fileSize+1, sums[len(sums)-1:], &scratch); err != io.EOF {

@@ -4163,12 +4163,12 @@ type StoreBlock struct {
 	Offset   int64                  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	Length   int64                  `protobuf:"varint,3,opt,name=length,proto3" json:"length,omitempty"`
 	WorkerId int64                  `protobuf:"varint,4,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"` // that is meant
-	// The crc32c of the bytes as they were written to the file, cut at each multiple of 1 MiB of it. 0, or none: not known.
-	Checksums []uint32 `protobuf:"fixed32,5,rep,packed,name=checksums,proto3" json:"checksums,omitempty"`
 	// The asker will never change the file again, so the worker may keep it by a hard link if the range is all of it.
-	Immutable     bool `protobuf:"varint,6,opt,name=immutable,proto3" json:"immutable,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Immutable bool `protobuf:"varint,6,opt,name=immutable,proto3" json:"immutable,omitempty"`
+	// The crc32c of each 64 KiB of the bytes, as they were written to the file. 0, or none: not known.
+	ChunkChecksums []uint32 `protobuf:"fixed32,7,rep,packed,name=chunk_checksums,json=chunkChecksums,proto3" json:"chunk_checksums,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StoreBlock) Reset() {
@@ -4229,18 +4229,18 @@ func (x *StoreBlock) GetWorkerId() int64 {
 	return 0
 }
 
-func (x *StoreBlock) GetChecksums() []uint32 {
-	if x != nil {
-		return x.Checksums
-	}
-	return nil
-}
-
 func (x *StoreBlock) GetImmutable() bool {
 	if x != nil {
 		return x.Immutable
 	}
 	return false
+}
+
+func (x *StoreBlock) GetChunkChecksums() []uint32 {
+	if x != nil {
+		return x.ChunkChecksums
+	}
+	return nil
 }
 
 type HandoutReply struct {
@@ -7451,15 +7451,15 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04Part\x12\b\n" +
 	"\x04NONE\x10\x00\x12\v\n" +
 	"\aRECORDS\x10\x01\x12\t\n" +
-	"\x05INDEX\x10\x02J\x04\b\x03\x10\x04\"\xb0\x01\n" +
+	"\x05INDEX\x10\x02J\x04\b\x03\x10\x04\"\xc1\x01\n" +
 	"\n" +
 	"StoreBlock\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
 	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x1b\n" +
 	"\tworker_id\x18\x04 \x01(\x03R\bworkerId\x12\x1c\n" +
-	"\tchecksums\x18\x05 \x03(\aR\tchecksums\x12\x1c\n" +
-	"\timmutable\x18\x06 \x01(\bR\timmutable\"\xab\x02\n" +
+	"\timmutable\x18\x06 \x01(\bR\timmutable\x12'\n" +
+	"\x0fchunk_checksums\x18\a \x03(\aR\x0echunkChecksumsJ\x04\b\x05\x10\x06\"\xab\x02\n" +
 	"\fHandoutReply\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x14\n" +
 	"\x05later\x18\x02 \x01(\bR\x05later\x12\x12\n" +

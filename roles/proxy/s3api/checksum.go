@@ -10,6 +10,8 @@ import (
 	"hash/crc32"
 	"strings"
 
+	"goosefs/internal/crc"
+
 	"github.com/minio/crc64nvme"
 )
 
@@ -75,63 +77,34 @@ func (a Algorithm) Composite(parts []ChecksumPart) []byte {
 	return h.Sum(nil)
 }
 
-// crc is the arithmetic of polynomials modulo that of a CRC. As in the CRC, the highest bit is the coefficient of x^0.
-type crc struct {
-	polynomial uint64
-	bytes      int
-}
-
-func (a Algorithm) crc() crc {
+// polynomial returns that of an algorithm, or the zero value if it is no CRC.
+func (a Algorithm) polynomial() crc.Polynomial {
 	switch a {
 	case CRC32:
-		return crc{crc32.IEEE, 4}
+		return crc.Polynomial{Bits: crc32.IEEE, Size: crc32.Size}
 	case CRC32C:
-		return crc{crc32.Castagnoli, 4}
+		return crc.Polynomial{Bits: crc32.Castagnoli, Size: crc32.Size}
 	case CRC64NVME:
-		return crc{crc64nvme.NVME, 8}
+		return crc.Polynomial{Bits: crc64nvme.NVME, Size: crc64nvme.Size}
 	}
-	return crc{}
+	return crc.Polynomial{}
 }
 
 // Joins says whether [Algorithm.Join] is possible.
-func (a Algorithm) Joins() bool { return a.crc() != crc{} }
+func (a Algorithm) Joins() bool { return a.polynomial().Size > 0 }
 
 // Join is the checksum of all bytes of the parts.
 func (a Algorithm) Join(parts []ChecksumPart) []byte {
-	c := a.crc()
-	var whole, shift uint64
-	for i, p := range parts {
-		var sum uint64
-		for _, b := range p.Sum {
-			sum = sum<<8 | uint64(b)
+	whole := a.polynomial().Join(func(yield func(uint64, int64) bool) {
+		for _, p := range parts {
+			var sum uint64
+			for _, b := range p.Sum {
+				sum = sum<<8 | uint64(b)
+			}
+			if !yield(sum, p.Length) {
+				return
+			}
 		}
-		if i == 0 || p.Length != parts[i-1].Length {
-			shift = c.shift(p.Length)
-		}
-		whole = c.multiply(whole, shift) ^ sum
-	}
-	return binary.BigEndian.AppendUint64(nil, whole)[8-c.bytes:]
-}
-
-func (c crc) one() uint64 { return 1 << (8*c.bytes - 1) }
-
-func (c crc) multiply(a, b uint64) (product uint64) {
-	for bit := c.one(); bit != 0; bit >>= 1 {
-		if a&bit != 0 {
-			product ^= b
-		}
-		b = b>>1 ^ c.polynomial*(b&1)
-	}
-	return product
-}
-
-// shift is x^(8n): what a CRC is multiplied by when n bytes follow.
-func (c crc) shift(n int64) uint64 {
-	power := c.one()
-	for square := c.one() >> 8; n > 0; n, square = n>>1, c.multiply(square, square) {
-		if n&1 != 0 {
-			power = c.multiply(power, square)
-		}
-	}
-	return power
+	})
+	return binary.BigEndian.AppendUint64(nil, whole)[8-a.polynomial().Size:]
 }

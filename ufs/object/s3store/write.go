@@ -78,8 +78,14 @@ func (s *Store) putOptions(p store.Properties) minio.PutObjectOptions {
 // Put implements [store.Store].
 func (s *Store) Put(ctx context.Context, key string, data store.Payload, p store.Properties, cond store.Condition) (store.Object, error) {
 	ctx, c := s.newWrite(ctx, cond, s.extraHeaders(p))
-	made, err := s.core.PutObject(ctx, s.cfg.Bucket, key, io.NewSectionReader(data.Data, 0, data.Size), data.Size, data.MD5, "", s.putOptions(p))
-	return c.made(made.ETag), s.classify(c, err)
+	options := s.putOptions(p)
+	if data.CRC32C != "" {
+		options.UserMetadata[minio.ChecksumCRC32C.Key()] = data.CRC32C
+	}
+	answer, err := s.core.PutObject(ctx, s.cfg.Bucket, key, io.NewSectionReader(data.Data, 0, data.Size), data.Size, data.MD5, "", options)
+	made := c.made(answer.ETag)
+	made.CheckedCRC = data.CRC32C != "" && answer.ChecksumCRC32C == data.CRC32C
+	return made, s.classify(c, err)
 }
 
 // Begin implements [store.Store].

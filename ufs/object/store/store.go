@@ -142,6 +142,8 @@ type Object struct {
 	Size         int64 // negative: not known
 	LastModified time.Time
 
+	CheckedCRC bool // only from Put: the store has confirmed the payload's CRC32C
+
 	// Only in pages of versions or uploads:
 	IsLatest, IsDeleteMarker bool
 	UploadID                 string
@@ -212,12 +214,12 @@ type Body struct {
 	Header http.Header // callers read only the fields of standard HTTP
 }
 
-// Payload is the bytes of a request, with one checksum in base64. It can be sent again.
+// Payload is the bytes of a request, with checksums in base64. It can be sent again.
 type Payload struct {
 	Data   io.ReaderAt
 	Size   int64
 	MD5    string
-	CRC32C string // only for the parts of an upload that was begun with it
+	CRC32C string // for a part only if its upload was begun with it
 }
 
 // Upload names an upload in parts.

@@ -360,7 +360,7 @@ func (m *partMaker) open(ctx context.Context, src *source) storedObject {
 }
 
 // partsWaiting is how many parts of one order are summed ahead, or wait for the link. So the files that wait for it take turns.
-const partsWaiting = 4
+const partsWaiting = 16
 
 func (m *partMaker) makeAll(ctx context.Context, ranges []*clusterpb.PartRange, parallel int) ([]string, error) {
 	receipts := make([]string, len(ranges))

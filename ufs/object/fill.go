@@ -5,13 +5,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
-	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash"
-	"hash/crc32"
 	"os"
 	"strings"
 	"syscall"
@@ -346,15 +343,12 @@ func (u *uploader) FillPart(ctx context.Context, name, upload string, number int
 	if err != nil {
 		return nil, err
 	}
-	f := &partFiller{u: u, number: number, sum: md5.New()}
+	f := &partFiller{u: u, number: number}
 	if err := u.decode(op, name, upload, &f.upload); err != nil {
 		return nil, err
 	}
 	if f.upload.Upload == "" || f.upload.Name != name || number < 1 || number > mostParts {
 		return nil, u.failed(op, name, syscall.ENOENT, "not an upload that takes this part")
-	}
-	if f.upload.CRC {
-		f.sum = crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	}
 	return f, nil
 }
@@ -366,7 +360,6 @@ type partFiller struct {
 	upload handle
 	number int
 
-	sum    hash.Hash
 	size   int64
 	memory []byte
 	file   *os.File // without a name; it takes the place of memory
@@ -377,7 +370,6 @@ func (f *partFiller) Write(p []byte) (int, error) {
 	if f.size += int64(len(p)); f.size > mostGivenPart {
 		return 0, f.u.failed("write", f.upload.Name, syscall.EFBIG, "a part has at most 5 GiB")
 	}
-	f.sum.Write(p)
 	if f.size <= partInMemory {
 		f.memory = append(f.memory, p...)
 	} else if err := f.spool(p); err != nil {
@@ -408,20 +400,21 @@ func (f *partFiller) Finish(ctx context.Context) (string, error) {
 	defer f.Abort()
 	u, h := f.u, f.upload
 	n := note{Name: h.Name, Upload: h.Upload, Token: h.Token, Length: f.size, Numbers: []int{f.number}}
-	payload := store.Payload{Data: bytes.NewReader(f.memory), Size: f.size}
+	body := uploads.Body{Data: bytes.NewReader(f.memory), Size: f.size}
 	if f.file != nil {
-		payload.Data = f.file
+		body.Data = f.file
 	}
-	if sum := base64.StdEncoding.EncodeToString(f.sum.Sum(nil)); h.CRC {
-		payload.CRC32C, n.Sums = sum, []string{sum}
-	} else {
-		payload.MD5 = sum
+	payload, err := u.payloadOf(body, crcOrMD5(h.CRC))
+	if err != nil {
+		return "", u.failed("write", h.Name, syscall.EIO, "cannot read a part from TMPDIR: "+err.Error())
 	}
 	part, err := u.putPart(ctx, h.Name, h.Upload, f.number, payload)
 	if err != nil {
 		return "", err
 	}
-	n.Parts = []string{part.ETag}
+	if n.Parts = []string{part.ETag}; h.CRC {
+		n.Sums = []string{payload.CRC32C}
+	}
 	return encode(n), nil
 }
 
@@ -489,7 +482,7 @@ func (u *uploader) SendPart(ctx context.Context, upload string, index int, body 
 	if err != nil {
 		return "", err
 	}
-	payload, err := payloadOf(body, crcOrMD5(h.CRC))
+	payload, err := u.payloadOf(body, crcOrMD5(h.CRC))
 	if err != nil {
 		return "", err
 	}

@@ -25,7 +25,7 @@ type checksums struct{ md5, crc bool }
 func crcOrMD5(crc bool) checksums { return checksums{md5: !crc, crc: crc} }
 
 // payloadOf returns a body with its checksums. It reads the body for those that are not known.
-func payloadOf(b uploads.Body, want checksums) (p store.Payload, err error) {
+func (u *uploader) payloadOf(b uploads.Body, want checksums) (p store.Payload, err error) {
 	p = store.Payload{Data: b.Data, Size: b.Size}
 	if b.Started != nil {
 		p.Data = startedReader{b.Data, sync.OnceFunc(b.Started)}
@@ -36,8 +36,12 @@ func payloadOf(b uploads.Body, want checksums) (p store.Payload, err error) {
 	case want.crc:
 		p.CRC32C, err = sumOf(b, crc32.New(crc32.MakeTable(crc32.Castagnoli)))
 	}
-	if want.md5 && err == nil {
+	switch {
+	case !want.md5 || err != nil:
+	case b.Size < md5LeastBody || u.opt.Transport != nil: // a store in memory may run in simulated time, which the library's global pool cannot
 		p.MD5, err = sumOf(b, md5.New())
+	default:
+		p.MD5, err = u.md5.sum(b)
 	}
 	return p, err
 }
@@ -68,7 +72,7 @@ func (r startedReader) ReadAt(p []byte, off int64) (int, error) {
 func (u *uploader) putBody(ctx context.Context, r putRequest, body uploads.Body) (made store.Object, err error) {
 	status := 0 // of the last refusal
 	put := func(want checksums) error {
-		payload, err := payloadOf(body, want)
+		payload, err := u.payloadOf(body, want)
 		if err != nil {
 			return err
 		}

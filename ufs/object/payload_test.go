@@ -38,7 +38,7 @@ func TestPayloadHasItsChecksums(t *testing.T) {
 		{new(crc.Update(0, []byte(text))), checksums{md5: true}, store.Payload{MD5: md5}, 1},
 	} {
 		data, started := &countedText{Reader: strings.NewReader(text)}, 0
-		p, err := payloadOf(uploads.Body{Data: data, Size: int64(len(text)), CRC32C: test.known, Started: func() { started++ }}, test.want)
+		p, err := new(uploader).payloadOf(uploads.Body{Data: data, Size: int64(len(text)), CRC32C: test.known, Started: func() { started++ }}, test.want)
 		if err != nil || p.MD5 != test.sums.MD5 || p.CRC32C != test.sums.CRC32C || data.read != test.reads*len(text) || started != 0 {
 			t.Errorf("%+v: %+v after %d bytes; %v", test.want, p, data.read, err)
 		}

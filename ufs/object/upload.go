@@ -29,6 +29,7 @@ type uploader struct {
 	conditions *conditions
 	markers    *markers
 	remover    *remover
+	md5        md5Queue
 
 	onlyMD5    atomic.Bool // the store knows no other checksum of parts
 	equalParts atomic.Bool // the store refused parts of different sizes
@@ -183,7 +184,7 @@ func (w *upload) putPart(number int, data []byte, gaps []gap, started func()) (p
 	if err := w.u.readGaps(w.ctx, data, gaps); err != nil {
 		return part, err
 	}
-	payload, err := payloadOf(uploads.Body{Data: bytes.NewReader(data), Size: int64(len(data)), Started: started}, crcOrMD5(w.crc))
+	payload, err := w.u.payloadOf(uploads.Body{Data: bytes.NewReader(data), Size: int64(len(data)), Started: started}, crcOrMD5(w.crc))
 	if err != nil {
 		return part, err
 	}

@@ -34,7 +34,7 @@ func (l *Link) admitsLocked(now time.Time, c candidate) bool {
 	if !withinConnections(l.options.Connections, c.class, &l.windows) || !w.unthrottled(now, c.class) {
 		return false
 	}
-	if !isDown && !w.hasRoom(c.class) {
+	if !isDown && !w.hasRoom(c.direction, c.class) {
 		w.capacity.current.full = true
 		return false
 	}

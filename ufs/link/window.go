@@ -10,6 +10,7 @@ const (
 	queueSeconds = 0.7      // of work that waits for the line, beyond what keeps it busy
 	minRequests  = 2        // so that the line is not idle between two
 	minShort     = 16       // the same for requests that are too short for their speed to be measured
+	firstUploads = 8        // before an answer has shown how fast the line is: that takes a whole request
 	overhead     = 2 << 10  // bytes of a request and its answer beside their bodies
 	maxCharge    = 64 << 20 // bytes; a longer request takes no more of the line
 	lateAfter    = 0.3      // seconds that other requests may add to a small one before they yield to it
@@ -71,8 +72,11 @@ func (w *window) unthrottled(now time.Time, c Class) bool {
 }
 
 // hasRoom reports whether the line can take another request of a class. Each class may have one, so that none starves.
-func (w *window) hasRoom(c Class) bool {
+func (w *window) hasRoom(d direction, c Class) bool {
 	own := w.loads[c]
+	if d == up && w.capacity.loneSpeed() == 0 && w.capacity.limit == 0 && w.requests() < firstUploads {
+		return true
+	}
 	if own.requests == 0 || w.requests() < minRequests || w.requests() < minShort && own.bytes/int64(own.requests) < 2*warmUp {
 		return true
 	}
@@ -152,10 +156,18 @@ func (c *capacity) rate() float64 {
 
 // alone returns the seconds that a request takes on an idle line.
 func (c *capacity) alone(size float64) float64 {
-	if c.speed == 0 {
-		return c.delay.Seconds()
+	if speed := c.loneSpeed(); speed > 0 {
+		return c.delay.Seconds() + size/speed
 	}
-	return c.delay.Seconds() + size/c.speed
+	return c.delay.Seconds()
+}
+
+// loneSpeed returns the bytes a second of such a request, or 0 if that is unknown. The first measurement counts before its tick has ended.
+func (c *capacity) loneSpeed() float64 {
+	if s := c.current; c.speed == 0 && s.waits > 0 {
+		return max(float64(s.bytes)/s.waits.Seconds(), crowdedSpeed)
+	}
+	return c.speed
 }
 
 // sampleAt returns the sample that takes a measurement, made while a number of requests ran.

@@ -100,6 +100,19 @@ func TestWindowOfUploads(t *testing.T) {
 	}
 }
 
+// Only its answer shows how fast an upload was, so each step of the window takes a whole request.
+func TestUploadsFillAWideLineInTwoSteps(t *testing.T) {
+	simulate(t, link.Limits{}, func(t *testing.T, r *rig) {
+		r.line.Rate = 8000 * mbit
+		put := func(ctx context.Context) error { return r.Put(ctx, "f", 8*mib) }
+		r.saturate(link.Bulk, put)
+		time.Sleep(time.Second)
+		if most := r.line.Store.Counts().Most; most < 20 {
+			t.Errorf("%d requests at once", most)
+		}
+	})
+}
+
 // What was measured does not outlast a change of the line.
 func TestWindowFollowsTheLine(t *testing.T) {
 	for name, next := range map[string]*linktest.Line{

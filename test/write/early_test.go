@@ -2,6 +2,9 @@ package write
 
 import (
 	"bytes"
+	"fmt"
+	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"syscall"
@@ -52,6 +55,15 @@ func TestEarlyUploads(t *testing.T) {
 			b.want("f", nil, 1)
 			b.want("g", data, 1)
 			b.wantSent(len(data))
+		},
+		"moved as soon as it is complete": func(t *testing.T, b *farBucket, d *draft.File) {
+			release := b.holdLeader(func(r standin.Request) bool { return r.Op == standin.Complete })
+			b.close(d)
+			succeeds(t, b.fs.Rename(t.Context(), "/b/f", "/b/g"))
+			time.Sleep(2 * time.Second)
+			release()
+			time.Sleep(200 * time.Millisecond)
+			b.want("g", data, 1)
 		},
 		"renamed while open": func(t *testing.T, b *farBucket, d *draft.File) {
 			succeeds(t, b.fs.Rename(t.Context(), "/b/f", "/b/g"))
@@ -166,6 +178,83 @@ func TestClosedFileGoesBeforeEarlyParts(t *testing.T) {
 		b.close(b.open("photo", data[:mib]))
 		time.Sleep(2 * time.Second)
 		b.want("photo", data[:mib], 1)
+	})
+}
+
+// holdLeader has some of the leader's requests wait until they are released.
+func (b *farBucket) holdLeader(holds func(standin.Request) bool) (release func()) {
+	released := make(chan struct{})
+	b.setFault(func(r standin.Request, ofLeader bool) (*http.Response, error) {
+		if ofLeader && holds(r) {
+			<-released
+		}
+		return nil, nil
+	})
+	return func() { close(released) }
+}
+
+// Parts leave while the bucket still lacks the directories of their file, which may be moved or removed meanwhile.
+func TestUploadPassesItsNewDirectories(t *testing.T) {
+	t.Parallel()
+	data := randomBytes(1, 20*mib+5)
+	for name, c := range map[string]struct {
+		from, to string // of a rename; a removal has no to
+		want     []string
+	}{
+		"kept":        {want: []string{"d/", "d/e/", "d/e/f"}},
+		"outer moved": {"/b/d", "/b/x", []string{"x/", "x/e/", "x/e/f"}},
+		"inner moved": {"/b/d/e", "/b/x", []string{"d/", "x/", "x/f"}},
+		"file moved":  {"/b/d/e/f", "/b/f", []string{"d/", "d/e/", "f"}},
+		"removed":     {from: "/b/d"},
+	} {
+		for _, closed := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", closed ", closed), func(t *testing.T) {
+				withFarBucket(t, "amazon", rolestest.Options{}, func(t *testing.T, b *farBucket) {
+					release := b.holdLeader(func(r standin.Request) bool { return r.Op == standin.Put && r.Key == "d/" })
+					succeeds(t, b.fs.Mkdir(t.Context(), "/b/d", client.MkdirOptions{}), b.fs.Mkdir(t.Context(), "/b/d/e", client.MkdirOptions{}))
+					d := b.open("d/e/f", data)
+					if b.awaitSent(20 * mib); closed {
+						b.close(d)
+					}
+					time.AfterFunc(time.Second, release)
+					if c.to != "" {
+						succeeds(t, b.fs.Rename(t.Context(), c.from, c.to))
+					} else if c.from != "" {
+						succeeds(t, b.fs.Remove(t.Context(), c.from, client.RemoveOptions{Recursive: true}))
+					}
+					if !closed {
+						b.close(d)
+					}
+					b.flush()
+					keys := slices.DeleteFunc(slices.Sorted(maps.Keys(b.Objects())), func(key string) bool { return strings.Contains(key, ".goosefs") })
+					if !slices.Equal(keys, c.want) {
+						t.Fatalf("the bucket has %q, want %q", keys, c.want)
+					}
+					if len(keys) > 0 {
+						b.want(keys[len(keys)-1], data, 1)
+					}
+				})
+			})
+		}
+	}
+}
+
+// A new directory waits a moment for its rename, but not while many bytes wait for it.
+func TestBacklogHurriesItsDirectories(t *testing.T) {
+	withFarBucket(t, "amazon", rolestest.Options{}, func(t *testing.T, b *farBucket) {
+		succeeds(t, b.fs.Mkdir(t.Context(), "/b/d", client.MkdirOptions{}), b.fs.Mkdir(t.Context(), "/b/d/e", client.MkdirOptions{}))
+		data := make([]byte, 8*mib)
+		for i := range 8 {
+			if b.Objects()["d/"] != nil {
+				t.Fatalf("the directory was stored for only %d files", i)
+			}
+			b.close(b.open(fmt.Sprint("d/e/", i), data))
+		}
+		time.Sleep(100 * time.Millisecond)
+		if b.Objects()["d/e/"] == nil {
+			t.Error("the directories still wait")
+		}
+		b.flush()
 	})
 }
 

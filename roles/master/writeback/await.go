@@ -124,9 +124,18 @@ func (l *Log) awaitRecord(ctx context.Context, seq uint64, patient bool) error {
 // AwaitPath returns when the store has followed all earlier changes of a path, and of those above and below it. The end of the latest one
 // does not imply that: a removal cancels a record that still waits for others.
 func (l *Log) AwaitPath(ctx context.Context, m metastore.Mount, path string) error {
+	return l.awaitPath(ctx, m, path, true)
+}
+
+// awaitPath is [Log.AwaitPath]. Unless dirs is set, new directories above the path are only hurried: the parts of an upload need none.
+func (l *Log) awaitPath(ctx context.Context, m metastore.Mount, path string, dirs bool) error {
 	name := nameIn(m, path)
 	for seq := l.Store.LastTouching(m.ID, name); seq != 0; seq = l.Store.LastTouchingBefore(m.ID, name, seq) {
-		if err := l.await(ctx, seq); err != nil {
+		if r, _ := l.Store.Record(seq); !dirs && r != nil && r.Kind == metastore.Mkdir && r.Name != name && r.Park == metastore.NotParked {
+			l.mu.Lock()
+			l.hurryLocked(m.ID, seq)
+			l.mu.Unlock()
+		} else if err := l.await(ctx, seq); err != nil {
 			return err
 		}
 	}

@@ -39,9 +39,9 @@ type earlyUpload struct {
 type EarlyUploads struct {
 	*stores
 	senders    *Senders
-	inherited  uint64                                               // the last record that another leader may have tried
-	awaitPath  func(context.Context, metastore.Mount, string) error // [Log.AwaitPath]
-	reconsider func(seq uint64)                                     // has the schedule look at a record again
+	inherited  uint64                                                     // the last record that another leader may have tried
+	awaitPath  func(context.Context, metastore.Mount, string, bool) error // [Log.awaitPath]
+	reconsider func(seq uint64)                                           // has the schedule look at a record again
 
 	mu    sync.Mutex
 	bySeq map[uint64]*earlyUpload // by the numbers of their records
@@ -99,7 +99,7 @@ func (e *EarlyUploads) Begin(ctx context.Context, f metastore.File) (begun *clus
 		if f.Linked || !e.Workers.AnyLive() {
 			return errorf(f.Path, syscall.ENOTSUP, "%s has several names, or no worker is running", f.Path)
 		}
-		if err := e.awaitPath(ctx, m, f.Path); err != nil { // Amazon completes no upload whose key has changed since it began
+		if err := e.awaitPath(ctx, m, f.Path, false); err != nil { // Amazon completes no upload whose key has changed since it began
 			return err
 		}
 		if f, err = e.Store.File(f.FileNumber()); err != nil {

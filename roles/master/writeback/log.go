@@ -140,7 +140,7 @@ func New(ctx context.Context, o Options) *Log {
 	l.mu.inherited = o.Store.LastRecord()
 	l.mu.refusals, l.mu.changed = map[uint64]refusal{}, make(chan struct{})
 	l.mu.landed = map[int64]time.Time{}
-	l.Early = &EarlyUploads{stores: ss, senders: l.Senders, inherited: l.mu.inherited, awaitPath: l.AwaitPath, reconsider: l.reconsider}
+	l.Early = &EarlyUploads{stores: ss, senders: l.Senders, inherited: l.mu.inherited, awaitPath: l.awaitPath, reconsider: l.reconsider}
 	l.journal = newJournal(ss, l.looks)
 	l.otherNames = &otherNames{stores: ss, edited: map[int64]map[string]bool{}}
 	return l

@@ -51,12 +51,13 @@ type entry struct {
 	tick    int64     // at which it is listed as asleep
 	queued  bool
 	urgent  bool
-	awaited bool // a later record has had to wait for it
-	try     *try // that runs
-	aside   bool // somebody decides about it: no try starts
-	unsure  bool // a try may have had its effect
-	caching bool // it waits for workers to cache an open file
-	yielded bool // an upload has been stopped for a newer version
+	awaited bool  // a later record has had to wait for it
+	backlog int64 // bytes of the large files that wait for it, up to about [backlogLimit]
+	try     *try  // that runs
+	aside   bool  // somebody decides about it: no try starts
+	unsure  bool  // a try may have had its effect
+	caching bool  // it waits for workers to cache an open file
+	yielded bool  // an upload has been stopped for a newer version
 	late    lateness
 	folders *time.Time // that of its queue, if it makes a directory and has not been tried
 
@@ -144,7 +145,9 @@ func (s *schedule) noteChange(seq uint64, r *metastore.Record, now time.Time) {
 		return
 	}
 	e, q := s.entry(r), s.queue(r.Mount)
-	e.changed = now
+	if r.Kind != metastore.Move || e.blocker == 0 { // the put that a move waits for changes it too
+		e.changed = now
+	}
 	switch r.Kind {
 	case metastore.Remove:
 		q.removed, q.removing = now, true
@@ -248,6 +251,9 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 	case blocker != 0 && e.withdraw == nil:
 		if e.blocker != blocker {
 			e.blocker, s.blocked[blocker] = blocker, append(s.blocked[blocker], seq)
+			if r.Bytes() > mostRelayed {
+				s.addBacklog(blocker, r.Bytes())
+			}
 		}
 		if first := s.entries[blocker]; first != nil && !first.awaited {
 			first.awaited, s.again = true, append(s.again, blocker)
@@ -271,6 +277,15 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 		e.queued, q.urgent = true, append(q.urgent, seq)
 	case !e.queued:
 		e.queued, q.ready[laneOf(r)] = true, append(q.ready[laneOf(r)], seq)
+	}
+}
+
+// addBacklog notes that bytes wait for a record, and so for all that it waits for.
+func (s *schedule) addBacklog(seq uint64, bytes int64) {
+	for e := s.entries[seq]; e != nil && e.backlog < backlogLimit; seq, e = e.blocker, s.entries[e.blocker] {
+		if e.backlog += bytes; e.backlog >= backlogLimit {
+			s.again = append(s.again, seq)
+		}
 	}
 }
 
@@ -333,6 +348,9 @@ const (
 	openWait  = time.Minute            // of a file of which another version follows, and between two versions of one that grows
 )
 
+// backlogLimit is how many bytes may wait for a directory that waits only for its own rename. More would leave the line idle for too long.
+const backlogLimit = 64 << 20
+
 // start decides when a record that has no blocker may start. last is when its file was stored, if that has only grown since. crowded says that
 // the masters have little room for more small files.
 func start(r *metastore.Record, e *entry, q *queue, w wait, last growth, crowded bool) time.Time {
@@ -342,7 +360,7 @@ func start(r *metastore.Record, e *entry, q *queue, w wait, last growth, crowded
 		return e.next
 	case e.urgent || r.Held != "" || r.Tried || r.Copies || r.Older || !r.IsChange() || r.Kind == metastore.RemoveTree:
 		return time.Time{}
-	case r.Seq <= q.hurried || !e.began.IsZero():
+	case r.Seq <= q.hurried || !e.began.IsZero(), r.Kind == metastore.Mkdir && e.backlog >= backlogLimit:
 		return time.Time{}
 	case !w.until.IsZero():
 		return w.until

@@ -44,8 +44,9 @@ type sendingFile struct {
 	doubt *doubt // see patch.go; nil: none
 	sent  int64  // id that was to be published, if it is not known whether that was done; 0: none
 
-	transfer  *transfer // to the cache, under way; nil: none
-	upload    *upload   // to the bucket; nil: none has begun since the last version
+	transfer  *transfer    // to the cache, under way; nil: none
+	finishing uploadSource // of a transfer that a turn has taken over; the upload goes on with it
+	upload    *upload      // to the bucket; nil: none has begun since the last version
 	fillings  fillings
 	space     space
 	lacksCopy atomic.Bool // some bytes do, so the next close or sync waits for the under file system; see [client.Writer.LacksCopy]

@@ -58,10 +58,11 @@ func (f *sendingFile) showUpload() {
 	}
 	switch t := f.transfer; {
 	case f.turn != nil:
+		v.Cached = f.finishing
 	case t == nil || t.spoiled:
 		v.MayStage = f.space.cache == 0
 	case t.err == nil && t.to != nil:
-		v.Cached = uploadSource{ID: t.info.ID, Span: extent.Span{From: t.from, To: t.from + t.sent/t.info.BlockSize*t.info.BlockSize}}
+		v.Cached = t.wholeBlocks(t.sent)
 	}
 	f.upload.Show(v)
 }

@@ -33,6 +33,11 @@ type transfer struct {
 	err      error
 }
 
+// wholeBlocks returns the blocks that the first n bytes of the transfer fill.
+func (t *transfer) wholeBlocks(n int64) uploadSource {
+	return uploadSource{ID: t.info.ID, Span: extent.Span{From: t.from, To: t.from + n/t.info.BlockSize*t.info.BlockSize}}
+}
+
 // sendAhead is told of a change at an offset. It has a long run of bytes sent while it is written, and notes if one was sent already.
 func (f *sendingFile) sendAhead(off int64) {
 	if t := f.transfer; t != nil {
@@ -174,7 +179,12 @@ func (f *sendingFile) send(ctx context.Context, from io.ReaderAt, spans extent.S
 	if to, written := f.Written.Next(0, noEnd); len(f.Unchanged) == 0 && written && len(spans) == 1 && spans[0].From == 0 && to >= spans[0].To {
 		s.data, s.sums = f.data, &f.sums
 	}
+	if s.begun != nil {
+		f.finishing = s.begun.wholeBlocks(spans[0].To - spans[0].From)
+		f.showUpload()
+	}
 	f.unlocked(func() { b, err = f.files.send(ctx, s) })
+	f.finishing = uploadSource{}
 	return b, err
 }
 

@@ -48,6 +48,7 @@ import (
 	"time"
 
 	"goosefs/internal/client/reader"
+	"goosefs/internal/host/pagecache"
 	"goosefs/internal/wire"
 	"goosefs/internal/wire/auth"
 	"goosefs/internal/wire/clusterpb"
@@ -75,6 +76,7 @@ type FS struct {
 	stats      *statBatcher
 	sockets    *sockets
 	packs      *packs
+	dropper    *pagecache.Dropper
 	chunkEdges sync.Pool // for reads from lent files that begin or end within a chunk
 	reserved   reserved
 	readers    *reader.Group
@@ -92,7 +94,7 @@ func New(cfg Config) (*FS, error) {
 		return nil, fmt.Errorf("no master address is configured: set goosefs.master.rpc.addresses, such as m1:9200,m2:9200,m3:9200")
 	}
 	f := newFS(cfg.WithDefaults())
-	f.sockets, f.packs = &sockets{}, &packs{}
+	f.sockets, f.packs, f.dropper = &sockets{}, &packs{}, &pagecache.Dropper{}
 	f.readers = &reader.Group{Buffer: f.cfg.ReadAhead, Memory: cfg.ReadAheadTotal, NoWhole: cfg.NoFill, Pool: f.workers.buffers}
 	return f, nil
 }
@@ -117,14 +119,14 @@ func (f *FS) For(user string) *FS {
 	cfg := f.cfg
 	cfg.Login.For = user
 	other := newFS(cfg)
-	other.sockets, other.packs, other.readers, other.parent = f.sockets, f.packs, f.readers, f
+	other.sockets, other.packs, other.dropper, other.readers, other.parent = f.sockets, f.packs, f.dropper, f.readers, f
 	return other
 }
 
 // Bind returns a client whose calls reach only the history of b, and fail with ESTALE once that has ended. It is a client of its own to
 // the masters, with its own reserved ids. It shares the connections of f, and ends with f.
 func (f *FS) Bind(b *history.Binding) *FS {
-	bound := &FS{connection: f.bound(b), parent: f, sockets: f.sockets, packs: f.packs, readers: f.readers}
+	bound := &FS{connection: f.bound(b), parent: f, sockets: f.sockets, packs: f.packs, dropper: f.dropper, readers: f.readers}
 	bound.attach(f.workers)
 	return bound
 }

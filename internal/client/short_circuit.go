@@ -24,6 +24,7 @@ const (
 	shortCircuitTimeout = 5 * time.Second // how long a worker on this host may take to answer
 	shortCircuitBackoff = time.Second     // after a refusal, before it is asked about this file again
 	packTries           = 2               // how often a file is looked for in the pack that the worker names; then a file of its own is asked for
+	droppedFrom         = 16 << 20        // bytes of a file that does not stay in the page cache beside a mount's copy
 	maxSums             = 1 << 14         // chunks of a file whose checksums are kept; then all are forgotten
 )
 
@@ -141,6 +142,9 @@ func (x *File) readReady(p []byte, off int64) int {
 	p = p[:min(len(p), len(sums)*crc.Chunk-int(off%crc.Chunk))]
 	err := d.reader.ReadVerified(p, off, x.info.Length, sums, &x.fs.chunkEdges)
 	if err == nil {
+		if x.readOnce && x.info.Length >= droppedFrom && len(p) >= crc.Chunk {
+			x.fs.dropper.Add(d.f, off, int64(len(p)))
+		}
 		return len(p)
 	}
 	if !errors.Is(err, os.ErrClosed) {

@@ -154,16 +154,7 @@ func countResident(states []byte) (count int) {
 
 // readDirect returns how many bytes it has read. After a failure the buffered read finds out what is wrong.
 func (r *Reader) readDirect(parts [][]byte, off int64) int {
-	r.open.Do(func() {
-		_ = control(r.file, func(fd int) error { // direct stays nil
-			name := "/proc/self/fd/" + strconv.Itoa(fd)
-			again, err := unix.Open(name, unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
-			if err == nil {
-				r.direct = os.NewFile(uintptr(again), name)
-			}
-			return err
-		})
-	})
+	r.open.Do(func() { r.direct = reopen(r.file, unix.O_DIRECT) })
 	n := 0
 	err := control(r.direct, func(fd int) (err error) {
 		n, err = unix.Preadv(fd, parts, off)
@@ -173,6 +164,19 @@ func (r *Reader) readDirect(parts [][]byte, off int64) int {
 		r.unable.Store(true)
 	}
 	return max(n, 0)
+}
+
+// reopen opens a file anew for reading. It returns nil if that fails.
+func reopen(file *os.File, flag int) (again *os.File) {
+	_ = control(file, func(fd int) error {
+		name := "/proc/self/fd/" + strconv.Itoa(fd)
+		fd, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC|flag, 0)
+		if err == nil {
+			again = os.NewFile(uintptr(fd), name)
+		}
+		return err
+	})
+	return again
 }
 
 // Close closes what the reader has opened.

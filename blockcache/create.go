@@ -13,15 +13,13 @@ import (
 	"syscall"
 
 	"goosefs/internal/crc"
+	"goosefs/internal/host/pagecache"
 
 	"golang.org/x/sys/unix"
 )
 
 // newSuffix ends the names of files that are being written. Open removes those that a crash left behind.
 const newSuffix = ".new"
-
-// writeBackStep is how many bytes of a kept file go to the disk at once, while the rest is still written.
-const writeBackStep = 4 << 20
 
 // Writer receives the bytes of a new file of unknown length, in order. They cannot be read before Commit. Use it from one
 // goroutine, and end it with exactly one of Commit and Abort.
@@ -135,8 +133,12 @@ func (w *Writer) extend(n int64, p []byte) error {
 			return w.diskFailed("write", err)
 		}
 	}
-	if from, to := w.length/writeBackStep*writeBackStep, end/writeBackStep*writeBackStep; w.kept && from < to {
-		w.data.writeBack(from, to-from)
+	const step = pagecache.WriteStep
+	if from, to := w.length/step*step, end/step*step; w.kept && from < to {
+		if err := w.data.writeBack(from, to-from); err != nil {
+			_ = w.diskFailed("write", err) // never ENOSPC: bytes before these are lost, and no Sync would say so
+			return because(w.failure("write", syscall.EIO), "%v", err)
+		}
 	}
 	return nil
 }
@@ -254,7 +256,7 @@ func (w *Writer) publish(info FileInfo) (index diskFile, err error) {
 	}
 	_, err = index.WriteAt(append(header{w.dir.storeID, info, w.kept}.encode(), encodeSlots(w.records)...), 0)
 	if err == nil && w.kept {
-		err = errors.Join(w.data.writeOut(), index.writeOut())
+		err = errors.Join(index.writeBack(0, 0), w.data.writeOut(), index.writeOut())
 	}
 	if err == nil {
 		err = os.Rename(w.path, w.dir.dataPath(w.id))
@@ -439,6 +441,9 @@ func (c *Cache) LetGo(id int64) {
 	files, err := c.fds.get(b)
 	if err == nil {
 		_, err = files.index.WriteAt(header{b.dir.storeID, e.info, false}.encode(), 0)
+		if e.info.Length >= uncachedFrom && b.dir != c.spool && b.dir.pace.fast() {
+			files.data.dropPages() // they were there for the upload
+		}
 		c.fds.release(files)
 	}
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -280,6 +281,8 @@ func TestWritingToASickDisk(t *testing.T) {
 		{"write", newSuffix, syscall.ENOSPC, syscall.ENOSPC, false},
 		{"write", ".idx" + newSuffix, syscall.EIO, syscall.EIO, true},
 		{"open", ".idx" + newSuffix, syscall.EMFILE, syscall.EIO, false},
+		{"write back", newSuffix, syscall.EIO, syscall.EIO, true},
+		{"write back", newSuffix, syscall.ENOSPC, syscall.EIO, false}, // the bytes cannot be written again
 		{"write out", newSuffix, syscall.EIO, syscall.EIO, true},
 		{"sync", newSuffix, syscall.EIO, syscall.EIO, true},
 	} {
@@ -290,9 +293,9 @@ func TestWritingToASickDisk(t *testing.T) {
 			o.open = disk.open
 			c := mustOpen(t, o)
 			disk.on(sick.op, sick.under, sick.err)
-			w, err := c.Create(1, mib, true)
+			w, err := c.Create(1, 3*mib, true)
 			if err == nil {
-				_, err = w.Write(original(FileInfo{ID: 1}, 0, mib))
+				_, err = w.Write(original(FileInfo{ID: 1}, 0, 3*mib))
 				if err == nil {
 					err = w.Commit()
 				} else {
@@ -494,6 +497,29 @@ func TestAdoptedFileIsSharedAtOnce(t *testing.T) {
 		}
 		if err := errors.Join(os.Remove(from.Name()), c.CheckShared(info.ID)); !errors.Is(err, want) {
 			t.Errorf("%v, want %v", err, want)
+		}
+	}
+}
+
+// A mount that reads a stored checkpoint would otherwise hold it twice.
+func TestLargeFileLeavesThePageCacheOnceStored(t *testing.T) {
+	disk, o := &faults{}, one(t.TempDir(), 64*mib)
+	o.open = disk.open
+	c := mustOpen(t, o)
+	var drops atomic.Int64
+	disk.set(func(op, _ string) error {
+		if op == "drop pages" {
+			drops.Add(1)
+		}
+		return nil
+	})
+	for want, length := range []int64{mib, uncachedFrom} {
+		id := int64(want + 1)
+		if err := written(t, c, id, length, true).Commit(); err != nil {
+			t.Fatal(err)
+		}
+		if c.LetGo(id); drops.Load() != int64(want) {
+			t.Errorf("a file of %d bytes: its pages were dropped %d times", length, drops.Load())
 		}
 	}
 }

@@ -24,8 +24,9 @@ type diskFile interface {
 	Sync() error
 	// NextData is the first offset from off on that is not in a hole, or io.EOF.
 	NextData(off int64) (int64, error)
-	// writeBack has the disk begin to write a range, so that Sync has less to wait for.
-	writeBack(off, n int64)
+	// writeBack has the disk begin to write a range, and waits for the bytes before it. So Sync has little to wait for, and neither have
+	// the disk's other users.
+	writeBack(off, n int64) error
 	// writeOut hands all bytes to the disk and waits for that. It does not flush the disk's cache.
 	writeOut() error
 	// dropPages takes the bytes that the disk has out of the page cache.
@@ -70,12 +71,19 @@ func openOS(path string, flag int) (diskFile, error) {
 	}
 }
 
-func (f osFile) writeBack(off, n int64) {
-	_ = unix.SyncFileRange(int(f.Fd()), off, n, unix.SYNC_FILE_RANGE_WRITE) // Sync tells of errors
+func (f osFile) writeBack(off, n int64) error {
+	_ = unix.SyncFileRange(int(f.Fd()), off, n, unix.SYNC_FILE_RANGE_WRITE) // the next wait tells of errors
+	if off == 0 {
+		return nil
+	}
+	return f.awaitWritten(off)
 }
 
-func (f osFile) writeOut() error {
-	switch err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err {
+func (f osFile) writeOut() error { return f.awaitWritten(0) }
+
+// awaitWritten hands the first n bytes to the disk and waits for that; all if n is 0.
+func (f osFile) awaitWritten(n int64) error {
+	switch err := unix.SyncFileRange(int(f.Fd()), 0, n, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err {
 	case unix.ENOSYS, unix.EOPNOTSUPP, unix.EINVAL, unix.EPERM, unix.EINTR:
 		return f.Sync()
 	default:
@@ -155,6 +163,7 @@ func judge(err error) fault {
 // The page cache is for what is read again and again. Otherwise each epoch over a large dataset would displace all that is hot, and a mount
 // on this host would hold each byte twice. So the first two passes over a packed file or a block of a large one bring nothing into it, unless
 // the disk is too slow to stand in for memory. Fills do go through it: their readers would otherwise wait for the disk to write the bytes and read them back.
+// A mount drops those pages once it has them ([pagecache.Dropper]).
 
 const (
 	uncachedFrom = 16 << 20  // bytes of a file

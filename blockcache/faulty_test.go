@@ -81,6 +81,18 @@ func (f faultyFile) Sync() error {
 	return f.diskFile.Sync()
 }
 
+func (f faultyFile) writeBack(off, n int64) error {
+	if err := f.faults.check("write back", f.path); err != nil {
+		return err
+	}
+	return f.diskFile.writeBack(off, n)
+}
+
+func (f faultyFile) dropPages() {
+	_ = f.faults.check("drop pages", f.path)
+	f.diskFile.dropPages()
+}
+
 func (f faultyFile) writeOut() error {
 	if err := f.faults.check("write out", f.path); err != nil {
 		return err

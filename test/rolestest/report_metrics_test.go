@@ -14,6 +14,7 @@ import (
 
 	"goosefs/internal/client"
 	"goosefs/roles/shell"
+	"goosefs/test/wait"
 
 	"github.com/urfave/cli/v2"
 )
@@ -114,6 +115,10 @@ func TestReportMetrics(t *testing.T) {
 	c.read("/f", 6*mib)
 	cold := map[string]string{"Cluster.BlocksCached": "1", "Cluster.BytesReadUfsAll": "6.00MB", "Cluster.BytesReadUfsThroughput": "6.00MB/MIN", "Cluster.BytesReadRemote": "0B"}
 	c.expect("read first", cold)
+	wait.Until(t, "the cache has stored the last piece", func() bool { // or a read gets that from its fetch, which is no hit
+		info, err := c.client.Stat(ctx, "/f", client.StatOptions{})
+		return err == nil && info.Percent == 100
+	})
 	c.read("/f", 6*mib)
 	c.read("/f", 2*mib)
 	warm := maps.Clone(cold)

@@ -52,9 +52,11 @@ func TestDropperHoldsFewDescriptors(t *testing.T) {
 			d.Add(f, 0, Page)
 			f.Close()
 		}
+		d.mu.Lock()
 		if len(d.files) != mostDropping {
 			t.Errorf("%d files are open, want %d", len(d.files), mostDropping)
 		}
+		d.mu.Unlock()
 		time.Sleep(2 * dropAfter)
 	})
 }
